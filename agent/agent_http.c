@@ -267,7 +267,11 @@ static enum MHD_Result respond_usage(const struct agent_http *http,
 static enum MHD_Result respond_metrics(const struct agent_http *http,
                                        struct MHD_Connection *connection)
 {
-    g_autofree char *text = usage_metrics(http->hooks.usage);
+    const char *value = NULL;
+    bool each_worker = MHD_lookup_connection_value_n(connection, MHD_GET_ARGUMENT_KIND, "workers",
+                                                     strlen("workers"), &value, NULL) == MHD_YES;
+    if (g_strcmp0(value, "0") == 0 || g_strcmp0(value, "false") == 0) each_worker = false;
+    g_autofree char *text = usage_metrics(http->hooks.usage, each_worker);
     return respond_text(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text);
 }
 

@@ -8,7 +8,7 @@
  *     GET /v1/routes, likewise for a proxy, which needs no certificate: see exposure.h
  *     GET /v1/usage?name=CHILD&history=0|1
  *     GET /v1/data?instance=ID, and DELETE /v1/data?instance=ID&name=CHILD
- *     GET /metrics
+ *     GET /metrics?workers
  *     GET /livez
  *
  * `until` leaves out later epochs. With it or `epoch`, what is followed ends when that epoch is
@@ -45,7 +45,7 @@ struct agent_http_hooks {
     struct eviction *eviction;
     struct exposed_ports *exposure;
     struct exec_sessions *execs;
-    const struct usage *usage;
+    struct usage *usage;
     const char *instance; /* only its servers know it, which protects the data even without TLS */
     struct child_files *files; /* none of its callbacks may follow agent_http_close */
 };

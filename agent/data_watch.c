@@ -64,11 +64,11 @@ static void on_timer(uv_timer_t *timer)
     struct data_watch *watch = timer->data;
     if (watch->batch != NULL) return; /* the disk is slow */
     watch->batch = g_ptr_array_new_with_free_func(g_free);
-    EACH_LOCAL_CHILD (view, watch->manager) {
-        if (watch->batch->len < SWEEP_CHILDREN && view->status != NULL && view->status->has_pid &&
-            g_strcmp0(view->name, watch->after) > 0 &&
+    EACH_LOCAL_CHILD_AFTER (view, watch->manager, watch->after) {
+        if (view->status != NULL && view->status->has_pid &&
             !g_hash_table_contains(watch->with_files, view->name))
             g_ptr_array_add(watch->batch, g_strdup(view->name));
+        if (watch->batch->len == SWEEP_CHILDREN) break;
     }
     g_clear_pointer(&watch->after, g_free);
     if (watch->batch->len == SWEEP_CHILDREN)

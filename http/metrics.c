@@ -5,7 +5,6 @@
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
 #include "http/api/problems.h"
-#include "http/api/services.h"
 #include "http/auth/audit.h"
 #include "http/http_thread.h"
 #include "http/render.h"
@@ -13,10 +12,12 @@
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/base/metric_label.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/services.h"
 
 #include <string.h>
 
@@ -178,8 +179,8 @@ static void append_tokens(GString *out, struct request *request)
                  first_expiry_ms / 1000);
 }
 
-/* No subject needs escaping: each is a valid name or a number. The right to read the metrics
- * covers all subjects, even without the right to read their records. */
+/* The right to read the metrics covers all subjects, even without the right to read their records.
+ * The same holds for services and children. */
 static void append_problems(GString *out, const Brood__ClusterProblems *problems)
 {
     append_head(out, "brood_problems", "gauge", "Problems as in GET /v1/status, by code.");
@@ -190,11 +191,13 @@ static void append_problems(GString *out, const Brood__ClusterProblems *problems
     append_head(out, "brood_problem", "gauge", "1 for each problem listed by GET /v1/status.");
     for (size_t i = 0; i < problems->n_items; i++) {
         const Brood__ClusterProblem *problem = problems->items[i];
+        g_autofree char *id = metric_label_escape(problem->id);
+        g_autofree char *subject = metric_label_escape(problem->subject);
         g_string_append_printf(
             out,
             "brood_problem{id=\"%s\",code=\"%s\",subject_type=\"%s\",subject=\"%s\","
             "severity=\"%s\"} 1\n",
-            problem->id, problem->code, problem->subject_type, problem->subject,
+            id, problem->code, problem->subject_type, subject,
             json_enum_name(&brood__cluster_problem__severity__descriptor, (int)problem->severity));
     }
 }
@@ -486,8 +489,9 @@ static void append_child(GString *out, enum child_metric metric, const struct ch
 {
     if (metric == CHILD_UP && !is_wanted(child)) return;
     if (metric == JOB_FAILED && !spec_is_job(child->spec)) return;
+    g_autofree char *name = metric_label_escape(child->name);
     g_string_append_printf(out, "%s{name=\"%s\",supervisor=\"%s\"} %" G_GUINT64_FORMAT "\n",
-                           child_metrics[metric].name, child->name, child->spec->supervisor,
+                           child_metrics[metric].name, name, child->spec->supervisor,
                            child_value(metric, child));
 }
 
@@ -538,7 +542,12 @@ static bool scrape_next_service(struct request *request)
 {
     struct scrape *scrape = request->data;
     g_autofree char *after = g_steal_pointer(&scrape->last_service);
-    message_autofree Brood__Service *service = services_describe_next(request, after);
+    message_autofree Brood__Service *service = NULL;
+    const struct state *state = request_read_lock_again(request);
+    struct record_walk services = walk_services(state, after);
+    const struct service_record *next = services.next(&services);
+    if (next != NULL) service = service_describe(state, next);
+    request_read_unlock(request);
     if (service == NULL) return false;
     write_service(service, &scrape->services);
     scrape->last_service = g_strdup(service->name);

@@ -132,6 +132,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/sealed_secrets.c raft_fsm/store/sealed_secrets.h \
 	raft_fsm/store/secret_store.c raft_fsm/store/secret_store.h \
 	raft_fsm/store/selection.c raft_fsm/store/selection.h \
+	raft_fsm/store/replica_counts.c raft_fsm/store/replica_counts.h \
 	raft_fsm/store/services.c raft_fsm/store/services.h \
 	raft_fsm/store/services_internal.h \
 	raft_fsm/store/serving.c raft_fsm/store/serving.h \

@@ -9,9 +9,13 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #define TEXT_SIZE 8192
+#define QUIET_ROUNDS 12 /* a quiet worker is read once in so many */
+/* Even in a single round, less CPU time than this is below the 0.1% that `brood top` can show. */
+#define NOTICEABLE_NS (USAGE_PERIOD_MS * UINT64_C(1000))
 
 /* What is remembered of one start of a child. */
 struct meter {
@@ -19,10 +23,17 @@ struct meter {
     struct process_counter cpu_ticks, read_bytes, written_bytes;
     struct memory_sharing sharing;
     char *cpu_stat1; /* the path of cpu.stat in cgroup v1, once it has been found */
+    uint64_t round;  /* the last one in which it was a target */
+
+    /* The last reading. Only a worker's is used again. */
+    GArray *pids;    /* NULL: there was none */
+    uint64_t ran_ns; /* the CPU time of `pids` just before it, or USAGE_UNKNOWN */
+    uint64_t values[USAGE_VALUES];
 };
 
 struct sampler {
     GHashTable *meters; /* name, borrowed from the value → struct meter */
+    uint64_t round;
 };
 
 static void free_meter(void *data)
@@ -32,18 +43,14 @@ static void free_meter(void *data)
     process_counter_clear(&meter->read_bytes);
     process_counter_clear(&meter->written_bytes);
     g_free(meter->cpu_stat1);
+    g_clear_pointer(&meter->pids, g_array_unref);
     g_free(meter);
-}
-
-static GHashTable *new_meters(void)
-{
-    return g_hash_table_new_full(g_str_hash, g_str_equal, NULL, free_meter);
 }
 
 struct sampler *sampler_new(void)
 {
     struct sampler *sampler = g_new0(struct sampler, 1);
-    sampler->meters = new_meters();
+    sampler->meters = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, free_meter);
     return sampler;
 }
 
@@ -268,6 +275,61 @@ static GArray *sum_members(struct meter *meter, const GArray *members, struct us
     return pids;
 }
 
+/* ---------------------------------------------------------------- quiet workers */
+
+/* The CPU time of the processes at the last reading, or else of the main process. It costs a small
+ * fraction of a reading. USAGE_UNKNOWN if one of them has gone. */
+static uint64_t read_clocks_ns(const struct meter *meter)
+{
+    const pid_t *pids = meter->pids != NULL ? (pid_t *)meter->pids->data : &meter->subject.pid;
+    guint count = meter->pids != NULL ? meter->pids->len : 1;
+    uint64_t sum_ns = 0;
+    for (guint i = 0; i < count; i++) {
+        clockid_t clock;
+        struct timespec time;
+        if (clock_getcpuclockid(pids[i], &clock) != 0) return USAGE_UNKNOWN;
+        if (clock_gettime(clock, &time) != 0) return USAGE_UNKNOWN;
+        sum_ns += (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
+    }
+    return count > 0 ? sum_ns : USAGE_UNKNOWN;
+}
+
+/* Processes that have not run have neither forked, nor allocated memory, nor done any I/O. What
+ * others have done, such as `brood exec` or the kernel's reclaim, is seen at the worker's turn. */
+static bool is_quiet(const struct meter *meter, uint64_t ran_ns, bool is_watched)
+{
+    bool has_turn = (g_str_hash(meter->subject.name) + meter->round) % QUIET_ROUNDS == 0;
+    if (has_turn || ran_ns == USAGE_UNKNOWN) return false;
+    if (meter->pids != NULL) return ran_ns == meter->ran_ns;
+    return !is_watched && ran_ns < NOTICEABLE_NS;
+}
+
+static struct usage_sample repeat_reading(const struct meter *meter,
+                                          const struct sampler_target *target)
+{
+    struct usage_sample sample = usage_sample_unknown(&target->subject, clock_boot_ms());
+    sample.from_cgroup = target->cgroup != NULL;
+    if (meter->pids != NULL) memcpy(sample.values, meter->values, sizeof sample.values);
+    return sample;
+}
+
+/* `ran_ns` says nothing about the processes that this reading has found first. */
+static void keep_reading(struct meter *meter, GArray *pids, const struct usage_sample *sample)
+{
+    const GArray *former = meter->pids;
+    bool are_same;
+    if (former == NULL) {
+        are_same = pids->len == 1 && g_array_index(pids, pid_t, 0) == meter->subject.pid;
+    } else {
+        are_same = pids->len > 0 && pids->len == former->len &&
+                   memcmp(pids->data, former->data, pids->len * sizeof(pid_t)) == 0;
+    }
+    if (!are_same) meter->ran_ns = USAGE_UNKNOWN;
+    g_clear_pointer(&meter->pids, g_array_unref);
+    meter->pids = g_array_ref(pids);
+    memcpy(meter->values, sample->values, sizeof meter->values);
+}
+
 /* ---------------------------------------------------------------- all children */
 
 /* `members` are the processes of a child without a cgroup, as they were at `scanned_ms`. */
@@ -283,37 +345,63 @@ static struct usage_sample read_child(struct meter *meter, const struct sampler_
         sample.values[USAGE_MEMORY_BYTES] = read_process_memory(meter, pids, sample.taken_ms);
     read_io(meter, pids, &sample);
     if (target->is_cpu_cgroup1) read_throttling1(meter, &sample);
+    if (target->subject.is_worker) keep_reading(meter, pids, &sample);
     return sample;
 }
 
-/* Removes the meter of this start from `meters`, or makes a new one. */
-static struct meter *take_meter(GHashTable *meters, const struct usage_subject *subject)
+/* The meter of this start, which is made if there is none. */
+static struct meter *use_meter(struct sampler *sampler, const struct usage_subject *subject)
 {
-    struct meter *meter = g_hash_table_lookup(meters, subject->name);
-    if (meter != NULL && usage_subject_is_same_start(&meter->subject, subject)) {
-        g_hash_table_steal(meters, subject->name);
-        return meter;
+    struct meter *meter = g_hash_table_lookup(sampler->meters, subject->name);
+    if (meter == NULL || !usage_subject_is_same_start(&meter->subject, subject)) {
+        meter = g_new0(struct meter, 1);
+        meter->subject = *subject;
+        g_hash_table_replace(sampler->meters, meter->subject.name, meter);
     }
-    meter = g_new0(struct meter, 1);
-    meter->subject = *subject;
+    meter->round = sampler->round;
     return meter;
 }
 
-GArray *sampler_read_children(struct sampler *sampler, const GArray *targets)
+static gboolean is_unused(void *name, void *meter, void *sampler)
+{
+    (void)name;
+    return ((struct meter *)meter)->round != ((struct sampler *)sampler)->round;
+}
+
+/* Adds a sample for each quiet worker. Returns the other targets, for g_array_unref. */
+static GArray *repeat_quiet(struct sampler *sampler, const GArray *targets, bool is_watched,
+                            GArray *samples)
+{
+    GArray *others = g_array_new(FALSE, FALSE, sizeof(struct sampler_target));
+    EACH_ELEMENT (const struct sampler_target, target, targets) {
+        struct meter *meter = use_meter(sampler, &target->subject);
+        bool may_be_quiet = target->subject.is_worker && target->subject.pid != 0;
+        uint64_t ran_ns = may_be_quiet ? read_clocks_ns(meter) : USAGE_UNKNOWN;
+        if (is_quiet(meter, ran_ns, is_watched)) {
+            struct usage_sample sample = repeat_reading(meter, target);
+            g_array_append_val(samples, sample);
+        } else {
+            meter->ran_ns = ran_ns;
+            g_array_append_vals(others, target, 1);
+        }
+    }
+    return others;
+}
+
+GArray *sampler_read_children(struct sampler *sampler, const GArray *targets, bool is_watched)
 {
     GArray *samples = g_array_sized_new(FALSE, FALSE, sizeof(struct usage_sample), targets->len);
-    g_autoptr(GHashTable) previous = sampler->meters;
-    g_autoptr(GHashTable) members = find_members(targets);
+    sampler->round += 1;
+    g_autoptr(GArray) due = repeat_quiet(sampler, targets, is_watched, samples);
+    g_autoptr(GHashTable) members = find_members(due);
     uint64_t scanned_ms = clock_boot_ms();
-    sampler->meters = new_meters();
-    EACH_ELEMENT (const struct sampler_target, target, targets) {
-        struct meter *meter = take_meter(previous, &target->subject);
-        g_hash_table_insert(sampler->meters, meter->subject.name, meter);
+    EACH_ELEMENT (const struct sampler_target, target, due) {
         struct usage_sample sample = read_child(
-            meter, target, g_hash_table_lookup(members, GINT_TO_POINTER(target->subject.pid)),
-            scanned_ms);
+            use_meter(sampler, &target->subject), target,
+            g_hash_table_lookup(members, GINT_TO_POINTER(target->subject.pid)), scanned_ms);
         g_array_append_val(samples, sample);
     }
+    g_hash_table_foreach_remove(sampler->meters, is_unused, sampler);
     return samples;
 }
 

@@ -21,9 +21,12 @@ struct sampler *sampler_new(void);
 void sampler_free(struct sampler *sampler);
 
 struct usage_sample sampler_read_node(void);
-/* Returns a struct usage_sample for each struct sampler_target, for g_array_unref. What cannot be
- * read is USAGE_UNKNOWN. Children that are not among the targets are forgotten. */
-GArray *sampler_read_children(struct sampler *sampler, const GArray *targets);
+/* Returns a struct usage_sample for each struct sampler_target, in any order, for g_array_unref.
+ * What cannot be read is USAGE_UNKNOWN. Children that are not among the targets are forgotten.
+ *
+ * A worker keeps its values, for up to a minute, while none of its processes runs. Unless
+ * `is_watched`, the values of a new worker that has hardly run are unknown for up to a minute. */
+GArray *sampler_read_children(struct sampler *sampler, const GArray *targets, bool is_watched);
 /* Returns a GArray of pid_t for each struct sampler_target, for g_ptr_array_unref. It has no state,
  * and may run beside the other functions. */
 GPtrArray *sampler_list_processes(const GArray *targets);

@@ -6,6 +6,8 @@
 #include "lib/model/spec/spec.h"
 #include <string.h>
 
+#define WATCHED_MS 300000 /* after a request, more are expected for this long */
+
 /* All that the sampling thread touches. It outlives the `usage` if that is closed during a round.
  */
 struct job {
@@ -13,6 +15,7 @@ struct job {
     struct sampler *sampler;
     char *cgroup;
     GArray *targets; /* struct sampler_target */
+    bool is_watched;
     uint64_t at;
     struct usage_sample node;
     GArray *samples;
@@ -25,6 +28,7 @@ struct usage {
     struct job_pool *pool;
     struct job *job; /* NULL before usage_start, and during a round */
     uv_timer_t timer;
+    uint64_t watched_until_ms;
 };
 
 /* False if the child is not to be reported. */
@@ -34,7 +38,8 @@ static bool describe_child(const struct manager_child_view *view, struct usage_c
     *child = (struct usage_child){
         .subject = {.epoch = view->epoch,
                     .incarnation = view->incarnation,
-                    .pid = view->status->has_pid ? view->status->pid : 0},
+                    .pid = view->status->has_pid ? view->status->pid : 0,
+                    .is_worker = view->assignment->key != NULL && view->spec->service != NULL},
         .spec = view->spec,
     };
     g_strlcpy(child->subject.name, view->name, sizeof child->subject.name);
@@ -71,7 +76,7 @@ static void run_round(void *data)
     struct job *job = data;
     job->at = clock_wall_ms();
     job->node = sampler_read_node();
-    job->samples = sampler_read_children(job->sampler, job->targets);
+    job->samples = sampler_read_children(job->sampler, job->targets, job->is_watched);
 }
 
 static void on_round_done(void *data, bool abandoned)
@@ -92,6 +97,7 @@ static void on_timer(uv_timer_t *timer)
     struct usage *usage = timer->data;
     struct job *job = g_steal_pointer(&usage->job);
     if (job == NULL) return; /* the previous round has not finished */
+    job->is_watched = clock_boot_ms() < usage->watched_until_ms;
     job->targets = g_array_new(FALSE, FALSE, sizeof(struct sampler_target));
     EACH_LOCAL_CHILD (view, usage->manager)
         add_target(view, job);
@@ -111,16 +117,18 @@ static GArray *list_children(const struct usage *usage, const char *name)
     return children;
 }
 
-Brood__Usage *usage_report(const struct usage *usage, const char *name, bool with_history)
+Brood__Usage *usage_report(struct usage *usage, const char *name, bool with_history)
 {
+    usage->watched_until_ms = clock_boot_ms() + WATCHED_MS;
     g_autoptr(GArray) children = list_children(usage, name);
     return usage_table_report(usage->table, usage->node, children, with_history, clock_boot_ms());
 }
 
-char *usage_metrics(const struct usage *usage)
+char *usage_metrics(struct usage *usage, bool each_worker)
 {
+    usage->watched_until_ms = clock_boot_ms() + WATCHED_MS;
     g_autoptr(GArray) children = list_children(usage, NULL);
-    return usage_metrics_format(usage->table, children, clock_boot_ms());
+    return usage_metrics_format(usage->table, children, each_worker, clock_boot_ms());
 }
 
 /* ---------------------------------------------------------------- opening and closing */

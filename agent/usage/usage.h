@@ -19,8 +19,8 @@ void usage_start(struct usage *usage, const char *cgroup);
 
 /* The usage of the node and its children; if `name` is not NULL, of that child only. For
  * message_free. */
-Brood__Usage *usage_report(const struct usage *usage, const char *name, bool with_history);
-/* The same in Prometheus' text format, for g_free. */
-char *usage_metrics(const struct usage *usage);
+Brood__Usage *usage_report(struct usage *usage, const char *name, bool with_history);
+/* The same in Prometheus' text format, for g_free. `each_worker` is as in usage_metrics.h. */
+char *usage_metrics(struct usage *usage, bool each_worker);
 
 #endif

@@ -1,5 +1,5 @@
 #include "controlplane/decide/spread.h"
-#include "raft_fsm/store/availability.h"
+#include "raft_fsm/store/replica_counts.h"
 
 const char *node_zone(const struct node_record *node)
 {

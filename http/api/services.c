@@ -69,7 +69,10 @@ bool services_interest(struct request *request, struct waiter_interest *interest
     return true;
 }
 
-Brood__Service *services_describe_next(struct request *request, const char *after)
+/* Describes the first service after the name `after` (NULL: the first of all) that the caller may
+ * read and that matches the request's ?supervisor and ?owner. Returns NULL if there is none, and
+ * otherwise a message for message_free. */
+static Brood__Service *describe_next(struct request *request, const char *after)
 {
     const char *supervisor = request_parameter(request, "supervisor");
     const char *owner = request_parameter(request, "owner");
@@ -92,7 +95,7 @@ static bool list_next(struct request *request)
     struct list *list = request->data;
     bool with_specs = false;
     if (!request_flag(request, "specs", &with_specs)) return false;
-    message_autofree Brood__Service *service = services_describe_next(request, list->after);
+    message_autofree Brood__Service *service = describe_next(request, list->after);
     if (service == NULL) return false;
     if (!list_has_capacity(list)) return false;
     if (with_specs) list_add_message(list, service->name, &service->base);

@@ -27,6 +27,7 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/replaced_code.c lib/base/replaced_code.h \
 	lib/base/resources.c lib/base/resources.h \
 	lib/base/message.c lib/base/message.h \
+	lib/base/metric_label.c lib/base/metric_label.h \
 	lib/base/origin.c lib/base/origin.h \
 	lib/base/proxy.c lib/base/proxy.h \
 	lib/base/random.c lib/base/random.h \

@@ -9,7 +9,6 @@ struct peer_set {
 
 struct availability {
     GHashTable *sets[PEER_KINDS]; /* name → struct peer_set, which is never empty */
-    GHashTable *placed;           /* service → see state_replicas_by_node */
 };
 
 static void peer_set_free(void *data)
@@ -25,8 +24,6 @@ struct availability *availability_new(void)
     for (int kind = 0; kind < PEER_KINDS; kind++)
         availability->sets[kind] =
             g_hash_table_new_full(g_str_hash, g_str_equal, g_free, peer_set_free);
-    availability->placed =
-        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_hash_table_unref);
     return availability;
 }
 
@@ -34,7 +31,6 @@ void availability_free(struct availability *availability)
 {
     for (int kind = 0; kind < PEER_KINDS; kind++)
         g_hash_table_unref(availability->sets[kind]);
-    g_hash_table_unref(availability->placed);
     g_free(availability);
 }
 
@@ -66,35 +62,9 @@ static void count_peer(GHashTable *sets, const char *name, const struct child_re
     else remove_peer(sets, name, child);
 }
 
-const char *replica_counted_node(const struct child_record *replica)
-{
-    if (replica->rare->surge || replica->node == NULL ||
-        replica->desired != BROOD__DESIRED__DESIRED_RUNNING)
-        return NULL;
-    return replica->rare->move_to != NULL ? replica->rare->move_to : replica->node;
-}
-
-static void count_placed(GHashTable *placed, const struct child_record *child, bool one_more)
-{
-    const char *service = child->spec->service, *node = replica_counted_node(child);
-    if (service == NULL || node == NULL) return;
-    GHashTable *by_node = g_hash_table_lookup(placed, service);
-    if (by_node == NULL) {
-        by_node = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-        g_hash_table_insert(placed, g_strdup(service), by_node);
-    }
-    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(by_node, node));
-    assert_rule(one_more || count > 0);
-    count = one_more ? count + 1 : count - 1;
-    if (count > 0) g_hash_table_insert(by_node, g_strdup(node), GSIZE_TO_POINTER(count));
-    else g_hash_table_remove(by_node, node);
-    if (g_hash_table_size(by_node) == 0) g_hash_table_remove(placed, service);
-}
-
 void availability_count(struct availability *availability, const struct child_record *child,
                         bool one_more)
 {
-    count_placed(availability->placed, child, one_more);
     if (child->is_worker) return;
     if (child->spec->service != NULL)
         count_peer(availability->sets[PEERS_OF_SERVICE], child->spec->service, child, one_more);
@@ -118,23 +88,6 @@ struct record_walk walk_peers_not_up(const struct state *state, enum peer_kind k
     return child_map_walk(set->not_up, NULL);
 }
 
-GHashTable *state_replicas_by_node(const struct state *state, const char *service)
-{
-    return g_hash_table_lookup(state->availability->placed, service);
-}
-
-static gboolean count_differs(void *node, void *count, void *other_counts)
-{
-    return g_hash_table_lookup(other_counts, node) != count;
-}
-
-static gboolean placement_differs(void *service, void *by_node, void *other_placed)
-{
-    GHashTable *other = g_hash_table_lookup(other_placed, service);
-    if (other == NULL || g_hash_table_size(other) != g_hash_table_size(by_node)) return true;
-    return g_hash_table_find(by_node, count_differs, other) != NULL;
-}
-
 static gboolean differs(void *name, void *value, void *other_sets)
 {
     const struct peer_set *set = value;
@@ -150,9 +103,7 @@ bool availability_is_current(const struct state *state)
     struct availability *expected = availability_new();
     EACH_CHILD (child, walk_children(state, NULL))
         availability_count(expected, child, true);
-    GHashTable *placed = state->availability->placed;
-    bool is_current = g_hash_table_size(placed) == g_hash_table_size(expected->placed) &&
-                      g_hash_table_find(expected->placed, placement_differs, placed) == NULL;
+    bool is_current = true;
     for (int kind = 0; kind < PEER_KINDS && is_current; kind++) {
         GHashTable *sets = state->availability->sets[kind];
         is_current = g_hash_table_size(sets) == g_hash_table_size(expected->sets[kind]) &&

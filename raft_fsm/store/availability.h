@@ -1,7 +1,6 @@
 /* availability.h — for each service and each group, how many of its children are up (child_is_up)
- * and which are not. Workers are left out of that, because none can stand in for another. For each
- * service, also how many of its replicas or awake workers each node has. The index is not stored in
- * snapshots. Pure. */
+ * and which are not. Workers are left out, because none can stand in for another. The index is not
+ * stored in snapshots. Pure. */
 #ifndef BROOD_RAFT_FSM_STORE_AVAILABILITY_H
 #define BROOD_RAFT_FSM_STORE_AVAILABILITY_H
 
@@ -13,13 +12,6 @@ enum peer_kind { PEERS_OF_SERVICE, PEERS_OF_GROUP, PEER_KINDS };
 size_t state_peers_up(const struct state *state, enum peer_kind kind, const char *name);
 struct record_walk walk_peers_not_up(const struct state *state, enum peer_kind kind,
                                      const char *name);
-
-/* The name of the node on which a replica counts for placement: the target of its move, or else its
- * own. NULL for a surge replica, one that has no node, and one that is to stay stopped. */
-const char *replica_counted_node(const struct child_record *replica);
-/* Node name → the number (GPOINTER_TO_SIZE, never 0) of the service's replicas that count there, in
- * no defined order. NULL if there are none. Borrowed until the state changes. */
-GHashTable *state_replicas_by_node(const struct state *state, const char *service);
 
 /* ---- Maintenance, private to raft_fsm/store/. */
 struct availability;

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/replica_counts.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
@@ -294,6 +295,7 @@ const char *state_check_invariants(const struct state *state)
     if (audit.members != groups_member_total(state->groups))
         return "the number of group members does not match the state";
     if (!availability_is_current(state)) return "the index of children that are up is wrong";
+    if (!replica_counts_are_current(state)) return "the counts of a service's replicas are wrong";
     if (state->era.index > state->index)
         return "the current era starts at an index that is higher than the cluster's index";
     if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";

@@ -7,6 +7,7 @@
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/release_views.h"
+#include "raft_fsm/store/replica_counts.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
@@ -61,6 +62,7 @@ struct services *services_new(void)
     services->all = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)service_unref);
     services->per_node = g_tree_new_full(compare_keys, NULL, NULL, NULL);
     services->touched_nodes = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    services->replica_counts = replica_counts_new();
     return services;
 }
 
@@ -69,6 +71,7 @@ void services_free(struct services *services)
     g_tree_unref(services->touched_nodes);
     g_tree_unref(services->per_node);
     g_tree_unref(services->all);
+    g_hash_table_unref(services->replica_counts);
     g_free(services);
 }
 
@@ -260,12 +263,16 @@ bool replica_is_surplus(const struct state *state, const struct service_record *
     return is_surplus(state, service, unpacked, replica);
 }
 
+bool replica_has_its_spec(const struct child_record *replica)
+{
+    return spec_equal(child_assigned_spec(replica), replica->spec) ||
+           child_is_left_to_finish(replica);
+}
+
 bool replica_is_outdated(const struct service_record *service, const struct child_record *replica)
 {
-    return replica->state != BROOD__CHILD_STATE__COMPLETED &&
-           !(spec_equal(replica->spec, service->spec) &&
-             (spec_equal(child_assigned_spec(replica), service->spec) ||
-              child_is_left_to_finish(replica)));
+    if (replica->state == BROOD__CHILD_STATE__COMPLETED) return false;
+    return !spec_equal(replica->spec, service->spec) || !replica_has_its_spec(replica);
 }
 
 bool child_is_member(const struct child_record *child)
@@ -292,18 +299,20 @@ struct service_counts state_service_counts(const struct state *state,
 {
     message_autofree Brood__ChildSpec *unpacked = unpack_if_per_node(service);
     struct key_totals keys = state_key_totals(state, service->name);
+    struct replica_totals totals = state_replica_totals(state, service);
     struct service_counts counts = {.count = (uint32_t)MAX(service->count, 0),
+                                    .replicas = totals.replicas,
+                                    .ready = totals.ready,
+                                    .outdated = totals.outdated,
+                                    .unknown = totals.unknown,
                                     .sleeping = keys.asleep,
                                     .state_bytes = keys.state_bytes};
     for (struct node_cursor at = {0}; unpacked != NULL && state_next_node(state, &at);)
         counts.count += per_node_wants(state, unpacked, at.node);
+    counts.count += totals.workers - totals.workers_in_transit;
+    if (totals.workers == totals.replicas) return counts; /* a worker is never surplus */
     EACH_CHILD (replica, walk_replicas(state, service->name, NULL)) {
         if (replica->rare->surge || replica->removing) continue;
-        if (replica->is_worker) counts.count += !worker_is_in_transit(replica);
-        counts.replicas += 1;
-        counts.ready += replica->state == BROOD__CHILD_STATE__RUNNING;
-        counts.unknown += replica->state == BROOD__CHILD_STATE__UNKNOWN;
-        counts.outdated += replica_is_outdated(service, replica);
         counts.surplus += is_surplus(state, service, unpacked, replica);
     }
     return counts;

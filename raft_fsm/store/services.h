@@ -69,7 +69,7 @@ struct service_counts {
     uint32_t unknown; /* replicas in that state */
     uint64_t state_bytes;
 };
-/* Cost: that of walk_replicas, and O(nodes) for a per-node service. */
+/* Visits the replicas, unless they are workers, and the nodes for a per-node service. */
 struct service_counts state_service_counts(const struct state *state,
                                            const struct service_record *service);
 /* workload_describe for a service record. */

@@ -6,9 +6,10 @@
 #include "raft_fsm/store/state_internal.h"
 
 struct services {
-    GTree *all;           /* name → record, which it owns */
-    GTree *per_node;      /* those of them with COUNT_PER_NODE */
-    GTree *touched_nodes; /* names of the nodes that per_node_review has to look at */
+    GHashTable *replica_counts; /* see replica_counts.h */
+    GTree *all;                 /* name → record, which it owns */
+    GTree *per_node;            /* those of them with COUNT_PER_NODE */
+    GTree *touched_nodes;       /* names of the nodes that per_node_review has to look at */
 };
 struct services *services_new(void);
 void services_free(struct services *services);
@@ -41,5 +42,7 @@ const char *per_node_node_of(const struct state *state, const char *service, con
 /* The part of per_node_wants that does not depend on the template. Accepts a NULL node. */
 bool node_keeps_replica(const struct state *state, const char *service,
                         const struct node_record *node);
+/* Whether the replica's node has its present spec, or need not get it. */
+bool replica_has_its_spec(const struct child_record *replica);
 
 #endif

@@ -14,6 +14,7 @@
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
+#include "raft_fsm/store/replica_counts.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/step_index.h"
@@ -102,6 +103,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
         g_tree_insert(state->sidecars, (void *)child, NULL);
     else if (child->spec->follows != NULL) g_tree_remove(state->sidecars, child);
     availability_count(state->availability, child, one_more);
+    replica_counts_update(state->services->replica_counts, child, one_more);
     memory_sums_count(state->memory, child, one_more);
     claims_count(state->claims, child->name, child->spec, claims_of(child), one_more);
     keys_count_child(state, child, one_more);

@@ -285,6 +285,15 @@ static bool is_idle(const struct manager *manager, const struct child *child)
            !manager_restarts_without_lease(manager, child);
 }
 
+struct manager_child_view manager_view_at(const struct manager *manager, const char *after)
+{
+    if (after == NULL) return (struct manager_child_view){0};
+    GTreeNode *next = g_tree_upper_bound(manager->children, after);
+    return (struct manager_child_view){.position = next != NULL
+                                                       ? g_tree_node_previous(next)
+                                                       : g_tree_node_last(manager->children)};
+}
+
 bool manager_next(const struct manager *manager, struct manager_child_view *view)
 {
     GTreeNode *at = view->position == NULL ? g_tree_node_first(manager->children)

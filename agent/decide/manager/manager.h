@@ -190,6 +190,11 @@ struct manager_child_view {
 /* A loop over the children, by name. Its body must not step the manager. */
 #define EACH_LOCAL_CHILD(view, manager)                                                            \
     for (struct manager_child_view view[1] = {0}; manager_next(manager, view);)
+/* The same, from the first name after `after` (NULL: all). */
+#define EACH_LOCAL_CHILD_AFTER(view, manager, after)                                               \
+    for (struct manager_child_view view[1] = {manager_view_at(manager, after)};                    \
+         manager_next(manager, view);)
+struct manager_child_view manager_view_at(const struct manager *manager, const char *after);
 bool manager_next(const struct manager *manager, struct manager_child_view *view);
 /* Whether any process is alive or being started. */
 bool manager_any_alive(const struct manager *manager);

@@ -1,4 +1,6 @@
 #include "agent/decide/usage/usage_metrics.h"
+#include "lib/base/each.h"
+#include "lib/base/metric_label.h"
 #include <inttypes.h>
 
 struct metric {
@@ -47,6 +49,24 @@ static const struct metric child_metrics[] = {
     {0},
 };
 
+static const struct metric worker_metrics[] = {
+    {"brood_workers_cpu_seconds_total", "CPU time used by the service's workers on this node.",
+     USAGE_CPU_US, 1000000},
+    {"brood_workers_cpu_throttled_seconds_total",
+     "Time for which the service's workers on this node were throttled by their CPU limits.",
+     USAGE_THROTTLED_US, 1000000},
+    {"brood_workers_memory_used_bytes",
+     "Memory used by the service's workers on this node, without the file cache.",
+     USAGE_MEMORY_BYTES, 0},
+    {"brood_workers_processes", "Number of processes of the service's workers on this node.",
+     USAGE_PROCESSES, 0},
+    {"brood_workers_read_bytes_total",
+     "Bytes read from storage by the service's workers on this node.", USAGE_READ_BYTES, 0},
+    {"brood_workers_written_bytes_total",
+     "Bytes written to storage by the service's workers on this node.", USAGE_WRITTEN_BYTES, 0},
+    {0},
+};
+
 /* `sample` and `limits` may be NULL. Takes ownership of `labels`. */
 static struct row make_row(char *labels, const struct usage_sample *sample,
                            const Brood__Limits *limits)
@@ -76,27 +96,90 @@ static void append_metric(GString *out, const struct metric *metric, const struc
     }
 }
 
-char *usage_metrics_format(const struct usage_table *table, const GArray *children, uint64_t now_ms)
+static void row_clear(void *data)
+{
+    struct row *row = data;
+    g_free(row->labels);
+}
+
+static GArray *rows_new(void)
+{
+    GArray *rows = g_array_new(FALSE, FALSE, sizeof(struct row));
+    g_array_set_clear_func(rows, row_clear);
+    return rows;
+}
+
+static void append_metrics(GString *out, const struct metric *metrics, const GArray *rows)
+{
+    for (const struct metric *metric = metrics; metric->name != NULL; metric++)
+        append_metric(out, metric, (const struct row *)rows->data, rows->len);
+}
+
+static struct row row_of_child(const struct usage_child *child, const struct usage_sample *sample)
+{
+    const Brood__ChildSpec *spec = child->spec;
+    g_autofree char *name = metric_label_escape(child->subject.name);
+    char *labels = g_strdup_printf("{name=\"%s\",service=\"%s\",supervisor=\"%s\"}", name,
+                                   spec->service != NULL ? spec->service : "", spec->supervisor);
+    return make_row(labels, sample, spec->limits);
+}
+
+/* With the cumulative values of the worker's service. The others are unknown. */
+static struct row row_of_service(const struct usage_table *table, const struct usage_child *worker)
+{
+    char *labels = g_strdup_printf("{service=\"%s\",supervisor=\"%s\"}", worker->spec->service,
+                                   worker->spec->supervisor);
+    struct row row = make_row(labels, NULL, NULL);
+    for (enum usage_value value = 0; value < USAGE_VALUES; value++)
+        row.values[value] = usage_table_workers_total(table, &worker->subject, value);
+    return row;
+}
+
+static void add_if_known(uint64_t *sum, uint64_t value)
+{
+    if (value == USAGE_UNKNOWN) return;
+    *sum = *sum == USAGE_UNKNOWN ? value : *sum + value;
+}
+
+/* One row for each service that has workers among `children`. */
+static GArray *sum_workers(const struct usage_table *table, const GArray *children, uint64_t now_ms)
+{
+    GArray *rows = rows_new();
+    g_autoptr(GHashTable) indexes = g_hash_table_new(g_str_hash, g_str_equal); /* by service */
+    EACH_ELEMENT (const struct usage_child, child, children) {
+        if (!child->subject.is_worker) continue;
+        if (!g_hash_table_contains(indexes, child->spec->service)) {
+            struct row first = row_of_service(table, child);
+            g_hash_table_insert(indexes, child->spec->service, GUINT_TO_POINTER(rows->len));
+            g_array_append_val(rows, first);
+        }
+        const struct usage_sample *sample = usage_table_latest(table, &child->subject, now_ms);
+        if (sample == NULL) continue;
+        guint index = GPOINTER_TO_UINT(g_hash_table_lookup(indexes, child->spec->service));
+        struct row *row = &g_array_index(rows, struct row, index);
+        add_if_known(&row->values[USAGE_MEMORY_BYTES], sample->values[USAGE_MEMORY_BYTES]);
+        add_if_known(&row->values[USAGE_PROCESSES], sample->values[USAGE_PROCESSES]);
+    }
+    return rows;
+}
+
+char *usage_metrics_format(const struct usage_table *table, const GArray *children,
+                           bool each_worker, uint64_t now_ms)
 {
     GString *out = g_string_new(NULL);
     struct row node = make_row((char *)"", usage_table_latest(table, NULL, now_ms), NULL);
     for (const struct metric *metric = node_metrics; metric->name != NULL; metric++)
         append_metric(out, metric, &node, 1);
 
-    g_autofree struct row *rows = g_new(struct row, children->len);
-    for (guint i = 0; i < children->len; i++) {
-        const struct usage_child *child = &g_array_index(children, struct usage_child, i);
-        const Brood__ChildSpec *spec = child->spec;
-        /* Valid names contain nothing that a label would have to escape. */
-        char *labels =
-            g_strdup_printf("{name=\"%s\",service=\"%s\",supervisor=\"%s\"}", child->subject.name,
-                            spec->service != NULL ? spec->service : "", spec->supervisor);
-        rows[i] =
-            make_row(labels, usage_table_latest(table, &child->subject, now_ms), spec->limits);
+    g_autoptr(GArray) services = sum_workers(table, children, now_ms);
+    append_metrics(out, worker_metrics, services);
+
+    g_autoptr(GArray) rows = rows_new();
+    EACH_ELEMENT (const struct usage_child, child, children) {
+        if (child->subject.is_worker && !each_worker) continue;
+        struct row row = row_of_child(child, usage_table_latest(table, &child->subject, now_ms));
+        g_array_append_val(rows, row);
     }
-    for (const struct metric *metric = child_metrics; metric->name != NULL; metric++)
-        append_metric(out, metric, rows, children->len);
-    for (guint i = 0; i < children->len; i++)
-        g_free(rows[i].labels);
+    append_metrics(out, child_metrics, rows);
     return g_string_free(out, FALSE);
 }

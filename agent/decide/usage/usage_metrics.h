@@ -5,8 +5,8 @@
 #include "agent/decide/usage/usage_table.h"
 
 /* The metrics of the node and of `children` (struct usage_child), for g_free. A value that is not
- * known has no line. */
+ * known has no line. Workers are summed by service, and also listed singly with `each_worker`. */
 char *usage_metrics_format(const struct usage_table *table, const GArray *children,
-                           uint64_t now_ms);
+                           bool each_worker, uint64_t now_ms);
 
 #endif

@@ -1,5 +1,7 @@
 #include "agent/decide/usage/usage_table.h"
+#include "lib/base/each.h"
 #include "lib/base/message.h"
+#include "lib/model/manifest/replica.h"
 
 #define POINT_UNKNOWN UINT32_MAX
 
@@ -15,7 +17,16 @@ struct point {
     uint32_t cpu_millis, memory_kib;
 };
 
+/* Of the workers of one service. */
+struct totals {
+    char *service;
+    unsigned series; /* how many refer to it */
+    uint64_t values[USAGE_VALUES];
+};
+
 struct series {
+    struct totals *totals;          /* NULL unless it is a worker's */
+    uint64_t counted[USAGE_VALUES]; /* the part of this start that `totals` includes */
     struct usage_sample latest;
     uint64_t first_round, last_round;
     struct point points[USAGE_HISTORY_POINTS]; /* indexed by the round, modulo their number */
@@ -26,6 +37,7 @@ struct usage_table {
     uint64_t at[USAGE_HISTORY_POINTS]; /* indexed as the points are */
     struct series node;
     GHashTable *children; /* name, borrowed from the value → struct series */
+    GHashTable *services; /* name, borrowed from the value → struct totals */
 };
 
 bool usage_subject_is_same_start(const struct usage_subject *first,
@@ -43,16 +55,25 @@ struct usage_sample usage_sample_unknown(const struct usage_subject *subject, ui
     return sample;
 }
 
+static void totals_free(void *data)
+{
+    struct totals *totals = data;
+    g_free(totals->service);
+    g_free(totals);
+}
+
 struct usage_table *usage_table_new(void)
 {
     struct usage_table *table = g_new0(struct usage_table, 1);
     table->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
+    table->services = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, totals_free);
     return table;
 }
 
 void usage_table_free(struct usage_table *table)
 {
     g_hash_table_unref(table->children);
+    g_hash_table_unref(table->services);
     g_free(table);
 }
 
@@ -80,10 +101,49 @@ static void add_sample(struct series *series, uint64_t round, const struct usage
     series->last_round = round;
 }
 
-static gboolean has_missed_round(void *name, void *series, void *round)
+static struct totals *join_totals(struct usage_table *table, const char *worker)
 {
+    g_autofree char *service = worker_name_service(worker);
+    struct totals *totals = g_hash_table_lookup(table->services, service);
+    if (totals == NULL) {
+        totals = g_new0(struct totals, 1);
+        totals->service = g_steal_pointer(&service);
+        for (size_t i = 0; i < USAGE_VALUES; i++)
+            totals->values[i] = USAGE_UNKNOWN;
+        g_hash_table_insert(table->services, totals->service, totals);
+    }
+    totals->series += 1;
+    return totals;
+}
+
+/* Adds what the worker has used since it was last counted. */
+static void add_to_totals(struct series *series, const struct usage_sample *sample)
+{
+    static const enum usage_value cumulative[] = {USAGE_CPU_US, USAGE_READ_BYTES,
+                                                  USAGE_WRITTEN_BYTES, USAGE_THROTTLED_US};
+    bool is_same_start = usage_subject_is_same_start(&series->latest.subject, &sample->subject);
+    EACH_IN (const enum usage_value, kind, cumulative, G_N_ELEMENTS(cumulative)) {
+        uint64_t *counted = &series->counted[*kind], *total = &series->totals->values[*kind];
+        uint64_t value = sample->values[*kind];
+        if (!is_same_start) *counted = 0;
+        if (value == USAGE_UNKNOWN || value < *counted) continue;
+        if (*total == USAGE_UNKNOWN) *total = 0;
+        *total += value - *counted;
+        *counted = value;
+    }
+}
+
+/* For g_hash_table_foreach_remove: releases a series that the latest round has not continued. */
+static gboolean release_if_ended(void *name, void *value, void *data)
+{
+    struct usage_table *table = data;
+    const struct series *series = value;
     (void)name;
-    return ((struct series *)series)->last_round != *(uint64_t *)round;
+    if (series->last_round == table->rounds - 1) return false;
+    if (series->totals == NULL) return true;
+    series->totals->series -= 1;
+    if (series->totals->series == 0) g_hash_table_remove(table->services, series->totals->service);
+    return true;
 }
 
 void usage_table_add(struct usage_table *table, uint64_t at, const struct usage_sample *node,
@@ -100,9 +160,12 @@ void usage_table_add(struct usage_table *table, uint64_t at, const struct usage_
             series->first_round = round;
             g_hash_table_insert(table->children, series->latest.subject.name, series);
         }
+        if (sample->subject.is_worker && series->totals == NULL)
+            series->totals = join_totals(table, sample->subject.name);
+        if (series->totals != NULL) add_to_totals(series, sample);
         add_sample(series, round, sample);
     }
-    g_hash_table_foreach_remove(table->children, has_missed_round, &round);
+    g_hash_table_foreach_remove(table->children, release_if_ended, table);
 }
 
 /* ---------------------------------------------------------------- reporting */
@@ -123,6 +186,14 @@ const struct usage_sample *usage_table_latest(const struct usage_table *table,
     bool is_current =
         subject->pid != 0 && usage_subject_is_same_start(subject, &series->latest.subject);
     return is_current ? &series->latest : NULL;
+}
+
+uint64_t usage_table_workers_total(const struct usage_table *table,
+                                   const struct usage_subject *worker, enum usage_value value)
+{
+    g_autofree char *service = worker_name_service(worker->name);
+    const struct totals *totals = g_hash_table_lookup(table->services, service);
+    return totals != NULL ? totals->values[value] : USAGE_UNKNOWN;
 }
 
 static Brood__UsagePoint point_of_round(const struct usage_table *table,

@@ -34,6 +34,7 @@ struct usage_subject {
     uint64_t epoch;
     uint32_t incarnation;
     int32_t pid; /* 0: it has no process */
+    bool is_worker;
 };
 bool usage_subject_is_same_start(const struct usage_subject *first,
                                  const struct usage_subject *second);
@@ -66,6 +67,12 @@ void usage_table_add(struct usage_table *table, uint64_t at, const struct usage_
  * the next round. NULL if there is none, or it is too old. */
 const struct usage_sample *usage_table_latest(const struct usage_table *table,
                                               const struct usage_subject *subject, uint64_t now_ms);
+
+/* What the workers of this worker's service have added to a cumulative value on this node,
+ * including those that have left. It begins at zero whenever the node had none. USAGE_UNKNOWN if no
+ * sample had that value. */
+uint64_t usage_table_workers_total(const struct usage_table *table,
+                                   const struct usage_subject *worker, enum usage_value value);
 
 /* The usage of the node and of `children` (struct usage_child), for message_free. */
 Brood__Usage *usage_table_report(const struct usage_table *table, const char *node,

@@ -156,6 +156,35 @@ def test_usage_is_measured_with_and_without_cgroups(cluster):
     check_stalled_agent(cluster)
 
 
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_workers_are_summed_in_the_metrics_and_a_quiet_one_is_measured_once_it_runs(cluster):
+    # It uses no CPU time at all until the signal, and then only in a subprocess.
+    script = "trap 'while :; do :; done &' USR1; sleep 1000 & while :; do wait; done"
+    cluster.apply([{"name": "room", "count": "on_demand", "command": ["/bin/sh", "-c", script]}])
+    for key in ("ann", "bob"):
+        cluster.api("PUT", f"/v1/services/room/workers/{key}")
+    output_of(cluster, "cluster", "tls", "metrics", "--dir", cluster.directory)
+    scraper = [f"{cluster.directory}/client-metrics.{kind}" for kind in ("pem", "key")]
+
+    def metrics(query=""):
+        return get_from_agent(cluster, "/metrics" + query, scraper).text
+
+    def workers():
+        return cluster.get("/v1/usage?history&timeout_ms=10000").json["children"]
+
+    total = 'brood_workers_processes{service="room",supervisor="default"} 4\n'
+    wait_until("both workers are measured", lambda: total in metrics())
+    assert 'service="room"' not in metrics().partition("brood_child_")[2]
+    assert metrics("?workers").count("brood_child_processes{") == 2
+
+    wait_until("a worker is quiet", lambda: workers()[0]["cpu_millis"] == 0)
+    name = workers()[0]["name"]
+    os.kill(cluster.child(name)["pid"], signal.SIGUSR1)
+    rounds = len(workers()[0]["history"])
+    wait_until("a whole round has passed", lambda: len(workers()[0]["history"]) >= rounds + 2)
+    assert workers()[0]["processes"] == 3 and workers()[0]["cpu_millis"] > 0
+
+
 @pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=1)
 def test_only_the_client_certificate_named_metrics_reads_the_metrics_of_an_agent(cluster):
     for name, status in (("metrics", 200), ("ann", 403)):

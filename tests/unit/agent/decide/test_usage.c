@@ -1,6 +1,7 @@
 #include "agent/decide/usage/process_sums.h"
 #include "agent/decide/usage/usage_metrics.h"
 #include "lib/base/message.h"
+#include "lib/model/manifest/replica.h"
 #include "tests/unit/agent/suites.h"
 #include <string.h>
 
@@ -234,13 +235,59 @@ START_TEST(metrics_use_base_units_and_omit_unknown_values)
     spec.limits = &limits;
     add_round(2000034);
     g_array_index(children, struct usage_child, 0) = web;
-    g_autofree char *text = usage_metrics_format(table, children, now_ms);
+    g_autofree char *text = usage_metrics_format(table, children, false, now_ms);
     ck_assert_ptr_nonnull(strstr(text, "# TYPE brood_child_cpu_seconds_total counter\n"
                                        "brood_child_cpu_seconds_total" LABELS " 2.000034\n"));
     ck_assert_ptr_nonnull(strstr(text, "\nbrood_child_cpu_limit_cores" LABELS " 1.050000\n"));
     ck_assert_ptr_nonnull(strstr(text, "\nbrood_child_memory_used_bytes" LABELS " 3145728\n"));
     ck_assert_ptr_nonnull(strstr(text, "\nbrood_node_cpu_seconds_total 7.500000\n"));
     ck_assert_ptr_null(strstr(text, "\nbrood_child_read_bytes_total"));
+}
+END_TEST
+
+/* A round with one worker of "room" for each character of `keys`. Each has used `cpu_us`. */
+static void add_workers_round(const char *keys, uint64_t cpu_us)
+{
+    now_ms += USAGE_PERIOD_MS;
+    struct usage_sample node = usage_sample_unknown(&(struct usage_subject){0}, now_ms);
+    g_autoptr(GArray) samples = g_array_new(FALSE, FALSE, sizeof node);
+    spec.service = (char *)"room";
+    g_array_set_size(children, 0);
+    for (const char *key = keys; *key != '\0'; key++) {
+        struct usage_child worker = {{.epoch = 7, .pid = *key, .is_worker = true}, &spec};
+        g_autofree char *name = worker_name("room", (char[]){*key, '\0'});
+        g_strlcpy(worker.subject.name, name, sizeof worker.subject.name);
+        struct usage_sample sample = usage_sample_unknown(&worker.subject, now_ms);
+        sample.values[USAGE_CPU_US] = cpu_us;
+        sample.values[USAGE_MEMORY_BYTES] = MIB;
+        g_array_append_val(children, worker);
+        g_array_append_val(samples, sample);
+    }
+    usage_table_add(table, now_ms, &node, samples);
+}
+
+START_TEST(workers_are_summed_and_a_total_keeps_what_a_sleeping_worker_has_used)
+{
+#define ROOM "{service=\"room\",supervisor=\"default\"}"
+    add_workers_round("abc", 1000000);
+    add_workers_round("ab", 3000000);
+    g_autofree char *text = usage_metrics_format(table, children, false, now_ms);
+    ck_assert_ptr_nonnull(strstr(text, "\nbrood_workers_cpu_seconds_total" ROOM " 7.000000\n"));
+    ck_assert_ptr_nonnull(strstr(text, "\nbrood_workers_memory_used_bytes" ROOM " 2097152\n"));
+    ck_assert_ptr_null(strstr(text, "\nbrood_workers_read_bytes_total"));
+    ck_assert_ptr_null(strstr(text, "{name="));
+    g_autofree char *singly = usage_metrics_format(table, children, true, now_ms);
+    ck_assert_ptr_nonnull(strstr(singly, "\nbrood_child_cpu_seconds_total{name=\"room"));
+}
+END_TEST
+
+START_TEST(a_name_cannot_end_its_label)
+{
+    g_strlcpy(web.subject.name, "room/\"\\\n", sizeof web.subject.name);
+    add_round(1);
+    g_array_index(children, struct usage_child, 0) = web;
+    g_autofree char *text = usage_metrics_format(table, children, true, now_ms);
+    ck_assert_ptr_nonnull(strstr(text, "{name=\"room/\\\"\\\\\\n\",service="));
 }
 END_TEST
 
@@ -261,6 +308,8 @@ Suite *suite_usage(void)
     tcase_add_test(tests, a_restart_keeps_the_history_but_not_the_values);
     tcase_add_test(tests, the_history_is_bounded_and_ends_with_the_child);
     tcase_add_test(tests, metrics_use_base_units_and_omit_unknown_values);
+    tcase_add_test(tests, workers_are_summed_and_a_total_keeps_what_a_sleeping_worker_has_used);
+    tcase_add_test(tests, a_name_cannot_end_its_label);
     suite_add_tcase(suite, tests);
     return suite;
 }
