@@ -137,8 +137,10 @@ def test_a_scoped_token_sees_only_its_problems_and_the_metrics_show_all(cluster)
     status = cluster.api("GET", "/v1/status", headers=holder(cluster, "team", "read prefix:mine"))
     assert [each["id"] for each in status["problems"]] == ["child/mine"]
     assert status["counts"] == {"child_down": 1}
+    cluster.apply([{"name": "room", "count": "on_demand", "command": ["/bin/true"]}])
     metrics = cluster.get("/metrics", headers=holder(cluster, "scraper", "metrics all")).text
     assert 'id="child/other"' in metrics and 'id="cluster/maintenance"' in metrics, metrics
+    assert 'brood_service_workers{name="room"' in metrics, metrics
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
