@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.lib import harness
 from tests.lib.counters import SERVICE, Counters
 from tests.lib.harness import DEADLINE_S, remark, wait_until
 from tests.lib.managed import ManagedCluster
@@ -121,6 +122,30 @@ def test_unused_workers_give_way_when_their_limits_fill_the_memory_of_the_node(c
     expect_awake(cluster, "ac")
     with ThreadPoolExecutor(8) as pool:
         assert set(pool.map(lambda key: call(cluster, key), "defghijk")) == {"done"}
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=10_000)
+def test_unused_workers_give_way_when_the_machine_runs_out_of_memory(cluster):
+    if not harness.isolate_mounts():
+        pytest.skip("cannot create a mount namespace")
+    cluster.programs["agent-n1"].stop()
+    cluster.start()  # in that namespace
+    release = deploy_workers(cluster)
+    meminfo = release.with_name("meminfo")
+    meminfo.write_text("MemTotal: 8000000 kB\nMemAvailable: 100000 kB\n")
+    with ThreadPoolExecutor() as pool:
+        held = pool.submit(call, cluster, "a", body=b'"hold"')
+        wait_until("the worker is in use", release.with_suffix(".a").exists)
+        for key in "bc":
+            call(cluster, key)
+        expect_awake(cluster, "abc")
+        harness.call("mount", "--bind", meminfo, "/proc/meminfo")
+        try:
+            expect_awake(cluster, "a")
+        finally:
+            harness.call("umount", "-l", "/proc/meminfo")
+            release.touch()
+        assert held.result() == "done"
 
 
 def visit_while_alarms_fire(cluster, users, seconds, alarms):
