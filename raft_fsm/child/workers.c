@@ -110,18 +110,19 @@ bool worker_parameters_differ(const struct state *state, const char *name, struc
 void worker_change_parameters(struct state *state, const char *name, const Brood__ChildSpec *spec,
                               struct parameters given)
 {
-    const struct child_record *worker = sleeper_load(state, name);
+    const struct child_record *worker = state_child(state, name);
+    g_assert(worker != NULL && worker->desired == BROOD__DESIRED__DESIRED_RUNNING);
     struct child_record *next = child_copy(worker);
     PARAMETERS_MERGE(next->rare, spec, given);
     next->rare->parameters_index = state->index;
     /* The failures of one build say nothing about the next. */
     string_set(&next->rare->worker_failure, NULL);
     next->rare->worker_retries = 0;
-    next->rare->falls_asleep = next->rare->exits_at_once = next->has_run = false;
+    next->rare->exits_at_once = next->has_run = false;
     child_reset_restarts(state, next);
     if (worker->node != NULL)
         child_plan_stop(state, next, STOP_FOR(RELEASE), "its parameters were changed");
-    else if (!child_is_asleep(worker)) child_make_pending(state, next);
+    else child_make_pending(state, next);
     child_store(state, next, "updated");
 }
 

@@ -27,8 +27,8 @@ void worker_start(struct state *state, const char *name, const struct spec *spec
                   uint64_t revision);
 /* Whether the key exists, and one of the given values is not its own. */
 bool worker_parameters_differ(const struct state *state, const char *name, struct parameters given);
-/* Gives an existing worker new values for some of the parameters that `spec` declares, and replaces
- * its process, if it has one. A sleeper stays asleep. */
+/* Gives a worker that has just been requested new values for some of the parameters that `spec`
+ * declares, and replaces its process, if it has one. */
 void worker_change_parameters(struct state *state, const char *name, const Brood__ChildSpec *spec,
                               struct parameters given);
 /* The part of child_store that applies only to workers. */

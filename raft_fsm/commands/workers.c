@@ -127,12 +127,12 @@ bool check_worker_request(const struct state *state, const Brood__WorkerRequest 
 
 static void apply_wake(struct state *state, const Brood__WorkerRequest *command, const char *name)
 {
+    worker_wake(state, command->service, command->key, PARAMETERS_OF(command), WAKE_FOR_REQUEST);
     if (worker_parameters_differ(state, name, PARAMETERS_OF(command))) {
         const struct service_record *service = state_service(state, command->service);
         message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
         worker_change_parameters(state, name, spec, PARAMETERS_OF(command));
     }
-    worker_wake(state, command->service, command->key, PARAMETERS_OF(command), WAKE_FOR_REQUEST);
     if (!command->undelivered || state_child(state, name)->rare->worker_failure != NULL) return;
     struct child_record *next = child_copy(state_child(state, name));
     child_record_incident(state, next, "it keeps exiting before it reads its message");

@@ -77,7 +77,7 @@ START_TEST(a_sleeping_worker_keeps_its_state_and_needs_no_rare_fields)
     ck_assert_str_eq(stored_state_text(worker("c")->stored), "7");
     ck_assert_ptr_null(state_child(state, name_of("c")));
     ck_assert_ptr_null(state_sleeper(state, name_of("c"))->rare);
-    REFUSED(CHILD(name_of("c"), START), CONFLICT);
+    REFUSED(CHILD(name_of("c"), RELOAD), CONFLICT);
     REFUSED(put_child(name_of("d"), "/bin/1"), EXISTS);
 }
 END_TEST
@@ -180,12 +180,25 @@ START_TEST(waking_and_sleeping_do_not_renew_the_restart_budget_of_the_supervisor
 }
 END_TEST
 
+#define WITH_BUILD                                                                                 \
+    ON_DEMAND ",'on_demand':{'max_running':2,'parameters':[{'name':'build','default':'0'}]}"
+
+static Brood__Command *start_with_build(const char *name, int build)
+{
+    Brood__Command *command = CHILD(name, START);
+    Brood__StringEntry *entry = message_new(&brood__string_entry__descriptor);
+    entry->key = g_strdup("build");
+    entry->value = g_strdup_printf("%064d", build);
+    MESSAGE_APPEND(command->child_request, parameters, entry);
+    return command;
+}
+
 static Brood__Command *random_command(GRand *random)
 {
     const char key[] = {(char)g_rand_int_range(random, 'a', 'e'), '\0'}, *name = name_of(key);
     const struct change *change = state_change(state, "web");
     int dice = g_rand_int_range(random, 0, 4);
-    switch (g_rand_int_range(random, 0, 13)) {
+    switch (g_rand_int_range(random, 0, 17)) {
     case 0:
     case 1: return worker_request(key, dice == 0);
     case 2: return web_with(dice, g_rand_boolean(random) ? CANARY : ON_DEMAND);
@@ -206,6 +219,13 @@ static Brood__Command *random_command(GRand *random)
                       dice == 0 ? BROOD__CHILD_STATE__FAILED : BROOD__CHILD_STATE__COMPLETED, true);
     case 8:
     case 9: return assign(state, name, "n1");
+    case 10: return web_with(dice, WITH_BUILD);
+    case 11:
+    case 12: return start_with_build(name, dice);
+    case 13:
+        return dice == 0   ? CHILD(name, REMOVE)
+               : dice == 1 ? CHILD(name, RESTART)
+                           : CHILD(name, START);
     default: return report_idle(key);
     }
 }

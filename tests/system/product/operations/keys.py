@@ -155,6 +155,14 @@ def create_and_delete_a_key(model, dice):
     yield Step(call("delete_unused_data"), None)
 
 
+@operation(Kind.KEYS, "restart", "stop")
+def restart_and_stop_a_key(model, dice):
+    """Its next request wakes it, so nobody may notice."""
+    target = Target(COUNTER, "busy")
+    yield Step(brood("restart", str(target)))
+    yield Step(brood("stop", str(target)), avoids=[str(target)])
+
+
 @operation(Kind.KEYS, "child state set", "child state rm")
 def replace_a_state(model, dice):
     for count in dice.randrange(1000), None:
