@@ -7328,7 +7328,7 @@ components:
         kind: {"type": "string", "enum": ["user", "join", "server_join"], "x-default": "user"}
         rules: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Rule"}, "description": "At least one; none for a join token."}
         ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: the token never expires. For a join token, the default is 24 hours, or one hour for servers. It is shortened to the caller's own expiry."}
-        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The SHA-256 of a random secret of 32 to 256 characters that the client has generated. Default: the server generates the secret."}
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The SHA-256 of a random secret of 32 to 512 characters that the client has generated. Default: the server generates the secret."}
     Tolerance:
       type: "object"
       nullable: true

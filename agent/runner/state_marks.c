@@ -6,6 +6,7 @@
 #include "lib/base/files/directory_mark.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -154,8 +155,8 @@ char *state_marks_find_missing(const struct exec_context *context)
             "data is missing: the %s directory '%s' %s (is a disk not mounted?). The child starts "
             "when the data is back. To use what is there now, run 'brood child move %s %s "
             "--rebind'",
-            place->state != NULL ? "state" : "data", shown, what, context->spec->name,
-            node != NULL ? node : "NODE");
+            place->state != NULL ? "state" : "data", shown, what,
+            advice_word(context->spec->name).text, node != NULL ? node : "NODE");
     }
     return NULL;
 }

@@ -8,6 +8,7 @@
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
 #include "lib/base/each.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include <stdio.h>
@@ -109,11 +110,11 @@ static void show_next_start(const char *name, const Brood__Binding *binding)
     if (binding->rebind)
         printf(
             "%s: stopped; 'brood start %s' starts it and binds it to the data on the target node\n",
-            name, name);
+            name, advice_word(name).text);
     else
         printf("%s: stopped; it stays bound to its data on %s, and 'brood start %s' starts it "
                "there\n",
-               name, text_or(binding->node, ""), name);
+               name, text_or(binding->node, ""), advice_word(name).text);
 }
 
 static void show_service_result(struct api *api, struct pending *pending)

@@ -5,6 +5,7 @@
 #include "cli/resource.h"
 #include "cli/wait/log_tail.h"
 #include "lib/client/call.h"
+#include "lib/model/advice.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -178,7 +179,7 @@ static void mention_earlier_run(struct api *api, const char *name)
     if (event == NULL) return;
     fprintf(stderr,
             "brood: earlier output is on node %s; run 'brood logs %s --epoch %" PRIu64 "'\n",
-            event->node, name, event->epoch);
+            event->node, advice_word(name).text, event->epoch);
 }
 
 /* Turns --run into --epoch. */

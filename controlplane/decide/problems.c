@@ -103,8 +103,9 @@ static void evaluate_strays(struct problem_search *search)
             problem_raise(search->list, PROBLEM_UNEXPECTED_PROCESS, stray->node,
                           "runs '%s', which the recovered state does not place there", stray->name);
         bool is_known = state_child(search->state, stray->name) != NULL;
-        problem_advise(problem, "%sbrood node stop-process %s",
-                       is_known ? "" : "apply its manifest, or run: ", stray->name);
+        problem_advise(
+            problem, "%sbrood node stop-process %s",
+            is_known ? "" : "apply its manifest, or run: ", advice_word(stray->name).text);
     }
 }
 
@@ -269,7 +270,8 @@ static void add_child(struct problem_search *search, const struct child_record *
                        child->name);
     else if (child->state != CHILD(LOST) && !child_is_unplaced(child) &&
              (difference == DRIFT_FAILING || child->state == CHILD(STARTING)))
-        problem_advise(problem, "brood logs %s; brood show %s", child->name, child->name);
+        problem_advise(problem, "brood logs %s; brood show %s", advice_word(child->name).text,
+                       advice_word(child->name).text);
 }
 
 /* Nobody waits for the result of a scheduled run, unlike that of a job that was started by hand.

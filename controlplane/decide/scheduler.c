@@ -2,6 +2,7 @@
 #include "controlplane/decide/spread.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/affinity.h"
@@ -423,7 +424,7 @@ static struct candidate *choose_following(struct scheduler *scheduler, const str
                    REFUSAL_FOLLOWS
                    " '%s' to node '%s', but its data is on node '%s'; move '%s' to the data, or "
                    "run 'brood child move %s --rebind' to start without that data",
-                   target, node, binding->node, target, child->name);
+                   target, node, binding->node, target, advice_word(child->name).text);
         return NULL;
     }
     if (child_bound_node(child) != NULL)
@@ -468,7 +469,7 @@ static void add_data_advice(const struct fit *fit, char *reason, size_t size)
         g_snprintf(reason, size,
                    "it is bound to '%s', but the data of its state directory is on '%s'; run "
                    "'brood child move %s %s --rebind'",
-                   bound, claims->node, name, claims->node);
+                   bound, claims->node, advice_word(name).text, claims->node);
     else if (bound == NULL && claims->taken != NULL && g_hash_table_size(claims->taken) > 0)
         g_strlcat(reason, "; replicas can share a node if the path contains ${BROOD_REPLICA}",
                   size);

@@ -1,6 +1,7 @@
 #include "http/auth/audit.h"
 
 #include "lib/base/log/log.h"
+#include "lib/model/advice.h"
 #include <glib.h>
 #include <pthread.h>
 #include <string.h>
@@ -51,10 +52,14 @@ static GString *begin_line(const struct audit_entry *entry, const char *outcome)
 {
     GString *line = g_string_sized_new(255);
     const Brood__Caller *caller = entry->caller;
+    struct shell_word by = advice_word(caller->name); /* a worker's name may contain spaces */
     const char *const parts[] = {
-        "audit: by=", caller->name, " token=",      caller->token != NULL ? caller->token : "-",
-        " from=",     caller->from, " request_id=", caller->request_id,
-        " outcome=",  outcome,      " method=",     entry->method,
+        "audit: by=",   strchr(caller->name, '/') != NULL ? by.text : caller->name,
+        " token=",      caller->token != NULL ? caller->token : "-",
+        " from=",       caller->from,
+        " request_id=", caller->request_id,
+        " outcome=",    outcome,
+        " method=",     entry->method,
         " path="};
     for (size_t i = 0; i < G_N_ELEMENTS(parts); i++)
         g_string_append(line, parts[i]);

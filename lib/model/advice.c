@@ -9,6 +9,18 @@ static const char *const texts[] = {
 #undef ROW
 };
 
+struct shell_word advice_word(const char *name)
+{
+    struct shell_word word;
+    char *out = word.text;
+    for (size_t i = 0; i < LIMIT_CHILD_NAME_SIZE && name[i] != '\0'; i++) {
+        if (strchr(" !\"#$&'()*;<>?[\\]^`{|}~", name[i]) != NULL) *out++ = '\\';
+        *out++ = name[i];
+    }
+    *out = '\0';
+    return word;
+}
+
 /* This takes a single pass, because a subject may itself contain braces. */
 char *advice_text(enum advice_code code, const char *first, const char *second)
 {
@@ -16,7 +28,9 @@ char *advice_text(enum advice_code code, const char *first, const char *second)
     const char *rest = texts[code];
     for (const char *mark = strchr(rest, '{'); mark != NULL; mark = strchr(rest, '{')) {
         g_string_append_len(text, rest, mark - rest);
-        g_string_append(text, mark[1] == '1' ? first : second);
+        const char *subject = mark[1] == '1' ? first : second;
+        if (strchr(subject, '/') != NULL) g_string_append(text, advice_word(subject).text);
+        else g_string_append(text, subject);
         rest = mark + strlen("{1}");
     }
     g_string_append(text, rest);

@@ -4,6 +4,7 @@
 #define BROOD_MODEL_ADVICE_H
 
 #include "lib/model/fault.h"
+#include "lib/model/limits.h"
 #include "lib/model/schema/api.pb-c.h"
 #include <stdbool.h>
 
@@ -12,6 +13,13 @@ enum advice_code {
 #include "lib/model/advice_codes.h"
 #undef ROW
 };
+
+/* A child's name as one word of a shell command. Operators paste advice into a shell, and a tenant
+ * chooses the key in a worker's name. The text lasts until the end of the statement. */
+struct shell_word {
+    char text[2 * LIMIT_CHILD_NAME_SIZE + 1];
+};
+struct shell_word advice_word(const char *name);
 
 /* The text of a code, with `first` and `second` in place of {1} and {2}. A subject that the text
  * does not use is NULL. */

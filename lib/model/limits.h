@@ -104,8 +104,8 @@
 #define LIMIT_NODE_CREDENTIALS 100000 /* a removed node counts until its certificate expires */
 #define LIMIT_TOKEN_RULES 32          /* each request walks them */
 #define LIMIT_RULE_USERS 32
-#define LIMIT_TOKEN_MIN_BYTES 32 /* of a secret: a shorter one could be brute-forced */
-#define LIMIT_TOKEN_MAX_BYTES 256
+#define LIMIT_TOKEN_MIN_BYTES 32  /* of a secret: a shorter one could be brute-forced */
+#define LIMIT_TOKEN_MAX_BYTES 512 /* that of a worker contains its key */
 #define LIMIT_TOKEN_TTL_MS (INT64_C(36500) * 86400000)
 #define LIMIT_JOIN_TTL_MS (INT64_C(365) * 86400000) /* for the template of an autoscaling group */
 #define LIMIT_BACKDATED_MS 300000 /* how long before its issue a certificate may become valid */

@@ -180,7 +180,8 @@ static void evaluate_running(struct evaluation *evaluation, const struct child_r
     } else if (stays_down(child)) {
         evaluation_find(evaluation, OUTCOME(CONFLICT), 0,
                         "%s is %s; run 'brood start %s' to start it", child->name,
-                        child->node == NULL ? "stopped" : "being stopped", child->name);
+                        child->node == NULL ? "stopped" : "being stopped",
+                        advice_word(child->name).text);
     } else if (child->spec->scheduled && goal != GOAL_MOVED) {
         return; /* its schedule is what runs */
     } else if (child->prefetch != NULL && goal != GOAL_READY) {

@@ -59,9 +59,9 @@ def check_bad_tokens(cluster, server):
     for header, words in (
         (None, "no token"),
         (f"Bearer {good[:-1]}", "unknown token"),
-        (f"Bearer {good[:9]}", "32 to 256"),
+        (f"Bearer {good[:9]}", "32 to 512"),
         (f"Bearer {good[::-1]}", "unknown token"),
-        (f"Bearer {good * 40}", "32 to 256"),
+        (f"Bearer {good * 40}", "32 to 512"),
         (f"Bearer {good} {good}", "only letters"),
         (f"Basic {good}", "Bearer TOKEN"),
         ("Bearer", "Bearer TOKEN"),
