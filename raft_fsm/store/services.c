@@ -11,6 +11,7 @@
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/stranded_keys.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
@@ -288,7 +289,9 @@ bool replica_leaves_with_node(const struct child_record *child)
 
 bool worker_is_in_transit(const struct child_record *child)
 {
-    return child->is_worker && !child_is_unplaced(child) &&
+    bool has_failed = child->rare->streak > 0 || child->rare->worker_failure != NULL;
+    bool restarts = has_failed && child->state != BROOD__CHILD_STATE__STOPPING;
+    return child->is_worker && !child_is_unplaced(child) && !restarts &&
            (child->state == BROOD__CHILD_STATE__PENDING ||
             child->state == BROOD__CHILD_STATE__STARTING ||
             child->state == BROOD__CHILD_STATE__STOPPING);
@@ -335,6 +338,18 @@ static Brood__Service__State summarise(const Brood__Service *shown, const struct
     return shown->ready < shown->count ? SERVICE_STATE(DEGRADED) : SERVICE_STATE(READY);
 }
 
+/* The counts of an on-demand service cover only the workers that are awake. */
+static Brood__Service__State consider_sleepers(const struct state *state,
+                                               const struct service_record *service,
+                                               Brood__Service__State of_awake)
+{
+    if (of_awake != SERVICE_STATE(READY)) return of_awake;
+    if (service_total_failure(state, service->name, state->steady_ms) != NULL)
+        return SERVICE_STATE(DOWN);
+    g_autoptr(GPtrArray) stranded = service_stranded_keys(state, service);
+    return stranded->len > 0 ? SERVICE_STATE(DEGRADED) : of_awake;
+}
+
 static struct service_counts single_counts(const struct child_record *child)
 {
     bool is_behind = child->prefetch != NULL;
@@ -379,9 +394,7 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     MESSAGE_SET(shown, state,
                 summarise(shown, change, workload->stopped, spec_is_job(workload->newest.spec),
                           counts.unknown > 0));
-    if (shown->on_demand && shown->state == SERVICE_STATE(READY) &&
-        service_total_failure(state, workload->name, state->steady_ms) != NULL)
-        shown->state = SERVICE_STATE(DOWN);
+    if (shown->on_demand) shown->state = consider_sleepers(state, workload->service, shown->state);
     return shown;
 }
 

@@ -75,7 +75,7 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster):
     while cursor is not None:
         page = cluster.api("GET", f"/v1/services/{SERVICE}/workers?limit=1{cursor}")
         listed += [each["name"] for each in page["items"]]
-        cursor = page["next"] and "&cursor=" + page["next"]
+        cursor = page["next_cursor"] and "&cursor=" + page["next_cursor"]
     assert listed == sorted(names.values(), key=str.encode)
     assert all(call(cluster, key)["starts"] == 2 for key in KEYS)
 
@@ -102,6 +102,7 @@ def test_a_drain_a_removal_and_the_status_report_a_sleeper_that_cannot_wake(clus
     assert f"{name} cannot wake" in brood(cluster, "node", "drain", "n2", exits=5)
     assert name in cluster.problems("error")["data_unavailable"]
     brood(cluster, "status", name, exits=1)
+    assert cluster.api("GET", f"/v1/services/{SERVICE}")["state"] == "degraded"
     brood(cluster, "node", "uncordon", "n2")
     assert cluster.problems("error") == {}
 
