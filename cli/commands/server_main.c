@@ -16,9 +16,15 @@
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/descriptor_table.h"
 #include "lib/base/log/log.h"
+#include "lib/base/proc/kernel_files.h"
 #include "lib/libbrood/brood.h"
 #include <config.h> /* configure's */
+#include <fcntl.h>
 #include <malloc.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define RAFT_NICE (-5) /* three times the share of an ordinary process */
 
 /* Instead of an exit code: the server starts again, under a new id. */
 enum { START_AGAIN = -1 };
@@ -171,6 +177,22 @@ static bool open_http(struct run *run, GError **error)
     return run->http != NULL;
 }
 
+/* A leader sends heartbeats only between two turns of its loop. When hundreds of children on its
+ * machine start or stop, an equal share of the processors stretches a turn of a few milliseconds
+ * beyond the election timeout. This needs privileges; systemd's unit has a cgroup instead.
+ *
+ * It applies to the calling thread and those that it starts later. */
+static void raise_priority(void)
+{
+    if (getpriority(PRIO_PROCESS, 0) != 0) return; /* the operator has chosen one */
+    if (setpriority(PRIO_PROCESS, 0, RAFT_NICE) != 0) return;
+    /* The kernel may share the processors between sessions first, and each child has its own. A
+     * session that is not ours, such as a shell's, is left alone. */
+    if (getsid(0) != getpid()) return;
+    g_autofree char *text = g_strdup_printf("%d", RAFT_NICE);
+    kernel_file_write(AT_FDCWD, "/proc/self/autogroup", text);
+}
+
 static bool start_raft(struct run *run, GError **error)
 {
     const Brood__ServerSelf *self = run->identity->self;
@@ -181,6 +203,7 @@ static bool start_raft(struct run *run, GError **error)
     }
     g_autofree char *cluster = bootstrap_cluster_name(self);
     run->options.peers.era_id = self->era_id;
+    raise_priority();
     if (!server_start(run->server, first, self->n_members, cluster, error)) return false;
     return server_identity_set_initialised(run->identity, error);
 }

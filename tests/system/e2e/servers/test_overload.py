@@ -1,7 +1,10 @@
 """One client exhausts a resource of a server. tests/system/overload floods every route."""
 
 import contextlib
+import os
+import pathlib
 import socket
+import subprocess
 import time
 
 import pytest
@@ -85,3 +88,18 @@ def test_a_leader_whose_http_thread_is_stalled_does_not_blame_its_nodes(cluster)
         time.sleep(0.6 * cluster.lease_ms / 1000)  # a node is silent after half its lease
     cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
     assert "silent" not in [event["state"] for event in cluster.events(index, "topic=node")]
+
+
+@pytest.mark.root
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_a_server_has_priority_over_the_children_of_its_machine(cluster):
+    """Otherwise hundreds of children that stop at once can cause an election."""
+    if os.getpriority(os.PRIO_PROCESS, 0) != 0:
+        pytest.skip("the server keeps the priority of the tests")
+    if subprocess.run(["nice", "-n", "-1", "nice"], capture_output=True, check=True).stderr:
+        pytest.skip("priorities cannot be raised here")
+    server = cluster.pid("server-1")
+    assert os.getpriority(os.PRIO_PROCESS, server) < 0
+    autogroup = pathlib.Path(f"/proc/{server}/autogroup")
+    if autogroup.exists():
+        assert int(autogroup.read_text().split()[-1]) < 0
