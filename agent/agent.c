@@ -279,13 +279,6 @@ static bool runs_child(const char *name, uint64_t epoch, void *data)
     return status != NULL && status->epoch == epoch && status->state == BROOD__CHILD_STATE__RUNNING;
 }
 
-static bool has_calls(const char *name, void *data)
-{
-    const struct agent *agent = data;
-    if (exposure_has_requests(agent->exposure, name)) return true;
-    return channel_has_calls(agent->channels, name);
-}
-
 static void record_use(const char *name, void *data)
 {
     struct agent *agent = data;
@@ -293,9 +286,10 @@ static void record_use(const char *name, void *data)
     eviction_record_request(agent->eviction, name);
 }
 
-static uint64_t unused_since_ms(const char *name, void *agent)
+static uint64_t unused_since_ms(const char *name, void *data)
 {
-    return agent_unused_since_ms(agent, name);
+    const struct agent *agent = data;
+    return manager_unused_since_ms(agent->manager, name, clock_boot_ms());
 }
 
 static bool begin_sleep(const char *name, void *agent)
@@ -403,7 +397,6 @@ static void open_timers(struct agent *agent)
     deadline_open(&agent->timer, &agent->loop, on_deadline, agent);
     deadline_open(&agent->leave_limit, &agent->loop, agent_on_leave_limit, agent);
     deadline_open(&agent->exit_soon, &agent->loop, on_exit_soon, agent);
-    deadline_open(&agent->idle_sweep, &agent->loop, agent_sweep_idle, agent);
     deadline_open(&agent->save_again, &agent->loop, agent_save_again, agent);
     deadline_open(&agent->measurement.next, &agent->loop, begin_measurement, agent);
     stop_signal_open(&agent->loop, on_stop_signal, agent);
@@ -490,9 +483,8 @@ static void open_channels(struct agent *agent)
                                     &(struct eviction_hooks){agent, unused_since_ms, begin_sleep});
     agent->exposure =
         exposure_open(&agent->loop, agent->options->name, agent->manager, record_use, agent);
-    agent->handoffs =
-        handoffs_open(&agent->loop, agent->channels, agent->states, agent->exposure, agent->manager,
-                      feed_event, agent_declines_sleep, agent_postpone_sleep, agent);
+    agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->manager,
+                                    feed_event, agent);
 }
 
 static void open_checks(struct agent *agent)
@@ -601,7 +593,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     open_timers(agent);
     manager_effects_open(&agent->effects);
     agent->manager = manager_new();
-    manager_set_calls_query(agent->manager, has_calls, agent);
+    manager_set_queries(agent->manager,
+                        &(struct manager_queries){agent_query_calls, agent_query_use, agent});
     agent->reports = reports_new();
     agent->starts = starts_new(agent, agent_finish_turn);
     agent->data_watch =
@@ -616,7 +609,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (options->warden_argv != NULL) runner_request_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
     agent->owner_changes = job_pool_open(&agent->loop, 1);
-    agent->execs = exec_sessions_open(&agent->loop, agent->manager, agent->launch);
+    agent->execs =
+        exec_sessions_open(&agent->loop, agent->manager, agent->launch, record_use, agent);
     open_channels(agent);
     open_artifacts(agent);
     if (!check_warden(error)) return false;
@@ -682,7 +676,6 @@ void agent_close(struct agent *agent)
     deadline_close(&agent->timer);
     deadline_close(&agent->leave_limit);
     deadline_close(&agent->exit_soon);
-    deadline_close(&agent->idle_sweep);
     deadline_close(&agent->save_again);
     deadline_close(&agent->measurement.next);
     stop_signal_close();
@@ -697,6 +690,7 @@ void agent_close(struct agent *agent)
     starts_free(agent->starts);
     if (agent->unsaved != NULL) g_hash_table_unref(agent->unsaved);
     if (agent->worker_uses != NULL) g_hash_table_unref(agent->worker_uses);
+    if (agent->silences != NULL) g_hash_table_unref(agent->silences);
     store_close(agent->store);
     g_free(agent->pid_file);
 }

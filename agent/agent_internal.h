@@ -74,9 +74,9 @@ struct agent {
     struct deadline timer;       /* of the manager */
     struct deadline leave_limit; /* for the children to stop */
     struct deadline exit_soon;
-    GHashTable *worker_uses; /* name → struct worker_use (idle.c) */
-    struct deadline idle_sweep;
-    bool sweeps_idle;                    /* idle_sweep is set */
+    GHashTable *worker_uses;             /* name → struct other_use (idle.c) */
+    GHashTable *silences;                /* the last result of listeners_silence_ms, or NULL */
+    uint64_t silences_ms;                /* when that was obtained */
     struct deadline save_again;          /* while there are unsaved records */
     struct warden_lease inherited_lease; /* from the previous agent; all zero: none */
     struct warden_watchdog watchdog;     /* all zero: the warden has not reported it */
@@ -129,8 +129,6 @@ void agent_forget_record(struct agent *agent, const char *name);
 /* These queue the status of one child, or of all, for the servers. */
 void agent_report(struct agent *agent, const char *name);
 void agent_report_all(struct agent *agent);
-/* Reports the status of a running worker with `idle` set. */
-void agent_report_idle(struct agent *agent, const Brood__ChildStatus *status);
 /* Reports that a disowned epoch is dead, or else that it cannot be killed. After a recovery from an
  * older copy, the leader waits for its death before it starts the child elsewhere. */
 void agent_report_unwanted(struct agent *agent, const char *name, uint64_t epoch, bool dead);
@@ -138,27 +136,22 @@ void agent_report_unwanted(struct agent *agent, const char *name, uint64_t epoch
 void agent_save_again(void *agent);
 
 /* idle.c */
-/* Starts the search for idle workers, which repeats for as long as the node has any workers. */
-void agent_watch_idle(struct agent *agent);
-/* The callback of idle_sweep. */
-void agent_sweep_idle(void *agent);
-/* Records that a worker is being used, which keeps it awake for its idle_ms unless the agent has
- * already agreed to stop it. Ignores any other name. */
+/* Records that a worker is being used, which keeps it awake for its idle_ms unless it is
+ * already being stopped. Ignores any other name. */
 void agent_record_use(struct agent *agent, const char *name);
-/* Since when the worker has been unused (clock_boot_ms); UINT64_MAX if it cannot sleep now. */
-uint64_t agent_unused_since_ms(struct agent *agent, const char *name);
-/* Begins an idle stop now, regardless of idle_ms. Returns false if it has not begun. */
-bool agent_begin_sleep(struct agent *agent, const char *name);
 /* agent_http_hooks.keep_awake. */
 bool agent_keep_awake(const char *name, uint64_t epoch, void *agent);
-/* Suspends the idle reports of a worker whose process has left a hand-off unanswered. */
-void agent_postpone_sleep(const char *name, void *agent);
-/* Whether the worker is in use, or has been used since it was reported as idle. */
-bool agent_declines_sleep(const char *name, void *agent);
+/* The manager_queries. */
+struct worker_use agent_query_use(const char *name, void *agent);
+struct child_calls agent_query_calls(const char *name, void *agent);
 
 /* effects.c */
 /* Passes an event to the manager, carries out the resulting effects, and finishes the turn. */
 void agent_feed(struct agent *agent, const struct manager_event *event);
+/* Begins an idle stop of a worker now, regardless of its idle_ms. Returns false if
+ * manager_unused_since_ms forbids that. The stop may still be cancelled, and the worker then counts
+ * as used. Must not be called while effects are being carried out. */
+bool agent_begin_sleep(struct agent *agent, const char *name);
 /* Sends a batch of starts if one is due, passes failed starts to the manager, and sets its timer.
  */
 void agent_finish_turn(struct agent *agent);

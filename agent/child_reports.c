@@ -11,6 +11,7 @@
 #define STARTING_REPORT_MS 20
 #define BURST_REPORT_MS 50
 #define WAKING_REPORT_MS 250
+#define SLEEP_REPORT_MS 250
 
 /* Report the end of an epoch only after it is on disk. The leader may place the child elsewhere
  * immediately, and with the old record the next agent would start it here too. */
@@ -69,9 +70,13 @@ static uint64_t pace_exposed_report(struct agent *agent)
 
 /* Each report causes a write on every server. A report therefore waits briefly for the result of
  * this start, or for the other starts of a burst. The last starts of a burst see no backlog and do
- * not wait. A worker that is soon ready is reported only then. */
+ * not wait. A worker that is soon ready is reported only then, and one that falls asleep only at
+ * its end. */
 static uint64_t choose_report_wait_ms(struct agent *agent, const Brood__ChildStatus *status)
 {
+    if (status->state == BROOD__CHILD_STATE__STOPPING &&
+        manager_falls_asleep(agent->manager, status->name))
+        return SLEEP_REPORT_MS;
     bool starting = status->state == BROOD__CHILD_STATE__STARTING;
     if (!starting && status->state != BROOD__CHILD_STATE__RUNNING) return 0;
     const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
@@ -101,14 +106,6 @@ void agent_report(struct agent *agent, const char *name)
               status->reason != NULL ? status->reason : "");
     put_recorded_report(agent, status);
     session_report(agent->session, choose_report_wait_ms(agent, status));
-}
-
-void agent_report_idle(struct agent *agent, const Brood__ChildStatus *status)
-{
-    Brood__ChildStatus idle = *status;
-    idle.has_idle = idle.idle = true;
-    put_recorded_report(agent, &idle);
-    session_report(agent->session, 0);
 }
 
 void agent_report_unwanted(struct agent *agent, const char *name, uint64_t epoch, bool dead)

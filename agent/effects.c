@@ -120,7 +120,6 @@ static void carry_out_forget(struct agent *agent, const char *name, uint64_t epo
 static void carry_out_report(struct agent *agent, const char *name)
 {
     const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
-    if (assignment != NULL && assignment->key != NULL) agent_watch_idle(agent);
     if (assignment != NULL && assignment->key != NULL) eviction_review_memory(agent->eviction);
     agent_report(agent, name);
 }
@@ -136,6 +135,7 @@ static void carry_out(struct agent *agent, const struct manager_effect *effect,
     case EFFECT_EXTEND: carry_out_extend(agent, effect); break;
     case EFFECT_SIGNAL: carry_out_signal(agent, effect); break;
     case EFFECT_RUNNER_REQUEST: carry_out_runner_request(agent, effect); break;
+    case EFFECT_BUSY_CHECK: child_checks_ask_busy(agent->checks, effect->name); break;
     case EFFECT_HANDOFF_REQUEST: handoffs_request_state(agent->handoffs, effect); break;
     case EFFECT_CONFLICT_REQUEST: handoffs_resolve_conflict(agent->handoffs, effect); break;
     case EFFECT_CONFLICT_DELIVER: handoffs_deliver_conflict(agent->handoffs, effect); break;
@@ -211,6 +211,12 @@ void agent_feed(struct agent *agent, const struct manager_event *event)
     if (agent->warden_lost) return; /* left to the next agent */
     feed_one(agent, event);
     agent_finish_turn(agent);
+}
+
+bool agent_begin_sleep(struct agent *agent, const char *name)
+{
+    agent_feed(agent, &(struct manager_event){.kind = EVENT_SLEEP, .name = name});
+    return manager_falls_asleep(agent->manager, name);
 }
 
 /* ---------------------------------------------------------------- the previous agent's children */

@@ -56,7 +56,8 @@ agent_libagent_a_SOURCES = \
 	agent/decide/manager/manager_child.c agent/decide/manager/manager_child.h \
 	agent/decide/manager/manager_decisions.c \
 	agent/decide/manager/manager_effects.c \
-	agent/decide/manager/manager_handoff.c \
+	agent/decide/manager/manager_conflict.c agent/decide/manager/manager_sleep.c \
+	agent/decide/manager/manager_stop.c \
 	agent/decide/manager/manager_order.c \
 	agent/decide/manager/manager_internal.h \
 	agent/decide/manager/manager_life.c agent/decide/manager/manager_life.h \

@@ -4947,8 +4947,9 @@ components:
         fetch: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}, "description": "The artifacts of the next revision. They are fetched while this one keeps running."}
         fetch_index: {"type": "integer", "format": "int64", "nullable": true}
         keep: {"type": "array", "items": {"type": "string"}, "description": "Artifact directories that the child may return to."}
-        handoff: {"type": "integer", "format": "int64", "nullable": true, "description": "When this number changes, the agent requests the process's state. With DOWN it equals the epoch, and the stop follows."}
-        handoff_cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown", null], "nullable": true}
+        stop_cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown", null], "nullable": true, "description": "With DOWN: the process hands off its state first. With UP: the cause of the offered stop."}
+        offer_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With UP: identifies a stop that the agent carries out unless the child declines it."}
+        stays_awake: {"type": "boolean", "nullable": true, "description": "A rollout watches this worker, so the agent does not put it to sleep."}
         conflict_state:
           type: "object"
           description: "To be passed to the process once, before any further call."
@@ -5028,6 +5029,16 @@ components:
       required: ["key"]
       properties:
         key: {"type": "string", "description": "Send it as `Authorization: Session KEY`, together with the cookie."}
+    BusyCheck:
+      type: "object"
+      nullable: true
+      description: "Runs before an unused worker is put to sleep. If it passes, the worker stays awake."
+      additionalProperties: false
+      properties:
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "The port of an HTTP check, as in `health`. A status from 200 to 299 passes."}
+        path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "Instead of `port`: a command, which passes by exiting with 0."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 5000, "description": "The timeout of the check."}
     CertificateRequest:
       type: "object"
       required: ["csr"]
@@ -5158,7 +5169,7 @@ components:
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
-        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 5000, "description": "The time for calls to finish in a planned stop, and then again for the hand-off. 0 disables hand-offs."}
+        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent", "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job."}
         success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Successful exit codes besides 0."}
@@ -5232,14 +5243,16 @@ components:
         fetch_error: {"type": "string"}
         handoff:
           type: "object"
-          description: "A child's response to the request for its state, before a planned stop."
+          description: "The result of a hand-off, of an offered stop, or of an attempt to put a worker to sleep."
           properties:
             index: {"type": "integer", "format": "int64"}
             kind: {"type": "string", "enum": ["restart", "resume", "ignore", "nothing", "unused"], "x-default": "nothing"}
             state: {"type": "string"}
             reason: {"type": "string"}
             unanswered: {"type": "boolean"}
-            in_use: {"type": "boolean"}
+            cancelled: {"type": "boolean"}
+            cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown"]}
+            at: {"type": "string", "format": "date-time"}
         conflict_delivered: {"type": "integer", "format": "int64"}
         conflict:
           type: "object"
@@ -5250,7 +5263,9 @@ components:
             state: {"type": "string"}
             reason: {"type": "string"}
             unanswered: {"type": "boolean"}
-            in_use: {"type": "boolean"}
+            cancelled: {"type": "boolean"}
+            cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown"]}
+            at: {"type": "string", "format": "date-time"}
         last_failure: {"type": "string", "nullable": true, "description": "While the child is starting again: how its previous process ended."}
         stop_error: {"type": "string"}
         stop_failure: {"type": "string"}
@@ -5301,7 +5316,6 @@ components:
               remote: {"type": "boolean", "nullable": true}
         keeps_files: {"type": "boolean"}
         awaits_dependents: {"type": "boolean", "description": "Its stop is waiting until the children that depend on it have stopped."}
-        idle: {"type": "boolean", "description": "A worker has not been used for its `idle_ms`. The agent repeats this after each further period."}
     ChildUsage:
       type: "object"
       required: ["name", "node", "source", "at", "cpu_millis", "memory_bytes", "processes", "cpu_ms", "read_bytes", "written_bytes", "throttled_ms", "cpu_limit_millis", "memory_limit_bytes", "history"]
@@ -5906,7 +5920,7 @@ components:
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
-        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The time for calls to finish in a planned stop, and then again for the hand-off. 0 disables hand-offs."}
+        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job."}
         success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Successful exit codes besides 0."}
@@ -6169,6 +6183,7 @@ components:
         parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/KeyParameter"}, "description": "The values that each key can set."}
         key_pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker sleeps after this time without use. 0 disables this."}
+        busy: {"$ref": "#/components/schemas/BusyCheck"}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 0, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
@@ -6916,6 +6931,16 @@ components:
         jitter: {"type": "number", "minimum": 0, "maximum": 1, "description": "The fraction by which a delay varies randomly."}
         reset_after_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Running this long resets the delay."}
         min_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The minimum delay before every restart, including the first."}
+    StoredBusyCheck:
+      type: "object"
+      nullable: true
+      description: "Runs before an unused worker is put to sleep. If it passes, the worker stays awake."
+      required: ["port", "path", "command", "timeout_ms"]
+      properties:
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "The port of an HTTP check, as in `health`. A status from 200 to 299 passes."}
+        path: {"type": "string", "description": "The path of the HTTP request."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "Instead of `port`: a command, which passes by exiting with 0."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The timeout of the check."}
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
@@ -6942,7 +6967,7 @@ components:
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
-        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The time for calls to finish in a planned stop, and then again for the hand-off. 0 disables hand-offs."}
+        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job."}
         success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Successful exit codes besides 0."}
@@ -7060,12 +7085,13 @@ components:
       type: "object"
       nullable: true
       description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
-      required: ["auto_create", "parameters", "key_pattern", "idle_ms", "wait_for_sleep_ms", "expire_ms", "max_running", "max_workers", "max_state_bytes"]
+      required: ["auto_create", "parameters", "key_pattern", "idle_ms", "busy", "wait_for_sleep_ms", "expire_ms", "max_running", "max_workers", "max_state_bytes"]
       properties:
         auto_create: {"type": "boolean", "description": "If false, calls and the proxy get 404 for an unknown key, and only a `PUT` creates it."}
         parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredKeyParameter"}, "description": "The values that each key can set."}
         key_pattern: {"type": "string", "maxLength": 200, "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker sleeps after this time without use. 0 disables this."}
+        busy: {"$ref": "#/components/schemas/StoredBusyCheck"}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}

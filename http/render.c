@@ -10,6 +10,7 @@
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/release_views.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
@@ -274,11 +275,11 @@ static char *encode_child(const struct child_record *child, const struct node_re
     message.n_tried_nodes = child->rare->n_tried_nodes;
     message.n_groups = groups->len;
     message.groups = (char **)groups->pdata;
-    if (child->rare->handoff_index != 0) message.handoff = (char *)"asked";
+    if (child_owes_handoff(child)) message.handoff = (char *)"asked";
     message.key = (char *)child_key(child);
     MESSAGE_BORROW(&message, parameters, child->rare);
     message.handoff_reason = child->rare->handoff_error;
-    MESSAGE_SET(&message, move_waits, child->assigned->move_waits);
+    MESSAGE_SET(&message, move_waits, child_move_waits(child));
     message.move_waits_for = child->assigned->move_waits_for;
     if (child->assigned->reload_index != 0) message.reload = &reload;
     message.binding = fill_binding(child, &binding);
@@ -345,6 +346,7 @@ char *render_worker(const struct state *state, const struct child_record *child)
     message.asleep = child_is_asleep(child);
     message.state = child->state;
     const char *reason = message.asleep ? child->rare->worker_failure : child->reason;
+    if (reason == NULL) reason = child->rare->incident;
     if (reason != NULL) message.reason = (char *)reason;
     message.node = (char *)(child->node != NULL ? child->node : child->previous_node);
     if (node != NULL) {

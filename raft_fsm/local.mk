@@ -119,6 +119,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/memory.c raft_fsm/store/memory.h \
 	raft_fsm/store/name_set.c raft_fsm/store/name_set.h \
 	raft_fsm/store/penalties.c raft_fsm/store/penalties.h \
+	raft_fsm/store/planned_stop.c raft_fsm/store/planned_stop.h \
 	raft_fsm/store/placement_warnings.c raft_fsm/store/placement_warnings.h \
 	raft_fsm/store/record_ref.h \
 	raft_fsm/store/records.c raft_fsm/store/records.h \

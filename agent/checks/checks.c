@@ -53,6 +53,9 @@ struct subject {
     bool request_is_old;                   /* its spec may have another command now */
     bool owns_port;                        /* the child itself is known to listen there */
     struct process_owner process_owner;
+    /* A busy check may run beside a health check, so it is a subject of its own. */
+    struct subject *busy; /* that of this process, or NULL */
+    bool is_busy_check;
 };
 
 static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
@@ -97,6 +100,7 @@ static void cancel_probe(struct subject *subject)
 static void subject_free(void *data)
 {
     struct subject *subject = data;
+    if (subject->busy != NULL) subject_free(subject->busy);
     set_deadline(subject, UINT64_MAX);
     cancel_probe(subject);
     forget_request(subject);
@@ -218,6 +222,12 @@ static void on_probe_done(bool good, const char *why, void *data)
     struct subject *subject = data;
     subject->probe = NULL;
     subject->command = NULL;
+    if (subject->is_busy_check) {
+        struct warden_identity identity = subject->identity;
+        feed(subject->checks, &identity,
+             (struct manager_event){.kind = EVENT_BUSY_RESULT, .is_busy = good});
+        return;
+    }
     subject->owns_port = good;
     g_autofree char *shown = g_strdup(why);
     mask_secrets(subject, shown);
@@ -392,6 +402,39 @@ static void begin_probe(struct subject *subject)
         .header_count = readiness ? ready->n_headers : health->n_headers,
         .status = readiness ? ready->status : health->status,
         .child = checks_owner ? &subject->process_owner : NULL,
+        .owners = checks->owners,
+        .limit_ms = subject->policy.probe_limit_ms,
+    };
+    subject->probe = probe_begin(checks->loop, &options, on_probe_done, subject);
+}
+
+void child_checks_ask_busy(struct child_checks *checks, const char *name)
+{
+    struct manager_watched watched = checks->hooks.watched(name, checks->hooks.data);
+    struct subject *owner = g_hash_table_lookup(checks->subjects, name);
+    if (owner == NULL || watched.watch == WATCH_NOTHING) return; /* the process has ended */
+    const Brood__ChildSpec *spec = watched.assignment->spec;
+    const Brood__BusyCheck *busy = spec->on_demand->busy;
+    g_clear_pointer(&owner->busy, subject_free);
+    struct subject *subject = g_new(struct subject, 1);
+    *subject = (struct subject){.checks = checks,
+                                .identity = owner->identity,
+                                .deadline_ms = UINT64_MAX,
+                                .policy.probe_limit_ms = (uint64_t)busy->timeout_ms,
+                                .is_busy_check = true};
+    subject->process_owner = process_owner_of(subject, &watched);
+    owner->busy = subject;
+    if (busy->port == NULL) {
+        begin_command(subject, &watched, busy->command, busy->n_command);
+        return;
+    }
+    uint32_t port = port_of(&watched, busy->port);
+    struct probe_options options = {
+        .address = checks->address,
+        .port = port,
+        .scope = scope_of(&watched, port),
+        .path = busy->path,
+        .child = spec->may_run_twice ? NULL : &subject->process_owner,
         .owners = checks->owners,
         .limit_ms = subject->policy.probe_limit_ms,
     };

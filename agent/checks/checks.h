@@ -27,6 +27,8 @@ void child_checks_set_address(struct child_checks *checks, const char *address);
 void child_checks_set_cgroup(struct child_checks *checks, const char *path);
 /* Carries out EFFECT_CHECK: the checks that apply to this child have changed. */
 void child_checks_update(struct child_checks *checks, const char *name);
+/* Carries out EFFECT_BUSY_CHECK. */
+void child_checks_ask_busy(struct child_checks *checks, const char *name);
 /* Takes ownership of a process's NOTIFY_SOCKET. */
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket);

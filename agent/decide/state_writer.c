@@ -117,6 +117,11 @@ bool state_writer_is_loaded(const struct state_writer *writer)
     return writer->committed != NULL;
 }
 
+bool state_writer_is_from_reply(const struct state_writer *writer)
+{
+    return writer->committed != NULL && writer->committed->from_reply;
+}
+
 const char *state_writer_text(const struct state_writer *writer)
 {
     const char *text = stored_state_text(writer->queued.change);

@@ -41,6 +41,8 @@ void state_writer_free(struct state_writer *writer);
 /* Sets the committed state, unless it is already known. Copies `stored`. */
 void state_writer_load(struct state_writer *writer, const Brood__StoredState *stored);
 bool state_writer_is_loaded(const struct state_writer *writer);
+/* Whether the committed state is known, and was stored with a reply. */
+bool state_writer_is_from_reply(const struct state_writer *writer);
 /* The state with all pending changes, as JSON. Borrowed; NULL if there is none or it is unknown. */
 const char *state_writer_text(const struct state_writer *writer);
 /* Likewise the time of the alarm, in ms since 1970; 0: none. */

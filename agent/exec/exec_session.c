@@ -26,6 +26,8 @@ struct exec_sessions {
     char *cgroup;              /* NULL: there are none */
     bool is_cgroup_known;
     GHashTable *counts; /* a child's name → the number of its sessions */
+    void (*used)(const char *name, void *data);
+    void *data;
 };
 
 struct query {
@@ -240,6 +242,7 @@ static void count_session(const struct exec_session *session, int change)
     int count = GPOINTER_TO_INT(g_hash_table_lookup(counts, session->name)) + change;
     if (count == 0) g_hash_table_remove(counts, session->name);
     else g_hash_table_insert(counts, g_strdup(session->name), GINT_TO_POINTER(count));
+    session->sessions->used(session->name, session->sessions->data);
 }
 
 struct exec_session *exec_session_open(struct exec_sessions *sessions,
@@ -295,10 +298,12 @@ void exec_session_free(struct exec_session *session)
 /* ---------------------------------------------------------------- all sessions */
 
 struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *manager,
-                                         struct launch *launch)
+                                         struct launch *launch,
+                                         void (*used)(const char *name, void *data), void *data)
 {
     struct exec_sessions *sessions = g_new(struct exec_sessions, 1);
-    *sessions = (struct exec_sessions){.loop = loop, .manager = manager, .launch = launch};
+    *sessions = (struct exec_sessions){
+        .loop = loop, .manager = manager, .launch = launch, .used = used, .data = data};
     sessions->accounts = job_pool_open(loop, ACCOUNT_LOOKUP_THREADS);
     sessions->counts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return sessions;

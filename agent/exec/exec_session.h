@@ -14,9 +14,10 @@
 
 /* What the sessions of a node share. */
 struct exec_sessions;
-/* Borrows the arguments. */
+/* Borrows the arguments. Calls `used` when a child's session begins or ends. */
 struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *manager,
-                                         struct launch *launch);
+                                         struct launch *launch,
+                                         void (*used)(const char *name, void *data), void *data);
 /* All sessions must have been freed. Accepts NULL. */
 void exec_sessions_close(struct exec_sessions *sessions);
 /* As child_checks_set_cgroup. No session is accepted before this call. */

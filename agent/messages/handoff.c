@@ -1,23 +1,18 @@
 #include "agent/messages/handoff.h"
-#include "agent/exposure.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <string.h>
 
-#define POLL_MAX_MS 20 /* between polls for the end of the calls */
+#define POLL_MAX_MS 20 /* between polls for the delivery of the stored state */
 
 struct handoffs {
     struct channels *channels;
     struct states *states;
-    struct exposed_ports *exposure;
     const struct manager *manager;
     void (*feed)(const struct manager_event *event, void *data);
-    bool (*declines_sleep)(const char *name, void *data);
-    void (*timed_out)(const char *name, void *data);
     void *data;
     GPtrArray *requests;   /* struct handoff_request */
     struct deadline timer; /* at the earliest due_ms of these */
@@ -29,19 +24,18 @@ struct handoff_request {
     char *name;
     uint64_t epoch;
     uint32_t incarnation;
-    uint64_t index;             /* of the request, or of the state */
+    uint64_t index;             /* of the state to deliver */
     char *state;                /* to deliver; NULL: the state is requested */
     bool conflicts;             /* requested because the child was replaced */
     bool over;                  /* finished: to be freed */
     struct channel_call *call;  /* NULL: refused, or written */
     enum channel_outcome begun; /* the reason for a refusal */
     uint64_t due_ms;            /* when to call advance */
-    uint64_t limit_ms;          /* for the calls to end */
     uint64_t began_ms;
     bool is_unsent;
     Brood__HandoffResponse__Kind response; /* while its state is being committed */
     struct commit_wait commit;
-    bool asks_child; /* false in the idle stop of a worker without a hand-off */
+    bool timed_out;
     bool may_cancel; /* the stop is cancelled if the hand-off fails */
     Brood__PlannedStop__Cause cause;
     uint64_t within_ms;
@@ -123,7 +117,6 @@ static const char *const responses[] = {"restart", "resume", "ignore", NULL};
 
 static void feed_response(struct handoff_request *request, Brood__HandoffResponse *response)
 {
-    response->index = request->index;
     request->over = true;
     request->due_ms = clock_boot_ms(); /* to be freed */
     g_message("handoff name=%s epoch=%" PRIu64 " response=%d reason=%s", request->name,
@@ -134,7 +127,8 @@ static void feed_response(struct handoff_request *request, Brood__HandoffRespons
                                   .name = request->name,
                                   .epoch = request->epoch,
                                   .incarnation = request->incarnation,
-                                  .response = response};
+                                  .response = response,
+                                  .timed_out = request->timed_out};
     request->handoffs->feed(&event, request->handoffs->data);
     wake_again(request->handoffs);
 }
@@ -207,8 +201,7 @@ static void on_response(enum channel_outcome outcome, const struct channel_line 
 {
     struct handoff_request *request = data;
     request->call = NULL;
-    if (outcome == CHANNEL_TIMEOUT)
-        request->handoffs->timed_out(request->name, request->handoffs->data);
+    request->timed_out = outcome == CHANNEL_TIMEOUT;
     if (outcome == CHANNEL_DONE) parse_response(request, line);
     else feed_no_response(request, outcome);
 }
@@ -237,53 +230,15 @@ static void send_request(struct handoff_request *request)
     begun(request, call, refusal);
 }
 
-static bool must_stay_awake(const struct handoff_request *request)
-{
-    const struct handoffs *handoffs = request->handoffs;
-    return request->cause == BROOD__PLANNED_STOP__CAUSE__IDLE && request->may_cancel &&
-           handoffs->declines_sleep(request->name, handoffs->data);
-}
-
-/* Responds to an idle stop without asking the child. */
-static void feed_own_answer(struct handoff_request *request, bool is_in_use)
-{
-    Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
-    response.kind = is_in_use ? RESPONSE(IGNORE) : RESPONSE(UNUSED);
-    MESSAGE_SET(&response, in_use, is_in_use);
-    feed_response(request, &response);
-}
-
-/* If the stop cannot be cancelled, a call that does not finish must not cost the whole state. */
-static void await_calls(struct handoff_request *request, uint64_t now_ms)
-{
-    struct channels *channels = request->handoffs->channels;
-    /* A proxy reports its use of a process before it releases the process. */
-    bool has_requests = exposure_has_requests(request->handoffs->exposure, request->name);
-    bool has_calls = has_requests || channel_has_calls(channels, request->name);
-    bool is_busy = has_calls || states_owes_state(request->handoffs->states, request->name);
-    if (must_stay_awake(request)) feed_own_answer(request, true);
-    else if (has_requests && now_ms < request->limit_ms) poll_again(request, now_ms);
-    else if (!request->asks_child) feed_own_answer(request, false);
-    else if (!channel_is_open(channels, request->name, request->epoch, request->incarnation))
-        feed_no_response(request, CHANNEL_ENDED);
-    else if (is_busy && now_ms < request->limit_ms) poll_again(request, now_ms);
-    else if (has_calls && request->may_cancel)
-        feed_failure(request, "the calls in progress did not finish in time", false);
-    else send_request(request);
-}
-
 void handoffs_request_state(struct handoffs *handoffs, const struct manager_effect *effect)
 {
     const Brood__Assignment *assignment = manager_assignment(handoffs->manager, effect->name);
-    struct handoff_request *request = handoff_request_new(handoffs, effect, assignment->handoff);
+    struct handoff_request *request = handoff_request_new(handoffs, effect, 0);
     request->is_unsent = true;
-    request->may_cancel = assignment->want == BROOD__ASSIGNMENT__WANT__UP;
-    request->cause = assignment->handoff_cause;
-    request->asks_child =
-        request->cause != BROOD__PLANNED_STOP__CAUSE__IDLE || spec_hands_off(assignment->spec);
+    request->may_cancel = effect->may_cancel;
+    request->cause = effect->cause;
     request->within_ms = (uint64_t)assignment->spec->handoff_timeout_ms;
-    request->limit_ms = request->began_ms + effect->delay_ms;
-    request->due_ms = request->began_ms;
+    request->due_ms = request->began_ms; /* after the state of a conflict that is being delivered */
     wake_again(handoffs);
 }
 
@@ -292,7 +247,8 @@ void handoffs_resolve_conflict(struct handoffs *handoffs, const struct manager_e
     const Brood__Assignment *assignment = manager_assignment(handoffs->manager, effect->name);
     struct handoff_request *request = handoff_request_new(handoffs, effect, 0);
     request->conflicts = true;
-    request->within_ms = (uint64_t)assignment->spec->handoff_timeout_ms;
+    uint64_t timeout_ms = (uint64_t)assignment->spec->handoff_timeout_ms;
+    request->within_ms = timeout_ms > 0 ? timeout_ms : LIMIT_CALL_DEFAULT_MS;
     send_request(request);
 }
 
@@ -365,8 +321,11 @@ static void advance(struct handoff_request *request, uint64_t now_ms)
     request->due_ms = UINT64_MAX;
     if (request->over || request->call != NULL) return;
     if (request->state != NULL) advance_delivery(request, now_ms);
-    else if (request->is_unsent) await_calls(request, now_ms);
-    else feed_no_response(request, request->begun);
+    else if (!request->is_unsent) feed_no_response(request, request->begun);
+    else if (channel_is_open(request->handoffs->channels, request->name, request->epoch,
+                             request->incarnation))
+        send_request(request);
+    else feed_no_response(request, CHANNEL_ENDED);
 }
 
 static void on_timer(void *data)
@@ -391,20 +350,13 @@ static bool gate_is_open(const char *name, void *manager)
 }
 
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struct states *states,
-                               struct exposed_ports *exposure, const struct manager *manager,
+                               const struct manager *manager,
                                void (*feed)(const struct manager_event *event, void *data),
-                               bool (*declines_sleep)(const char *name, void *data),
-                               void (*timed_out)(const char *name, void *data), void *data)
+                               void *data)
 {
     struct handoffs *handoffs = g_new(struct handoffs, 1);
-    *handoffs = (struct handoffs){.channels = channels,
-                                  .states = states,
-                                  .exposure = exposure,
-                                  .manager = manager,
-                                  .feed = feed,
-                                  .declines_sleep = declines_sleep,
-                                  .timed_out = timed_out,
-                                  .data = data};
+    *handoffs = (struct handoffs){
+        .channels = channels, .states = states, .manager = manager, .feed = feed, .data = data};
     handoffs->requests = g_ptr_array_new_with_free_func(handoff_request_free);
     deadline_open(&handoffs->timer, loop, on_timer, handoffs);
     channels_set_gate(channels, gate_is_open, (void *)manager);

@@ -7,17 +7,14 @@
 #include "agent/messages/states.h"
 #include <uv.h>
 
-struct exposed_ports;
 struct handoffs;
-/* Borrows `channels`, `states`, `exposure` and `manager`, from which it reads the assignments,
- * and which decides from now on whether the channels' gates are open. `feed` receives the results.
- * It is called from the loop, never from one of these functions. `declines_sleep` is asked in an
- * idle stop, once the gate is closed. `timed_out` is called if a child does not respond in time. */
+/* Borrows `channels`, `states` and `manager`, from which it reads the assignments, and which
+ * decides from now on whether the channels' gates are open. `feed` receives the results. It is
+ * called from the loop, never from one of these functions. */
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struct states *states,
-                               struct exposed_ports *exposure, const struct manager *manager,
+                               const struct manager *manager,
                                void (*feed)(const struct manager_event *event, void *data),
-                               bool (*declines_sleep)(const char *name, void *data),
-                               void (*timed_out)(const char *name, void *data), void *data);
+                               void *data);
 /* Cancels all requests; call it before channels_close. Freed by the loop's next turn. */
 void handoffs_close(struct handoffs *handoffs);
 

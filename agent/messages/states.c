@@ -351,6 +351,18 @@ static bool has_pending_changes(const struct entry *entry)
     return state_writer_committed(entry->writer) < state_writer_position(entry->writer);
 }
 
+bool states_has_changes(const struct states *states, const char *name)
+{
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    return entry != NULL && has_pending_changes(entry);
+}
+
+bool states_come_with_replies(const struct states *states, const char *name)
+{
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    return entry != NULL && state_writer_is_from_reply(entry->writer);
+}
+
 bool states_are_busy(const struct states *states)
 {
     EACH_HASH_VALUE (const struct entry, entry, states->entries)
@@ -414,7 +426,8 @@ bool states_have_requests(const struct states *states)
 static bool must_precede_status(const struct entry *entry)
 {
     const Brood__ChildStatus *status = manager_status(entry->states->manager, entry->name);
-    return status != NULL && (status->ended || status->handoff != NULL);
+    if (status == NULL) return false;
+    return status->ended || (status->handoff != NULL && !status->handoff->cancelled);
 }
 
 /* Returns whether all of them fit. The last one may exceed LIMIT_REPORT_BYTES. */

@@ -32,6 +32,10 @@ void states_forget(struct states *states, const char *name, uint64_t epoch);
 bool states_has_state(const struct states *states, const Brood__Assignment *assignment);
 /* Whether the child's process has yet to be sent its state, which must be its first line. */
 bool states_owes_state(const struct states *states, const char *name);
+/* Whether the child has uncommitted changes. */
+bool states_has_changes(const struct states *states, const char *name);
+/* Whether the child is known to store its state with its replies. */
+bool states_come_with_replies(const struct states *states, const char *name);
 /* Whether any change is uncommitted, or any wait has yet to be called back. Cost: O(children). */
 bool states_are_busy(const struct states *states);
 

@@ -9,6 +9,7 @@
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/exposed.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/sealed_secrets.h"
@@ -153,6 +154,17 @@ static void add_route(Brood__Assignment *assignment, const struct child_record *
         route_secret_new(route_key, child->spec->supervisor, assignment->workload);
 }
 
+static void add_stop(Brood__Assignment *assignment, const struct child_record *child)
+{
+    const Brood__PendingStop *stop = child_stop(child);
+    if (child_stop_has_begun(child) && stop->phase != STOP_PHASE(ORDERED))
+        MESSAGE_SET(assignment, stop_cause, stop->cause);
+    if (child_stop_is_offered(child)) MESSAGE_SET(assignment, offer_index, stop->index);
+    if (child->assigned->stays_awake) MESSAGE_SET(assignment, stays_awake, true);
+    if (child->rare->conflict_state != NULL && (!child->want_down || child_owes_handoff(child)))
+        assignment->conflict_state = message_copy(&child->rare->conflict_state->base);
+}
+
 static Brood__Assignment *assignment_of(const struct child_record *child,
                                         const struct agent_assignments *collected)
 {
@@ -190,11 +202,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     add_artifacts(assignment, child);
     if (child->rare->data != NULL && strcmp(child->rare->data->node, child->node) == 0)
         DATA_MARKS_COPY(assignment, child->rare->data);
-    assignment->has_handoff = assignment->has_handoff_cause = child->rare->handoff_index != 0;
-    assignment->handoff = child->rare->handoff_index;
-    assignment->handoff_cause = child->rare->handoff_cause;
-    if (child->rare->conflict_state != NULL && (!child->want_down || assignment->has_handoff))
-        assignment->conflict_state = message_copy(&child->rare->conflict_state->base);
+    add_stop(assignment, child);
     if (stored_state_text(child->stored) != NULL) MESSAGE_SET(assignment, has_state, true);
     assignment->signal = g_strdup(child->assigned->signal);
     assignment->has_signal_index = child->assigned->signal != NULL;

@@ -2,6 +2,7 @@
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/commands.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/waiting_moves.h"
 #include <string.h>
 
@@ -91,8 +92,8 @@ static void drop_finished(struct rebalance *rebalance, const struct state *state
         const struct child_record *child = state_child(state, moving->name);
         if (moving->waits) moving->since_ms = now_ms;
         /* A move is under way while its surge replica starts. */
-        moving->waits = child != NULL && child->assigned->move_waits &&
-                        (!child_awaits_surge(child) || child->assigned->move_unplaced);
+        moving->waits = child != NULL && child_move_waits(child) &&
+                        (!child_awaits_surge(child) || child_move_is_unplaced(child));
         if (moving->waits ? now_ms - rebalance->moved_ms > MOVE_MAX_MS
                           : is_over(state, moving, now_ms)) {
             g_ptr_array_remove_index(rebalance->moving, i);

@@ -7,6 +7,7 @@
 #include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/waiting_moves.h"
 
 /* The most node checks for constrained children in one search: a few milliseconds of the loop
@@ -44,7 +45,7 @@ static void place_free(void *data)
 
 bool rebalance_is_leaving(const struct child_record *child)
 {
-    return child->want_down || child->rare->handoff_index != 0 || child->assigned->move_waits;
+    return child_stop_has_begun(child) || child_move_waits(child);
 }
 
 /* A child that is being moved counts on its target node. */
@@ -353,7 +354,7 @@ struct rebalance_moves *rebalance_moves_new(const struct state *state, const cha
      */
     EACH_NODE (node, state, NULL)
         EACH_CHILD (child, walk_assigned(state, node->name, state_rebalance_index(state)))
-            if (!child->assigned->move_waits) count_moving(child, &search);
+            if (!child_move_waits(child)) count_moving(child, &search);
     EACH_CHILD (child, walk_waiting_moves(state))
         count_moving(child, &search);
     EACH_CHILD (child, walk_children(state, after))

@@ -16,7 +16,6 @@ children:
     env: {GREETING: hello}
     secrets: {PASSWORD: {from_env: PASSWORD}}
     channel: true  # if the program takes no messages, remove this line and the two options for the channel
-    handoff_timeout: 0s
     directories:
       - {type: runtime, path: "container-${BROOD_NAME}", mode: "0700"}
       - {type: state, path: "container-${BROOD_NAME}"}  # binds the child to its node

@@ -96,8 +96,9 @@ struct brood_callbacks {
     void *data;
     void (*message)(const char *body, void *data);
     char *(*call)(const char *body, void *data); /* returns the reply, which the library frees */
-    /* Returns the state for the next process, which the library frees. With NULL, or without this
-     * callback, the stored state remains. `reason` is a JSON string, or NULL. */
+    /* Needs `handoff_timeout` in the spec. Returns the state for the next process, which the
+     * library frees. With NULL, or without this callback, the stored state remains. `reason` is a
+     * JSON string, or NULL. */
     char *(*begin_handoff)(const char *reason, void *data);
     void (*end_handoff)(const char *state, void *data);
     void (*resolve_conflict)(const char *state, void *data);

@@ -264,12 +264,34 @@ static void record_kill(const struct state *state, const struct child_record *ch
     if (may_run_twice(child)) child_record_incident(state, next, status->stop_error);
 }
 
+/* No command reports the failure of such a stop. */
+static bool is_unattended(const struct state *state, const struct child_record *child)
+{
+    return child_falls_asleep(child) || state_node(state, child->node)->leaving ||
+           (child->want_down && child_stop(child)->cause == STOP_FOR(PLACEMENT));
+}
+
+/* What went wrong in the stop that `status` concludes, borrowed; or NULL. Accepts NULL. */
+static const char *find_stop_failure(const Brood__ChildStatus *status)
+{
+    if (status == NULL) return NULL;
+    if (status->stop_error != NULL) return status->stop_error;
+    return hook_error(status) != NULL ? hook_error(status) : status->stop_failure;
+}
+
+static void record_stop_incident(const struct state *state, struct child_record *next,
+                                 const char *failure)
+{
+    if (failure == NULL || next->rare->state_lost_index == state->index) return;
+    g_autofree char *text = g_strconcat("a stop failed: ", failure, NULL);
+    child_record_incident(state, next, text);
+}
+
 static void unassign_stopped(const struct child_record *child, struct child_record *next,
                              const Brood__ChildStatus *status)
 {
     const char *error = status != NULL ? status->stop_error : NULL;
-    const char *warning = error != NULL ? error : hook_error(status);
-    if (warning == NULL && status != NULL) warning = status->stop_failure;
+    const char *warning = find_stop_failure(status);
     if (warning == NULL && may_run_twice(child)) warning = DAEMON_CLIENT_DOUBT;
     g_autofree char *reason =
         g_strconcat(REASON_STOPPED, warning != NULL ? ", but " : NULL, warning, NULL);
@@ -319,8 +341,9 @@ static struct child_record *without_node(struct state *state, const struct child
 static void unassign_removed(struct state *state, const struct child_record *child,
                              const Brood__ChildStatus *status)
 {
-    if (child->rare->data != NULL) {
+    if (child->rare->data != NULL || child_owes_handoff(child)) {
         struct child_record *next = child_copy(child);
+        handoff_apply_end(state, next, status);
         data_apply_end(next, status);
         child_store(state, next, NULL);
         child = next;
@@ -359,12 +382,13 @@ void child_unassign(struct state *state, const struct child_record *child, enum 
     bool was_wanted;
     struct child_record *next = without_node(state, child, why, status, &failed_exits, &was_wanted);
     if (was_killed) record_kill(state, child, next, status);
+    if (is_unattended(state, child)) record_stop_incident(state, next, find_stop_failure(status));
     if (next->desired == BROOD__DESIRED__DESIRED_STOPPED) {
         unassign_stopped(child, next, status);
     } else if (next->rare->given_up != NULL) {
         g_autofree char *reason = g_strdup(next->rare->given_up);
         child_give_up(state, next, reason);
-    } else if (next->rare->falls_asleep) {
+    } else if (child_falls_asleep(child)) {
         worker_fall_asleep(next);
     } else if (next->is_worker && was_wanted && status != NULL &&
                status->state == BROOD__CHILD_STATE__COMPLETED) {
@@ -446,19 +470,20 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
         bool over = state_apply_stray_status(state, node, status);
         return overlap_apply_response(state, node, status) || over; /* the assignment has ended */
     }
+    bool has_result = handoff_apply_status(state, child, status);
+    if (has_result) child = state_child(state, status->name);
     /* Accept the end even from an agent that has forgotten the incarnation: it reports the end only
      * once. */
     if (status->ended) {
         child_unassign(state, child, UNASSIGN_ENDED, status);
         return true;
     }
-    if (status->incarnation < child->incarnation) return false; /* a stale status */
-    bool hands_over = handoff_has_changes(child, status);
+    if (status->incarnation < child->incarnation) return has_result; /* a stale status */
     bool unchanged = is_unchanged(child, status);
-    if (unchanged && !hands_over && !prefetch_has_changes(child, status) &&
+    if (unchanged && !prefetch_has_changes(child, status) &&
         g_strcmp0(child->assigned->replaced_file, status->replaced_file) == 0 &&
         !data_has_changes(child, status) && !data_search_has_changes(child, status))
-        return false;
+        return has_result;
     bool was_killed = record_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
     if (was_killed) record_kill(state, child, next, status);
@@ -473,7 +498,6 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     } else {
         child_settle(state, next);
     }
-    handoff_apply_status(state, next, status);
     prefetch_apply_status(state, next, status);
     data_apply_status(next, status);
     data_search_apply_status(state, next, status);

@@ -3,6 +3,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/availability.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 
@@ -44,7 +45,7 @@ static bool delays_other_moves(const struct budget *budget, const struct child_r
     if (!peer->rare->surge || peer->removing || child_serves(peer) || budget->evaluate != NULL)
         return false;
     const struct child_record *original = surge_counterpart(budget->state, peer);
-    return original != NULL && child_serves(original) && original->assigned->move_surges;
+    return original != NULL && child_serves(original) && child_move_surges(original);
 }
 
 static enum absence absence_of(const struct budget *budget, const struct child_record *peer,

@@ -235,7 +235,10 @@ static const char *apply_restart(struct state *state, const struct child_record 
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     bool may_wait = child_serves(old) && !command->force && !command->discard_state;
     if (may_wait && surge_check(state, old, SURGE_FOR_RESTART) != SURGE_SATISFIED) {
-        next->assigned->restart_waits = true;
+        child_stop_enter(state, next,
+                         child_move_waits(next) ? child_stop(next)->phase
+                                                : STOP_PHASE(RESTART_WAITS),
+                         STOP_FOR(RESTART));
         child_settle(state, next);
     } else {
         child_begin_restart(state, next);
@@ -254,7 +257,7 @@ static const char *apply_move(struct state *state, const struct child_record *ol
     bool rebinds = data_set_rebind(state, next, node, command->rebind && !has_its_data);
     if (is_there && !rebinds) {
         bool was_rebound = child_binding(old) != NULL && child_binding(old)->rebind;
-        if (!old->assigned->move_waits && !was_rebound) return NULL;
+        if (!child_move_waits(old) && !was_rebound) return NULL;
         child_cancel_move(state, next);
         return "move";
     }

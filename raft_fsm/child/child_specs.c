@@ -12,6 +12,7 @@
 #include "raft_fsm/child/sibling_restart.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/rollouts_internal.h"
@@ -77,7 +78,7 @@ static struct child_record *successor_of(struct state *state, const struct child
     runs_clear(next);
     g_clear_pointer(&next->rare->schedule, message_free);
     child_set_stored(next, NULL);
-    next->assigned->state_replaced = true;
+    worker_keep_awake(state, next);
     if (removed->is_worker) {
         g_clear_pointer(&next->rare->data, message_free);
         string_set(&next->rare->files_on, NULL);
@@ -118,7 +119,10 @@ void child_create(struct state *state, const char *name, struct spec *spec,
         removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
     if (next->is_worker) next->rare->key_number = dynamic_users_number_key(state);
     PARAMETERS_SET(next->rare, origin->parameters);
-    next->rare->falls_asleep = false;
+    if (removed != NULL && !origin->resumes) {
+        next->assigned->state_replaced = true;
+        handoff_skip(state, next);
+    }
     begin_generation(state, next);
     next->create_index = state->index;
     child_set_stored(next, stored_state_ref(origin->stored));
@@ -226,7 +230,7 @@ void child_update(struct state *state, const struct child_record *old,
     if (old->assigned->stop_settings != NULL && !spec_needs_restart(stored, message))
         stop_settings_update(next, stored, message);
     begin_generation(state, next);
-    if (restarts) next->rare->falls_asleep = false; /* the rollout counts on it to try the spec */
+    if (restarts) worker_keep_awake(state, next); /* the rollout counts on it to try the spec */
     if (restarts) child_keep_folder(next, before);
     prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);

@@ -18,6 +18,7 @@ struct child_origin {
     const char *pinned_node;                  /* or NULL */
     struct parameters parameters;             /* of a worker's key */
     const struct stored_state *stored;        /* from before a removal that is undone; or NULL */
+    bool resumes;      /* that removal is still stopping the process, which may yet hand off */
     uint64_t revision; /* of a replica whose spec is not its service's newest; else 0 */
     bool stopped;
     bool paused;    /* its schedule, if it has one */

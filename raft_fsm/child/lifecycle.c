@@ -9,18 +9,20 @@
 #include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/workers.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/worker_health.h"
 
+#define REASON_REMOVED "it is being removed"
+
 void child_store(struct state *state, struct child_record *next, const char *type)
 {
     runs_follow_child(state, next);
     if (next->node == NULL && !child_keeps_memory(next)) next->memory_bytes = 0;
-    bool stays = next->node != NULL && !next->want_down && next->rare->handoff_index == 0;
+    bool stays = next->node != NULL && !child_stop_has_begun(next);
     if (stays || !child_wants_to_run(next)) string_set(&next->rare->booked_node, NULL);
-    if (stays || next->node == NULL) next->rare->falls_asleep = false;
     if (next->is_worker) worker_update_record(state, next);
     const struct child_record *old = state_child(state, next->name);
     stop_plan_record_child(state, old, next);
@@ -59,7 +61,7 @@ void child_settle(const struct state *state, struct child_record *next)
         shared_string_set(&next->reason, reason);
         return;
     }
-    if (next->want_down || next->rare->handoff_index != 0) {
+    if (child_stop_has_begun(next)) {
         /* Keep the reason for the stop, unless the node's silence has overwritten it. */
         if (next->state == BROOD__CHILD_STATE__UNKNOWN)
             shared_string_set(&next->reason, "stop requested while its node was silent");
@@ -78,7 +80,7 @@ void child_settle(const struct state *state, struct child_record *next)
     if (next->prefetch != NULL) {
         g_autofree char *reason = prefetch_reason(next);
         shared_string_set(&next->reason, reason);
-    } else if (next->assigned->move_waits && child_is_left_to_finish(next)) {
+    } else if (child_move_waits(next) && child_is_left_to_finish(next)) {
         shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but the job is allowed to finish");
     } else if (child_is_left_to_sleep(next)) {
         shared_string_set(&next->reason, node->draining
@@ -92,7 +94,7 @@ void child_settle(const struct state *state, struct child_record *next)
             g_strdup_printf(MOVE_REASON_DRAIN "; waiting for '%s', which depends on it, to leave",
                             next->assigned->move_after);
         shared_string_set(&next->reason, reason);
-    } else if (next->assigned->move_unplaced) {
+    } else if (child_move_is_unplaced(next)) {
         shared_string_set(&next->reason,
                           MOVE_REASON_DRAIN ", but it keeps running because no other node fits");
     } else if (next->state == BROOD__CHILD_STATE__RUNNING &&
@@ -136,9 +138,11 @@ void child_remove(struct state *state, const struct child_record *child)
     struct child_record *next = child_copy(child);
     next->removing = true;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
-    shared_string_set(&next->reason, "it is being removed");
+    shared_string_set(&next->reason, REASON_REMOVED);
+    bool keeps_state = removed_states_has(state, child);
+    if (keeps_state) child_plan_stop(state, next, STOP_FOR(STOP), REASON_REMOVED);
     child_want_down(state, next, -1);
-    handoff_skip(state, next);
+    if (!keeps_state) handoff_skip(state, next);
     child_store(state, next, "removing");
 }
 

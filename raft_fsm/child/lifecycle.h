@@ -13,6 +13,7 @@
 #define REASON_UPDATED "its spec has changed"
 #define REASON_SUSPENDED "its release is replacing a child that it depends on"
 #define REASON_STOPPED "stop requested"
+#define REASON_IDLE "it is idle"
 
 /* Updates the fields that are derived from the others (the runs, the memory reservation, and
  * whether the spec ran well), and stores the record. Takes ownership of `next`. `type` is the type
@@ -22,7 +23,8 @@ void child_store(struct state *state, struct child_record *next, const char *typ
 void child_make_pending(struct state *state, struct child_record *next);
 /* Applies the event to a child that has no assignment, and clears every wait and failure. */
 void child_set_idle(struct child_record *next, enum child_event event);
-/* Stops the child, and removes its record as soon as its processes are gone. */
+/* Stops the child, and removes its record as soon as its processes are gone. It hands off its state
+ * if removed_states_keep_child has kept that. */
 void child_remove(struct state *state, const struct child_record *child);
 /* Derives an assigned child's state and reason from its node, its assignment and the last
  * report. */

@@ -64,7 +64,7 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
     struct arena arena;
     char *reason = NULL;
     *cause = 0;
-    if (!child->spec->constrained || child->rare->handoff_index != 0) return NULL;
+    if (!child->spec->constrained || child_stop_is_offered(child)) return NULL;
     arena_begin(&arena);
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
     const char *unmet = node_unmet_constraint(state_node(state, child->node), spec);

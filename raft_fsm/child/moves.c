@@ -25,12 +25,12 @@ int64_t drain_left_ms(const struct state *state, const struct node_record *node)
     return (int64_t)(node->drain_until_ms - MIN(node->drain_until_ms, state->steady_ms));
 }
 
-void child_end_move_wait(struct child_record *next)
+static void end_move_wait(const struct state *state, struct child_record *next)
 {
-    next->assigned->move_waits = next->assigned->move_unplaced = false;
-    next->assigned->move_surges = false;
-    string_set(&next->assigned->move_waits_for, NULL);
-    string_set(&next->assigned->move_after, NULL);
+    if (!child_move_waits(next)) return;
+    child_stop_enter(state, next,
+                     child_restart_waits(next) ? STOP_PHASE(RESTART_WAITS) : STOP_PHASE(NONE),
+                     child_stop(next)->cause);
 }
 
 void child_cancel_move(const struct state *state, struct child_record *next)
@@ -38,7 +38,7 @@ void child_cancel_move(const struct state *state, struct child_record *next)
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
     if (next->rare->data != NULL) next->rare->data->rebind = false;
-    child_end_move_wait(next);
+    end_move_wait(state, next);
     child_settle(state, next);
 }
 
@@ -117,7 +117,7 @@ static struct clearance ask_to_move(struct budget *budget, const struct child_re
 {
     const struct state *state = budget->state;
     uint32_t limit = budget_limit(state, child);
-    bool has_surge = child->assigned->move_surges && surge_counterpart(state, child) != NULL;
+    bool has_surge = child_move_surges(child) && surge_counterpart(state, child) != NULL;
     struct clearance clearance = {.waits = true, .surges = has_surge};
     if (child_is_left_to_finish(child)) return clearance;
     if (drain_waits_for_sleep(state, child)) return clearance;
@@ -160,6 +160,13 @@ static void begin_move(struct state *state, struct child_record *next, const cha
     child_plan_stop(state, next, cause, reason != NULL ? reason : usual);
 }
 
+static Brood__PendingStop__Phase waiting_phase(struct clearance clearance)
+{
+    if (clearance.surges)
+        return clearance.unplaced ? STOP_PHASE(SURGE_UNPLACED) : STOP_PHASE(MOVE_SURGES);
+    return clearance.unplaced ? STOP_PHASE(MOVE_UNPLACED) : STOP_PHASE(MOVE_WAITS);
+}
+
 static void move_or_wait(struct state *state, struct child_record *next, struct clearance clearance)
 {
     if (!clearance.waits) {
@@ -168,9 +175,8 @@ static void move_or_wait(struct state *state, struct child_record *next, struct 
         return;
     }
     if (clearance.starts_surge) surge_start(state, state_child(state, next->name), SURGE_FOR_MOVE);
-    next->assigned->move_waits = true;
-    next->assigned->move_surges = clearance.surges;
-    next->assigned->move_unplaced = clearance.unplaced;
+    child_stop_enter(state, next, waiting_phase(clearance),
+                     child_restart_waits(next) ? STOP_FOR(RESTART) : STOP_FOR(MOVE));
     string_set(&next->assigned->move_waits_for, clearance.peer);
     string_set(&next->assigned->move_after, clearance.dependent);
     child_settle(state, next);
@@ -180,9 +186,8 @@ void child_request_move(struct state *state, const struct child_record *old,
                         struct child_record *next)
 {
     struct budget budget;
-    if (old->rare->handoff_index != 0) { /* it is already stopping, perhaps because it is idle */
-        if (handoff_asks_child(state, next)) next->rare->handoff_cause = STOP_FOR(MOVE);
-        else begin_move(state, next, NULL);
+    if (child_stop_is_offered(old)) { /* it has left the availability budget already */
+        if (child_falls_asleep(old)) begin_move(state, next, NULL);
         return;
     }
     /* The room for a surge replica depends on the destination, so moves_advance decides once that
@@ -217,7 +222,7 @@ void moves_advance(struct state *state)
     budget_open(&budget, state, NULL, NULL);
     EACH_POINTER (const struct child_record, child, children) {
         const struct node_record *node = state_node(state, child->node);
-        if (!child->assigned->move_waits) { /* a per-node member that waits for its removal */
+        if (!child_move_waits(child)) { /* a per-node member that waits for its removal */
             if (budget_peek(&budget, child, budget_limit(state, child)) == NULL)
                 per_node_touch(state, node->name);
             continue;
@@ -226,8 +231,8 @@ void moves_advance(struct state *state)
         if (child->rare->turn == TURN(WAITS) || node->leaving) continue;
         struct clearance clearance =
             ask_to_move(&budget, child, orders_get(orders, state, node), searches);
-        bool is_news = !clearance.waits || clearance.unplaced != child->assigned->move_unplaced ||
-                       clearance.starts_surge || clearance.surges != child->assigned->move_surges;
+        bool is_news = !clearance.waits || clearance.starts_surge ||
+                       waiting_phase(clearance) != child_stop(child)->phase;
         if (!is_news && g_strcmp0(clearance.peer, child->assigned->move_waits_for) == 0 &&
             g_strcmp0(clearance.dependent, child->assigned->move_after) == 0)
             continue;
@@ -254,13 +259,13 @@ static void review_sidecar(struct state *state, struct budget *budget,
                            const struct child_record *child)
 {
     const struct node_record *node = state_node(state, child->node);
-    if (child->want_down || child->rare->handoff_index != 0 || child->rare->turn == TURN(WAITS) ||
+    if (child_stop_has_begun(child) || child->rare->turn == TURN(WAITS) ||
         child->rare->pinned_node != NULL || node->leaving)
         return;
     bool leaves = sidecar_must_leave(state, child);
     if (!leaves && (child->assigned->misplaced != NULL || sidecar_is_left_behind(state, child)))
         place_touch(state, child->node, PLACE_CONSTRAINTS);
-    if (leaves == child->assigned->move_waits) return;
+    if (leaves == child_move_waits(child)) return;
     struct child_record *next = child_copy(child);
     if (leaves) {
         move_or_wait(state, next, ask_to_move(budget, child, NULL, NULL));
@@ -339,7 +344,7 @@ static void drain_child(struct state *state, struct drain *drain, const struct c
     } else {
         move_or_wait(state, next, clearance);
     }
-    bool waited = child->assigned->move_waits && next->assigned->move_waits;
+    bool waited = child_move_waits(child) && child_move_waits(next);
     child_store(state, next, waited ? NULL : "drain");
 }
 
@@ -358,7 +363,7 @@ static void record_overridden(struct state *state, const struct drain *drain)
 static bool is_undecided(const struct child_record *child)
 {
     if (child_is_left_to_finish(child)) return true;
-    return !replica_leaves_with_node(child) && !child->want_down && child->rare->handoff_index == 0;
+    return !replica_leaves_with_node(child) && !child_stop_has_begun(child);
 }
 
 /* A sidecar leaves with its target. A per-node member stays until the children that may rely on it
@@ -374,14 +379,13 @@ static bool leaves_later(const struct state *state, const struct child_record *c
 void drain_resume(struct state *state, struct child_record *next)
 {
     if (!state_node(state, next->node)->draining || leaves_later(state, next)) return;
-    next->rare->falls_asleep = false;
     child_request_move(state, next, next);
 }
 
 void drain_review_member(struct state *state, const struct child_record *child)
 {
     const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
-    if (node == NULL || !node->draining || child->assigned->move_waits || !is_undecided(child) ||
+    if (node == NULL || !node->draining || child_move_waits(child) || !is_undecided(child) ||
         leaves_later(state, child))
         return;
     struct child_record *next = child_copy(child);
@@ -465,13 +469,13 @@ void node_end_drain(struct state *state, struct node_record *next)
     state_store_node(state, next, "state");
     g_autoptr(GPtrArray) children = state_assigned(state, next->name, 0);
     EACH_POINTER (const struct child_record, child, children) {
-        if (!child->assigned->move_waits && child->assigned->sleep_by_ms == 0) continue;
+        if (!child_move_waits(child) && child->assigned->sleep_by_ms == 0) continue;
         struct child_record *staying = child_copy(child);
         const struct step *step = state_step(state, child->name);
         if (step == NULL || step->state != STEP(WAITING)) sleep_wait_cancel(staying);
         /* A move that was requested for the child itself still stands. */
         if (child->rare->move_to == NULL && child->rare->avoid_node == NULL)
-            child_end_move_wait(staying);
+            end_move_wait(state, staying);
         child_settle(state, staying);
         child_store(state, staying, "state");
     }

@@ -1,5 +1,5 @@
 /* moves.h — drains and moves under the availability budget. A replica that may not be stopped yet
- * keeps running with assigned->move_waits set, and is reviewed whenever one of its peers changes. A
+ * keeps running (child_move_waits), and is reviewed whenever one of its peers changes. A
  * job on a draining node waits in the same way until it has finished, and any other child until it
  * fits on another node and its dependents have left. */
 #ifndef BROOD_RAFT_FSM_CHILD_MOVES_H
@@ -24,7 +24,6 @@ int64_t drain_left_ms(const struct state *state, const struct node_record *node)
 /* Begins to move a child that is wanted on its node, or makes it wait for its budget. */
 void child_request_move(struct state *state, const struct child_record *old,
                         struct child_record *next);
-void child_end_move_wait(struct child_record *next);
 /* Withdraws a move that waits. */
 void child_cancel_move(const struct state *state, struct child_record *next);
 /* The reason to show while its move waits for a peer. For g_free. */

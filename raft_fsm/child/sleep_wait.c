@@ -7,7 +7,7 @@
 static bool serves_or_falls_asleep(const struct state *state, const struct child_record *worker)
 {
     if (worker->node == NULL || node_is_gone(state_node(state, worker->node))) return false;
-    if (worker->rare->falls_asleep) return true;
+    if (child_falls_asleep(worker)) return true;
     return !worker->want_down && worker->reported_state == BROOD__CHILD_STATE__RUNNING;
 }
 

@@ -79,7 +79,7 @@ void data_search_apply_status(struct state *state, struct child_record *next,
         STRINGS_CLEAR(next->rare, nodes_without_data);
     next->assigned->data_wait_round = wait_round(status);
     if (!next->spec->has_shared || !child_awaits_data(next)) return;
-    if (spec_is_job(next->spec) || next->prefetch != NULL || next->rare->handoff_index != 0) return;
+    if (spec_is_job(next->spec) || next->prefetch != NULL || child_stop_is_offered(next)) return;
     if (child_lacked_data_on(next, next->node)) return;
     if (next->rare->n_nodes_without_data >= SEARCHED_NODES_MAX) return;
     MESSAGE_APPEND(next->rare, nodes_without_data, g_strdup(next->node));

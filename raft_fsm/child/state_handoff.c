@@ -8,16 +8,12 @@
 
 #define RESPONSE(kind) BROOD__HANDOFF_RESPONSE__KIND__##kind
 
-static void end_request(const struct state *state, struct child_record *next)
-{
-    next->rare->handoff_index = 0;
-    next->rare->handoff_cause = STOP_FOR(MOVE);
-    next->wanted_index = state->index;
-}
-
 void handoff_skip(struct state *state, struct child_record *next)
 {
-    if (next->want_down && next->rare->handoff_index != 0) end_request(state, next);
+    if (child_stop(next)->phase == STOP_PHASE(HANDING_OFF)) {
+        child_stop_enter(state, next, STOP_PHASE(ORDERED), child_stop(next)->cause);
+        next->wanted_index = state->index;
+    }
     g_clear_pointer(&next->rare->conflict_state, message_free);
 }
 
@@ -52,22 +48,14 @@ bool handoff_is_unwanted(const struct state *state, const struct child_record *c
             (step->state == STEP(STARTING) && child->epoch < step->since_index));
 }
 
-bool handoff_asks_child(const struct state *state, const struct child_record *next)
+static bool stores_with_replies(const struct child_record *child)
 {
-    return next->rare->handoff_cause != STOP_FOR(IDLE) ||
-           child_assigned_spec(state_child(state, next->name))->hands_off;
-}
-
-static bool has_nothing_to_lose(const struct state *state, const struct child_record *next)
-{
-    bool stores_with_replies = next->stored != NULL && next->stored->from_reply;
-    return stores_with_replies || !handoff_asks_child(state, next);
+    return child->stored != NULL && child->stored->from_reply;
 }
 
 /* The process is gone, or about to be stopped, and has not exported its state. */
 static void lose_state(struct state *state, struct child_record *next, const char *why)
 {
-    end_request(state, next);
     const char *loss = stored_state_text(next->stored) != NULL
                            ? "any changes since its state was last stored were lost: "
                            : "its state was lost: ";
@@ -82,40 +70,6 @@ static void lose_state(struct state *state, struct child_record *next, const cha
         rollout_edit(state, step->change->rollout)->head->state_lost = g_strdup(next->name);
 }
 
-static void cancel_stop(struct state *state, struct child_record *next, const char *event,
-                        const char *why)
-{
-    if (next->rare->handoff_cause == STOP_FOR(MOVE)) next->rare->stayed_index = state->index;
-    end_request(state, next);
-    child_cancel_move(state, next);
-    string_set(&next->rare->handoff_error, why);
-    state_record_child(state, next, event, why);
-    drain_resume(state, next);
-}
-
-/* Nobody waits for the outcome of an idle stop, so its failure is reported as an incident. */
-static void cancel_failed_stop(struct state *state, struct child_record *next, const char *why)
-{
-    if (next->rare->handoff_cause == STOP_FOR(IDLE)) {
-        g_autofree char *text =
-            g_strconcat("it could not sleep, because its hand-off failed: ", why, NULL);
-        child_record_incident(state, next, text);
-    }
-    cancel_stop(state, next, "handoff_failed", why);
-}
-
-/* The agent has declined an idle stop. A move that has joined the stop needs its own request. */
-static void stay_awake(struct state *state, struct child_record *next)
-{
-    next->rare->falls_asleep = false;
-    if (next->rare->handoff_cause == STOP_FOR(IDLE)) {
-        cancel_stop(state, next, "sleep_cancelled", NULL);
-        return;
-    }
-    end_request(state, next);
-    child_plan_stop(state, next, STOP_FOR(MOVE), MOVE_REASON_MOVE);
-}
-
 /* Why the response does not allow a stop without loss, or NULL. */
 static const char *find_failure(const Brood__HandoffResponse *response)
 {
@@ -124,76 +78,100 @@ static const char *find_failure(const Brood__HandoffResponse *response)
     return response->reason != NULL ? response->reason : "the child did not respond";
 }
 
-void handoff_finish(struct state *state, struct child_record *next, bool has_state)
+static void apply_cancellation(struct state *state, struct child_record *next,
+                               const Brood__HandoffResponse *response)
 {
-    end_request(state, next);
-    if (!next->want_down) child_want_down(state, next, -1);
-    if (has_state) state_record_child(state, next, "handoff_exported", NULL);
+    bool answers_offer = child_stop_is_offered(next) && response->index == child_stop(next)->index;
+    if (!answers_offer && (response->index != 0 || child_stop_has_begun(next))) return;
+    const char *failure = find_failure(response);
+    const char *event = "sleep_cancelled";
+    if (failure != NULL)
+        event = response->kind == RESPONSE(IGNORE) ? "handoff_ignored" : "handoff_failed";
+    /* Nobody waits for the outcome of an idle stop. */
+    if (response->cause == STOP_FOR(IDLE) && response->kind == RESPONSE(NOTHING)) {
+        g_autofree char *text =
+            g_strconcat("it could not sleep, because its hand-off failed: ", failure, NULL);
+        child_record_incident(state, next, text);
+    }
+    string_set(&next->rare->handoff_error, failure);
+    if (answers_offer) {
+        child_stop_enter(state, next, STOP_PHASE(DECLINED), child_stop(next)->cause);
+        next->wanted_index = state->index;
+        child_cancel_move(state, next);
+    }
+    state_record_child(state, next, event, failure);
+    if (answers_offer) drain_resume(state, next);
 }
 
-static void apply_response(struct state *state, struct child_record *next,
-                           const Brood__ChildStatus *status)
+void handoff_record_export(struct state *state, struct child_record *next)
 {
-    const Brood__HandoffResponse *response = status->handoff;
+    child_confirm_stop(state, next, STOP_PHASE(HANDED_OFF), child_stop(next)->cause);
+    state_record_child(state, next, "handoff_exported", NULL);
+}
+
+/* A worker that has begun to fall asleep just as a rollout began to watch it is started again. */
+static Brood__PlannedStop__Cause accepted_cause(const struct child_record *child,
+                                                const Brood__HandoffResponse *response)
+{
+    bool may_sleep =
+        child->is_worker && (!child->assigned->stays_awake || child_falls_asleep(child));
+    return response->cause == STOP_FOR(IDLE) && !may_sleep ? STOP_FOR(RESTART) : response->cause;
+}
+
+/* The agent is stopping the child, perhaps on its own initiative. */
+static void apply_stop(struct state *state, struct child_record *next,
+                       const Brood__HandoffResponse *response)
+{
+    if (next->want_down && !child_owes_handoff(next)) return;
+    if (!child_stop_has_begun(next)) {
+        string_set(&next->rare->handoff_error, NULL);
+        shared_string_set(&next->reason,
+                          response->cause == STOP_FOR(IDLE) ? REASON_IDLE : REASON_STOPPED);
+    }
+    child_confirm_stop(state, next, STOP_PHASE(HANDED_OFF), accepted_cause(next, response));
     const char *failure = find_failure(response);
-    bool declined = response->kind == RESPONSE(IGNORE);
-    bool must_stop = next->want_down || status->ended;
     bool is_harmless =
-        has_nothing_to_lose(state, next) && (response->unanswered || (declined && must_stop));
-    if (response->in_use && must_stop) return; /* the child itself has not been asked */
-    if (response->in_use) stay_awake(state, next);
-    else if (failure == NULL || is_harmless)
-        handoff_finish(state, next, response->kind == RESPONSE(RESUME));
-    else if (must_stop) lose_state(state, next, failure);
-    else if (declined) cancel_stop(state, next, "handoff_ignored", failure);
-    else cancel_failed_stop(state, next, failure);
+        stores_with_replies(next) && (response->unanswered || response->kind == RESPONSE(IGNORE));
+    if (failure != NULL && !is_harmless) lose_state(state, next, failure);
+    if (response->kind == RESPONSE(RESUME))
+        state_record_child(state, next, "handoff_exported", NULL);
     if (response->kind == RESPONSE(RESTART))
         state_record_child(state, next, "handoff_restart", "it has no state to hand over");
 }
 
-static bool is_conflict_delivered(const struct child_record *child,
-                                  const Brood__ChildStatus *status)
-{
-    const Brood__ConflictState *conflict = child->rare->conflict_state;
-    return conflict != NULL && conflict->index == status->conflict_delivered;
-}
-
-/* A process gets no call after a successful response, so that also answers a later request. */
-static bool is_response(const struct child_record *child, const Brood__ChildStatus *status)
-{
-    return child->rare->handoff_index != 0 && status->handoff != NULL &&
-           (status->handoff->index == child->rare->handoff_index ||
-            find_failure(status->handoff) == NULL);
-}
-
-bool handoff_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
-{
-    return is_response(child, status) || is_conflict_delivered(child, status);
-}
-
-void handoff_apply_status(struct state *state, struct child_record *next,
+bool handoff_apply_status(struct state *state, const struct child_record *child,
                           const Brood__ChildStatus *status)
 {
-    if (is_conflict_delivered(next, status)) {
+    const Brood__HandoffResponse *response = status->handoff;
+    const Brood__ConflictState *conflict = child->rare->conflict_state;
+    bool is_delivered = conflict != NULL && conflict->index == status->conflict_delivered;
+    bool has_result = response != NULL && response->at > child->assigned->handoff_at;
+    if (!is_delivered && !has_result) return false;
+    struct child_record *next = child_copy(child);
+    if (is_delivered) {
         g_clear_pointer(&next->rare->conflict_state, message_free);
         state_record_child(state, next, "conflict_delivered", NULL);
     }
-    if (is_response(next, status)) apply_response(state, next, status);
+    if (has_result) {
+        next->assigned->handoff_at = response->at;
+        if (response->cancelled) apply_cancellation(state, next, response);
+        else apply_stop(state, next, response);
+    }
+    const char *type = NULL;
+    if (child_falls_asleep(next) && !child_falls_asleep(child)) type = "idle";
+    else if (next->want_down != child->want_down || next->state != child->state) type = "state";
+    child_store(state, next, type);
+    return true;
 }
 
 void handoff_apply_end(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status)
 {
-    if (status != NULL) handoff_apply_status(state, next, status);
     if (handoff_is_unwanted(state, next)) child_set_stored(next, NULL);
-    if (next->rare->handoff_index == 0) return;
-    if (has_nothing_to_lose(state, next)) {
-        end_request(state, next);
-        return;
-    }
+    if (!child_owes_handoff(next) || stores_with_replies(next)) return;
+    /* In any other state, it has ended by itself before its agent saw the request. */
     if (status == NULL || status->state == BROOD__CHILD_STATE__LOST)
         lose_state(state, next, "its node was lost during the hand-off");
     else if (status->state == BROOD__CHILD_STATE__STOPPED)
         lose_state(state, next, "the child had to be stopped before it responded");
-    else end_request(state, next); /* it ended by itself before its agent saw the request */
 }

@@ -1,5 +1,5 @@
-/* state_handoff.h — planned stops, in which a child is asked for its state. The state itself
- * arrives like any other: see state_writes.h. */
+/* state_handoff.h — records the results of the hand-offs and idle stops that agents conduct. The
+ * state itself arrives like any other: see state_writes.h. */
 #ifndef BROOD_RAFT_FSM_CHILD_STATE_HANDOFF_H
 #define BROOD_RAFT_FSM_CHILD_STATE_HANDOFF_H
 
@@ -10,18 +10,16 @@
 
 /* Whether a rollout that discards states has yet to replace the child's process. */
 bool handoff_is_unwanted(const struct state *state, const struct child_record *child);
-/* Whether the pending request is for a state, and not only for the consent of the agent. */
-bool handoff_asks_child(const struct state *state, const struct child_record *next);
-/* Whether the status changes the hand-off. */
-bool handoff_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
-/* Apply the hand-off part of a status, for an assignment that continues and for one that ends.
- * The status of an end is NULL if the node was lost. */
-void handoff_apply_status(struct state *state, struct child_record *next,
+/* Applies the part of a status that concerns a hand-off or an idle stop, and stores the child.
+ * Returns false if there is nothing new; otherwise `child` is invalid afterwards. */
+bool handoff_apply_status(struct state *state, const struct child_record *child,
                           const Brood__ChildStatus *status);
+/* For an assignment that ends, after handoff_apply_status. `status` is NULL if the node was lost.
+ */
 void handoff_apply_end(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status);
-/* The child has responded to the pending request, so its stop proceeds. */
-void handoff_finish(struct state *state, struct child_record *next, bool has_state);
+/* The child has stored the state of the hand-off that it owed, so its stop proceeds. */
+void handoff_record_export(struct state *state, struct child_record *next);
 /* Lets a stop that can no longer be cancelled proceed without a hand-off. */
 void handoff_skip(struct state *state, struct child_record *next);
 /* Likewise, and deletes the stored state. A process that is being stopped cannot store another. */

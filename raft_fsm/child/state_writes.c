@@ -4,7 +4,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/drift.h"
-#include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/state_internal.h"
 
 #define REFUSAL(kind) BROOD__STATE_RESPONSE__REFUSAL__##kind
@@ -25,10 +25,12 @@ Brood__StateResponse *state_response_new(const struct child_record *child)
     return response;
 }
 
-static bool holds_assignment(const struct child_record *child, const char *node, uint64_t epoch)
+static bool holds_assignment(const struct state *state, const struct child_record *child,
+                             const char *node, uint64_t epoch)
 {
     return child != NULL && g_strcmp0(child->node, node) == 0 && child->epoch == epoch &&
-           !child->removing && !child->assigned->state_replaced;
+           !child->assigned->state_replaced &&
+           (!child->removing || removed_states_has(state, child));
 }
 
 /* A write that does not grow is always allowed, so that workers can make room. */
@@ -89,8 +91,9 @@ static void store(struct state *state, const struct child_record *child,
     bool is_first = stored_state_text(child->stored) == NULL && stored_state_text(stored) != NULL;
     struct child_record *next = child_copy(child);
     child_set_stored(next, stored_state_ref(stored));
-    if (is_handoff && child->rare->handoff_index != 0) {
-        handoff_finish(state, next, true);
+    if (child->removing) removed_states_update(state, next);
+    if (is_handoff && child_owes_handoff(child)) {
+        handoff_record_export(state, next);
         child_store(state, next, "state");
     } else if (is_first) {
         next->wanted_index = state->index; /* Assignment.has_state has changed */
@@ -125,7 +128,7 @@ Brood__StateResponse *state_request_apply(struct state *state, const Brood__Repo
                                           const Brood__StateRequest *request)
 {
     const struct child_record *child = state_child(state, request->name);
-    bool is_holder = holds_assignment(child, report->node, request->epoch);
+    bool is_holder = holds_assignment(state, child, report->node, request->epoch);
     Brood__StateResponse__Refusal refusal = is_holder ? REFUSAL(NONE) : REFUSAL(NOT_ASSIGNED);
     if (is_holder && request->change != NULL)
         refusal = apply_change(state, child, request, report->disk_is_low);

@@ -9,18 +9,12 @@
 #include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
 
-void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
+static void order_stop(struct state *state, struct child_record *next,
+                       Brood__PendingStop__Phase phase, Brood__PlannedStop__Cause cause,
+                       int64_t stop_within_ms)
 {
-    /* A child that declines a pending request must be asked again, now that it has no choice. An
-     * agent that shuts down numbers its own request in the same way. */
-    if (next->rare->handoff_index != 0 && !next->want_down) {
-        next->rare->handoff_index = handoff_asks_child(state, next) ? next->epoch : 0;
-        next->rare->handoff_cause = STOP_FOR(STOP);
-    }
     child_set_prefetch(next, NULL);
-    child_end_move_wait(next);
-    next->assigned->restart_waits = false;
-    next->want_down = true;
+    child_stop_enter(state, next, phase, cause);
     next->wanted_index = state->index;
     /* The deadline of a drain bounds every stop on its node, whatever has caused the stop. */
     int64_t left_ms = drain_left_ms(state, state_node(state, next->node));
@@ -31,6 +25,23 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
                                              : MIN(next->assigned->stop_within_ms, stop_within_ms);
     }
     child_settle(state, next);
+}
+
+void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
+{
+    Brood__PendingStop__Phase phase = STOP_PHASE(ORDERED);
+    if (next->want_down) phase = child_stop(next)->phase;
+    else if (child_owes_handoff(next)) phase = STOP_PHASE(HANDING_OFF);
+    bool keeps_cause = next->want_down || child_falls_asleep(next);
+    order_stop(state, next, phase, keeps_cause ? child_stop(next)->cause : STOP_FOR(STOP),
+               stop_within_ms);
+}
+
+void child_confirm_stop(struct state *state, struct child_record *next,
+                        Brood__PendingStop__Phase phase, Brood__PlannedStop__Cause cause)
+{
+    if (next->want_down) child_stop_enter(state, next, phase, child_stop(next)->cause);
+    else order_stop(state, next, phase, cause, -1);
 }
 
 /* The state is requested even if the child is not known to be ready: its agent may already have
@@ -44,22 +55,21 @@ void child_plan_stop(struct state *state, struct child_record *next,
         return;
     }
     const struct spec *running = child_assigned_spec(state_child(state, next->name));
-    bool discards = handoff_is_unwanted(state, next);
-    bool hands_off = running->hands_off && next->spec->hands_off;
-    if (cause != STOP_FOR(IDLE) && (discards || !hands_off)) {
-        child_want_down(state, next, -1);
-        if (discards) handoff_discard(state, next);
+    bool discards = cause != STOP_FOR(IDLE) && handoff_is_unwanted(state, next);
+    bool hands_off = running->hands_off && next->spec->hands_off && !discards;
+    if (hands_off && !child_stop_is_offered(next)) {
+        string_set(&next->rare->handoff_error, NULL);
+        state_record_child(state, next, "handoff_begun", reason);
+    }
+    if (cause == STOP_FOR(MOVE) && child_restart_waits(next)) cause = STOP_FOR(RESTART);
+    if (cause == STOP_FOR(IDLE) || (cause == STOP_FOR(MOVE) && hands_off)) {
+        child_stop_enter(state, next, STOP_PHASE(OFFERED), cause);
+        next->wanted_index = state->index;
+        child_settle(state, next);
         return;
     }
-    if (next->rare->handoff_index == 0) {
-        next->rare->handoff_index = next->wanted_index = state->index;
-        string_set(&next->rare->handoff_error, NULL);
-        if (hands_off) state_record_child(state, next, "handoff_begun", reason);
-    }
-    if (cause != STOP_FOR(MOVE) && cause != STOP_FOR(IDLE)) child_want_down(state, next, -1);
-    next->rare->handoff_cause = cause;
-    child_end_move_wait(next);
-    child_settle(state, next);
+    order_stop(state, next, hands_off ? STOP_PHASE(HANDING_OFF) : STOP_PHASE(ORDERED), cause, -1);
+    if (discards) handoff_discard(state, next);
 }
 
 void stop_plan_record_child(const struct state *state, const struct child_record *old,

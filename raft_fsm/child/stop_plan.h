@@ -5,7 +5,8 @@
  *   3. Delay. The agent lets a ready process serve for its stop_delay.
  *   4. Order. The agent extends that delay for as long as `assigned->stop_after` names a dependent
  *      that is stopping too, on any node. stops_advance maintains that field.
- *   5. Signal. After the hand-off, the process is stopped as store/stop_settings.h describes.
+ *   5. Signal. The agent conducts the hand-off, and stops the process as store/stop_settings.h
+ * describes.
  *   6. Result. child_unassign records a kill or an unsuccessful exit.
  *
  * An operation only chooses the children and the time, and calls child_plan_stop or
@@ -18,19 +19,19 @@
 #ifndef BROOD_RAFT_FSM_CHILD_STOP_PLAN_H
 #define BROOD_RAFT_FSM_CHILD_STOP_PLAN_H
 
-#include "raft_fsm/store/state.h"
-
-#define STOP_FOR(cause) BROOD__PLANNED_STOP__CAUSE__##cause
+#include "raft_fsm/store/planned_stop.h"
 
 /* Begins a planned stop of an assigned child, with a hand-off if its spec has one. `reason` is
- * shown to users. A stop for MOVE or IDLE sets want_down only after a successful hand-off, and is
- * cancelled otherwise. Any other cause sets it at once, also during such a stop. An IDLE stop
- * without a hand-off uses the same request, to which the agent responds by itself. */
+ * shown to users. A stop for IDLE, and one for MOVE with a hand-off, is only offered to the agent,
+ * which reports whether it proceeds. Any other stop is ordered, and replaces such an offer. */
 void child_plan_stop(struct state *state, struct child_record *next,
                      Brood__PlannedStop__Cause cause, const char *reason);
 /* Requests that the agent stop the assignment, within `stop_within_ms` unless that is -1. Follows
  * the same plan, but begins no hand-off. */
 void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms);
+/* Makes the stop final, in `phase`. For a stop that the agent has already begun. */
+void child_confirm_stop(struct state *state, struct child_record *next,
+                        Brood__PendingStop__Phase phase, Brood__PlannedStop__Cause cause);
 
 /* Records when the stop of `next` began. Called by child_store; `old` may be NULL. */
 void stop_plan_record_child(const struct state *state, const struct child_record *old,

@@ -217,9 +217,9 @@ bool surge_is_stuck(const struct state *state, const struct child_record *counte
 char *surge_wait_reason(const struct state *state, const struct child_record *child)
 {
     const char *cause = "a move is pending";
-    if (child->assigned->restart_waits) cause = "a restart is pending";
+    if (child_restart_waits(child)) cause = "a restart is pending";
     else if (state_node(state, child->node)->draining) cause = MOVE_REASON_DRAIN;
-    if (child->assigned->move_unplaced && !child->assigned->restart_waits) {
+    if (child_move_is_unplaced(child) && !child_restart_waits(child)) {
         g_autofree char *refusal = describe_refusal(state, child);
         return g_strdup_printf("%s, but it keeps running because %s", cause, refusal);
     }
@@ -271,7 +271,9 @@ static void cancel_restart(struct state *state, const struct child_record *child
 {
     g_autofree char *text = g_strconcat("its restart was cancelled because ", why, NULL);
     struct child_record *next = child_copy(child);
-    next->assigned->restart_waits = false;
+    child_stop_enter(state, next,
+                     child_move_waits(next) ? child_stop(next)->phase : STOP_PHASE(NONE),
+                     STOP_FOR(MOVE));
     next->assigned->restart_cancelled_index = state->index;
     string_set(&next->assigned->restart_cancelled_reason, text);
     child_record_incident(state, next, text);
@@ -311,8 +313,8 @@ static bool is_needed(const struct state *state, const struct child_record *surg
         return !child_is_unplaced(child) && !surge_is_stuck(state, surge);
     }
     if (!spec_equal(child->spec, surge->spec)) return false;
-    return child->assigned->restart_waits || is_on_leaving_node(state, child) ||
-           (child->assigned->move_surges && !child->assigned->move_unplaced);
+    return child_restart_waits(child) || is_on_leaving_node(state, child) ||
+           (child_move_surges(child) && !child_move_is_unplaced(child));
 }
 
 static void review(struct state *state, const char *name)
@@ -321,7 +323,7 @@ static void review(struct state *state, const char *name)
     const struct child_record *surge = state_child(state, other);
     if (surge != NULL && surge->rare->surge && !is_needed(state, surge)) child_remove(state, surge);
     const struct child_record *child = state_child(state, name);
-    if (child != NULL && child->assigned->restart_waits) advance_restart(state, child);
+    if (child != NULL && child_restart_waits(child)) advance_restart(state, child);
     waiting_moves_touch_child(state->waiting_moves, name);
     waiting_moves_touch_child(state->waiting_moves, other);
 }

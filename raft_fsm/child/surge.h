@@ -48,7 +48,7 @@ const struct child_record *surge_counterpart(const struct state *state,
 /* Whether an awaited counterpart has failed to start, fits on no node, or is out of reach. Accepts
  * NULL. */
 bool surge_is_stuck(const struct state *state, const struct child_record *counterpart);
-/* The reason to show for a child with move_surges or restart_waits. For g_free. */
+/* The reason to show for a child whose move or restart needs a surge replica. For g_free. */
 char *surge_wait_reason(const struct state *state, const struct child_record *child);
 
 /* Returns false with FAULT_CONFLICT if a restart needs a surge replica that cannot run. */

@@ -123,8 +123,7 @@ static bool has_worked(const struct state *state, const struct child_record *old
     uint64_t now_ms = state->steady_ms;
     if (!child_serves(old) || worker_is_failing(old, now_ms)) return false;
     if (worker_has_served_for(old, WORKER_SETTLE_MS, now_ms)) return true;
-    bool is_idle = next->rare->falls_asleep && !next->want_down;
-    if (is_idle) return true;
+    if (child_falls_asleep(next)) return true;
     const struct step *step = state_step(state, old->name);
     bool is_doubted = step != NULL && step->state != STEP(WAITING) && !step->counts;
     return next->state == CHILD(STOPPING) && worker_is_sound(old, now_ms) && !is_doubted;
@@ -231,7 +230,7 @@ void worker_apply_exit(struct state *state, const struct child_record *old,
 /* A worker that `on_limit: stop_all` has stopped waits for an operator, like its siblings. */
 static bool can_retire(const struct child_record *worker)
 {
-    return worker->desired == BROOD__DESIRED__DESIRED_RUNNING && !worker->rare->falls_asleep &&
+    return worker->desired == BROOD__DESIRED__DESIRED_RUNNING && !child_falls_asleep(worker) &&
            !worker->rare->stopped_by_supervisor && worker->state != CHILD(UNKNOWN);
 }
 
@@ -287,7 +286,6 @@ void worker_retire(struct state *state, const struct child_record *worker)
     }
     struct child_record *next = child_copy(worker);
     string_set(&next->rare->worker_failure, failure);
-    next->rare->falls_asleep = true;
     next->rare->woken_for_trial = false;
     extend_demand(state, next); /* it may decline an idle stop */
     if (!child_serves(worker)) {
@@ -296,8 +294,9 @@ void worker_retire(struct state *state, const struct child_record *worker)
     } else if (failure != NULL) {
         child_plan_stop(state, next, STOP_FOR(STOP), failure);
     } else {
-        child_plan_stop(state, next, STOP_FOR(IDLE), "it is idle");
+        child_plan_stop(state, next, STOP_FOR(IDLE), REASON_IDLE);
     }
+    child_stop_enter(state, next, child_stop(next)->phase, STOP_FOR(IDLE));
     child_store(state, next, "idle");
 }
 
@@ -308,5 +307,5 @@ bool worker_may_be_displaced(const struct state *state, const struct child_recor
 
 bool worker_has_given_way(const struct child_record *worker)
 {
-    return worker->rare->falls_asleep && worker->rare->worker_failure != NULL;
+    return child_falls_asleep(worker) && worker->rare->worker_failure != NULL;
 }

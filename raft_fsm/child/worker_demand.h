@@ -1,7 +1,7 @@
 /* worker_demand.h — keeps a worker that does not serve awake only while it is requested
  * (docs/design/workers.md#failing-workers). Pure.
  *
- * The agent reports when a serving worker is idle. Any other worker is wanted until a time in its
+ * The agent decides when a serving worker sleeps. Any other worker is wanted until a time in its
  * record, which requests extend. All times are steady times in milliseconds. As in lifecycle.h,
  * `next` is an edited copy that the caller stores afterwards. */
 #ifndef BROOD_RAFT_FSM_CHILD_WORKER_DEMAND_H

@@ -105,7 +105,7 @@ void worker_queue_track(const struct state *state, const struct child_record *ol
     Brood__ChildRare *rare = next->rare;
     if (old == NULL || child_is_asleep(old)) rare->woken_index = state->index;
     /* It may have been stopped, or its process may have been found after a recovery. */
-    bool is_assigned = next->node != NULL && !next->want_down && rare->handoff_index == 0;
+    bool is_assigned = next->node != NULL && !child_stop_has_begun(next);
     if (!child_wants_to_run(next) || is_assigned) rare->awaits_place = false;
     if (rare->awaits_place && next->state == BROOD__CHILD_STATE__PENDING)
         shared_string_set(&next->reason, REASON_AWAITS_PLACE);

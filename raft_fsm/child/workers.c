@@ -1,11 +1,13 @@
 #include "raft_fsm/child/workers.h"
 #include "lib/base/message.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/sleep_wait.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/worker_queue.h"
+#include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts.h"
@@ -16,26 +18,34 @@ Brood__OnDemand worker_limits(const struct service_record *service)
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
     Brood__OnDemand limits = BROOD__ON_DEMAND__INIT;
     if (spec->on_demand != NULL) limits = *spec->on_demand;
-    limits.key_pattern = NULL; /* it is freed with the spec */
+    limits.key_pattern = NULL; /* these are freed with the spec */
+    limits.busy = NULL;
     return limits;
 }
 
-bool worker_stop_idle(struct state *state, const char *node, const Brood__ChildStatus *status)
+void worker_keep_awake(struct state *state, struct child_record *next)
 {
-    const struct child_record *child =
-        status->idle && status->name != NULL ? state_child(state, status->name) : NULL;
-    if (child == NULL || !child->is_worker || !child_serves(child) ||
-        child->epoch != status->epoch || g_strcmp0(child->node, node) != 0)
-        return false;
-    /* A rollout must see it run for stable_ms without interruption. */
-    const struct step *step = state_step(state, child->name);
-    if (step != NULL && (step->state == STEP(STARTING) || step->state == STEP(WATCHING)))
-        return false;
-    struct child_record *next = child_copy(child);
-    next->rare->falls_asleep = true;
-    child_plan_stop(state, next, STOP_FOR(IDLE), "it is idle");
-    child_store(state, next, "idle");
-    return true;
+    if (!child_falls_asleep(next)) return;
+    if (next->want_down) {
+        child_stop_enter(state, next, child_stop(next)->phase, STOP_FOR(RESTART));
+        return;
+    }
+    child_stop_enter(state, next, STOP_PHASE(NONE), STOP_FOR(IDLE));
+    next->wanted_index = state->index;
+    child_settle(state, next);
+    drain_resume(state, next);
+}
+
+void workers_follow_watches(struct state *state)
+{
+    GTree *touched = state->touched_watches;
+    while (g_tree_nnodes(touched) > 0) {
+        g_autofree char *name = g_strdup(g_tree_node_key(g_tree_node_first(touched)));
+        g_tree_remove(touched, name);
+        const struct child_record *worker = state_child(state, name);
+        if (worker != NULL && worker->assigned->stays_awake != worker_is_watched(state, worker))
+            child_store(state, child_copy(worker), NULL);
+    }
 }
 
 /* Why the worker has failed or waits for a restart, borrowed; NULL in any other state. */
@@ -85,7 +95,7 @@ void worker_start(struct state *state, const char *name, const struct spec *spec
     g_assert(worker != NULL && worker->is_worker && !worker->removing);
     struct child_record *next = child_copy(worker);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
-    next->rare->falls_asleep = false;
+    worker_keep_awake(state, next);
     if (child_is_asleep(worker)) {
         set_spec(state, next, spec, revision);
         child_make_pending(state, next);
@@ -93,7 +103,7 @@ void worker_start(struct state *state, const char *name, const struct spec *spec
     }
     worker_record_request(state, next);
     bool only_renews = next->state == worker->state && next->desired == worker->desired &&
-                       !worker->rare->falls_asleep &&
+                       !child_falls_asleep(worker) &&
                        next->rare->not_before_ms == worker->rare->not_before_ms;
     child_store(state, next, only_renews ? NULL : "start");
 }
@@ -131,6 +141,10 @@ void worker_update_record(struct state *state, struct child_record *next)
     if (child_is_asleep(next)) next->since_ms = state->steady_ms; /* becomes the key's used_ms */
     const struct child_record *old = state_child(state, next->name);
     worker_queue_track(state, old, next);
+    bool is_watched = worker_is_watched(state, next);
+    if (next->assigned->stays_awake != is_watched && !next->want_down && next->node != NULL)
+        next->wanted_index = state->index;
+    next->assigned->stays_awake = is_watched;
     worker_track(state, old, next);
     sleep_wait_track(state, old, next);
     bool is_stopped = old != NULL && old->desired == BROOD__DESIRED__DESIRED_RUNNING &&

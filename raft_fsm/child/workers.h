@@ -10,9 +10,11 @@
 
 /* The numeric `on_demand` settings of the service's newest revision, or their defaults. */
 Brood__OnDemand worker_limits(const struct service_record *service);
-/* Begins the planned stop of a stored worker that its agent reports as idle, unless it is already
- * stopping. Returns whether the record has changed. */
-bool worker_stop_idle(struct state *state, const char *node, const Brood__ChildStatus *status);
+/* If the child is falling asleep, withdraws that stop, or lets a new process follow it. */
+void worker_keep_awake(struct state *state, struct child_record *next);
+/* After each command: tells the agents which workers a rollout has begun or ceased to watch. A
+ * rollout must see them run for stable_ms without interruption. */
+void workers_follow_watches(struct state *state);
 /* For a worker whose assignment has ended with a stop that puts it to sleep, or with a successful
  * exit. */
 void worker_fall_asleep(struct child_record *next);

@@ -108,10 +108,8 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
         g_ptr_array_add(result->states, state_request_apply(state, command, request));
         result->changed |= request->change != NULL;
     }
-    EACH_REPEATED (const Brood__ChildStatus, status, command->report, children) {
+    EACH_REPEATED (const Brood__ChildStatus, status, command->report, children)
         result->changed |= child_apply_status(state, command->node, status);
-        result->changed |= worker_stop_idle(state, command->node, status);
-    }
     if (command->report->leaving) {
         node_leaves(state, command->node);
         result->changed = true;

@@ -72,7 +72,7 @@ static bool check_wake(const struct state *state, const Brood__WorkerRequest *co
     if (!worker_queue_check(state, service->name, name, &result->fault)) return false;
     const struct child_record *child = state_child(state, name);
     result->created = !worker_exists(state, name);
-    result->changed = child == NULL || child->rare->falls_asleep ||
+    result->changed = child == NULL || child_falls_asleep(child) ||
                       child->desired == BROOD__DESIRED__DESIRED_STOPPED ||
                       worker_needs_request(child, state->steady_ms) ||
                       worker_parameters_differ(state, name, PARAMETERS_OF(command));

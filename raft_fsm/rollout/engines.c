@@ -6,6 +6,7 @@
 #include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/worker_queue.h"
+#include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/per_node.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/suspension.h"
@@ -78,6 +79,7 @@ static bool run_to_fixed_point(struct state *state)
         moves_advance(state);
         places_review(state);
         worker_queues_advance(state);
+        workers_follow_watches(state);
         if (!changes_are_pending(state)) stops_advance(state);
         /* Only now, because the engines must see a worker stop before its record goes. */
         if (!changes_are_pending(state)) sleepers_unload(state);

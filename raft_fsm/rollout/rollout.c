@@ -41,6 +41,7 @@ void step_enter(struct state *state, struct step *step, Brood__RolloutStep__Stat
     step_set_state(step, next);
     step->since_index = state->index;
     step_touch(step);
+    watch_touch(state, step);
     step_index_update(state, step);
     rollout_edit(state, step->change->rollout)->changed = true;
 }
@@ -327,9 +328,12 @@ static void create_child(struct state *state, const struct step *step)
     const struct child_record *model =
         keeps_revisions && service != NULL ? canary_find_proven_replica(state, service) : NULL;
     if (model != NULL) origin.revision = model->lineage.revision;
+    const struct child_record *removed = state_child(state, name);
+    bool was_kept = removed != NULL && removed_states_has(state, removed);
     g_autoptr(stored_state_scope) stored =
         removed_states_take(state, change->name, name, change->restores);
     origin.stored = stored;
+    origin.resumes = was_kept && !removed_states_has(state, removed);
     child_create(state, name, spec_ref(model != NULL ? model->spec : change->target), &origin);
 }
 
@@ -579,7 +583,7 @@ void rollout_withdraw_runs(struct state *state, const struct rollout *rollout)
 
 static void collect_with_state(const struct child_record *child, GPtrArray *children)
 {
-    if (child != NULL && (child->stored != NULL || child->rare->handoff_index != 0))
+    if (child != NULL && (child->stored != NULL || child_owes_handoff(child)))
         g_ptr_array_add(children, child_copy(child));
 }
 
@@ -597,7 +601,7 @@ void rollout_discard_states(struct state *state, uint64_t number)
             collect_with_state(child, children);
     }
     EACH_POINTER (struct child_record, next, children) {
-        if (next->rare->handoff_index != 0) child_want_down(state, next, -1);
+        if (child_owes_handoff(next)) child_want_down(state, next, -1);
         handoff_discard(state, next);
         child_store(state, next, NULL);
     }

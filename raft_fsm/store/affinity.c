@@ -2,6 +2,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -46,7 +47,7 @@ static bool has_endless_chain(const struct state *state, const struct child_reco
 /* A replica of a per-node service leaves a draining node last, so nothing there waits for it. */
 static bool stays_on_its_node(const struct state *state, const struct child_record *child)
 {
-    return child->node != NULL && !child->want_down && child->rare->handoff_index == 0 &&
+    return child->node != NULL && !child_stop_has_begun(child) &&
            !(child->rare->pinned_node != NULL && state_node(state, child->node)->draining);
 }
 

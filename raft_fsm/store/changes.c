@@ -2,6 +2,7 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
@@ -180,6 +181,20 @@ static void rollouts_record_child(struct state *state, const struct child_record
         step_set_state(step, STEP(STARTING));
 }
 
+void watch_touch(struct state *state, const struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    if (child != NULL && child->is_worker)
+        g_tree_insert(state->touched_watches, g_strdup(step->name), NULL);
+}
+
+bool worker_is_watched(const struct state *state, const struct child_record *child)
+{
+    if (!child->is_worker || child->node == NULL) return false;
+    const struct step *step = state_step(state, child->name);
+    return step != NULL && (step->state == STEP(STARTING) || step->state == STEP(WATCHING));
+}
+
 void surge_touch(struct state *state, const char *name)
 {
     g_tree_insert(state->touched_surges, g_strdup(name), NULL);
@@ -194,8 +209,7 @@ static void surges_record_child(struct state *state, const struct child_record *
         return;
     }
     g_autofree char *surge = surge_name(child->name);
-    if (child->assigned->restart_waits || child->assigned->move_surges ||
-        state_child(state, surge) != NULL)
+    if (child_restart_waits(child) || child_move_surges(child) || state_child(state, surge) != NULL)
         surge_touch(state, child->name);
 }
 
@@ -218,7 +232,7 @@ bool changes_are_pending(const struct state *state)
     return g_tree_nnodes(state->rollouts->touched) > 0 ||
            g_tree_nnodes(state->services->touched_nodes) > 0 ||
            g_tree_nnodes(state->touched_sidecars) > 0 || g_tree_nnodes(state->restarting) > 0 ||
-           g_tree_nnodes(state->touched_surges) > 0 ||
+           g_tree_nnodes(state->touched_surges) > 0 || g_tree_nnodes(state->touched_watches) > 0 ||
            waiting_moves_are_touched(state->waiting_moves);
 }
 
@@ -236,6 +250,7 @@ void changes_discard(struct state *state)
     g_tree_remove_all(state->touched_sidecars);
     g_tree_remove_all(state->touched_places);
     g_tree_remove_all(state->touched_surges);
+    g_tree_remove_all(state->touched_watches);
     g_tree_remove_all(state->restarting);
     g_ptr_array_unref(waiting_moves_take_touched(state->waiting_moves));
 }

@@ -29,6 +29,11 @@ void capacity_touch(struct state *state);
 void rollouts_touch_blocked(struct state *state);
 /* Marks a child and its surge replica for surges_advance. */
 void surge_touch(struct state *state, const char *name);
+struct step;
+/* Marks the step's child, if it is a worker, because worker_is_watched may change. */
+void watch_touch(struct state *state, const struct step *step);
+/* Whether the child is an assigned worker that a rollout is evaluating. */
+bool worker_is_watched(const struct state *state, const struct child_record *child);
 /* Marks the node for per_node_review. */
 void per_node_touch(struct state *state, const char *node);
 /* What changed on a node that affects placement. A later value includes the earlier ones. */

@@ -3,6 +3,7 @@
 #include "lib/model/restart_policy.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/services_internal.h"
@@ -32,10 +33,10 @@ enum drift child_drift(const struct child_record *child)
         return is_job || child->failure == FAILURE(NONE) ? DRIFT_PAUSED : DRIFT_FAILING;
     case CHILD(RUNNING):
         if (!is_job && child->prefetch != NULL) return DRIFT_OUTDATED;
-        if (!is_job && (child->assigned->misplaced != NULL || child->assigned->move_unplaced))
+        if (!is_job && (child->assigned->misplaced != NULL || child_move_is_unplaced(child)))
             return DRIFT_MISPLACED;
-        if (child->assigned->restart_waits) return DRIFT_QUEUED;
-        if (!is_job && child->assigned->move_waits && !child_is_left_to_sleep(child))
+        if (child_restart_waits(child)) return DRIFT_QUEUED;
+        if (!is_job && child_move_waits(child) && !child_is_left_to_sleep(child))
             return DRIFT_QUEUED;
         return child_assigned_spec(child)->has_time_limit ? DRIFT_WORKING : DRIFT_NONE;
     default:

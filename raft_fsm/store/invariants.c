@@ -6,6 +6,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/replica_counts.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
@@ -47,19 +48,10 @@ const char *child_check_invariants(const struct child_record *child)
     if (child->rare->awaits_place && (!child->is_worker || child_serves(child)))
         return "a child waits for a place that it does not need";
     if (child->is_worker && child->spec->service == NULL) return "a worker has no service";
-    if (child->rare->handoff_index != 0 && (child->node == NULL || child->removing ||
-                                            child->rare->handoff_index > child->wanted_index)) {
-        return "a handoff is requested from a child that has no node or is being removed";
-    }
+    broken = child_stop_check_invariants(child);
+    if (broken != NULL) return broken;
     if (child->prefetch != NULL && (child->node == NULL || child->want_down))
         return "a child is waiting for artifacts, although it has no node or is stopping";
-    if (child->assigned->move_surges && !child->assigned->move_waits)
-        return "a child needs a surge replica for a move that is not waiting";
-    if (child->assigned->restart_waits && (child->node == NULL || child->want_down))
-        return "a child is waiting to be restarted, although it has no node or is stopping";
-    if (child->assigned->move_waits &&
-        (child->node == NULL || child->want_down || child->rare->handoff_index != 0))
-        return "a child is waiting to be moved, although it has no node or is already leaving";
     if (child->rare->pinned_node != NULL && child->node != NULL &&
         strcmp(child->rare->pinned_node, child->node) != 0)
         return "a replica of a per-node service is not on its own node";

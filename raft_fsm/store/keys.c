@@ -1,5 +1,6 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -220,8 +221,9 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     next->state = next->reported_state = BROOD__CHILD_STATE__STOPPED;
     const char *failure = key_failure(key);
     const char *condition = service->stopped ? "its service is stopped" : REASON_ASLEEP;
-    g_autofree char *reason =
-        g_strconcat(condition, failure != NULL ? "; its last run failed: " : NULL, failure, NULL);
+    const char *detail = failure != NULL ? failure : next->rare->incident;
+    const char *link = failure != NULL ? "; its last run failed: " : "; ";
+    g_autofree char *reason = g_strconcat(condition, detail != NULL ? link : NULL, detail, NULL);
     shared_string_set(&next->reason, reason);
     next->create_index = key->create_index;
     next->modify_index = key->modify_index;
@@ -440,6 +442,8 @@ const char *keys_check_invariants(const struct state *state)
 {
     EACH_CHILD (child, walk_children(state, NULL)) {
         if (child_is_asleep(child)) return "a sleeping worker has a child record";
+        if (child->assigned->stays_awake != worker_is_watched(state, child))
+            return "an agent is not told whether a rollout watches a worker";
         if (!child->is_worker || child->removing) continue;
         const struct key_table *table = state_key_table(state, child->spec->service);
         if (table == NULL || table != table_of_worker(state, child->name))

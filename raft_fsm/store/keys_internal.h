@@ -62,6 +62,11 @@ struct key_table *removed_states(const struct state *state, const char *workload
 /* Call before a child is removed. A worker's key stays with its service, as a sleeper. */
 void removed_states_keep_child(struct state *state, const struct child_record *child,
                                uint64_t rollout);
+/* Whether the state of a child that is being removed is kept. Its process may then still change it.
+ */
+bool removed_states_has(const struct state *state, const struct child_record *child);
+/* Replaces that kept state, which must exist, with the child's. */
+void removed_states_update(struct state *state, const struct child_record *child);
 /* Call after a service and its children have been removed. */
 void removed_states_keep_keys(struct state *state, const char *service, uint64_t rollout);
 /* Takes out the state of a child that is no worker. For stored_state_unref; NULL if none is kept.

@@ -8,6 +8,7 @@
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/waiting_moves.h"
@@ -324,10 +325,10 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
     const Brood__ChildRare *rare = child->rare;
     if (child->state == BROOD__CHILD_STATE__UNKNOWN) return WAITING_FOR(CONTACT);
     if (child->assigned->stop_after != NULL) return WAITING_FOR(DEPENDENTS);
-    if (rare->handoff_index != 0) return WAITING_FOR(HANDOFF);
+    if (child_owes_handoff(child)) return WAITING_FOR(HANDOFF);
     if (child->state == BROOD__CHILD_STATE__STOPPING) return WAITING_FOR(STOP);
     if (child_awaits_data(child)) return WAITING_FOR(DATA);
-    if (child->no_node_fits || child->assigned->move_unplaced) return WAITING_FOR(NODE);
+    if (child->no_node_fits || child_move_is_unplaced(child)) return WAITING_FOR(NODE);
     if (rare->turn == TURN(WAITS) || rare->suspended) return WAITING_FOR(SIBLING);
     if (child->state == BROOD__CHILD_STATE__BACKOFF) return WAITING_FOR(BACKOFF);
     if (child->state == BROOD__CHILD_STATE__PENDING || child->state == BROOD__CHILD_STATE__LOST)
@@ -337,7 +338,7 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
         return WAITING_FOR(SCHEDULE);
     if (child_is_left_to_sleep(child)) return WAITING_FOR(SLEEP);
     if (child_awaits_surge(child)) return WAITING_FOR(SURGE);
-    if (child->assigned->move_waits || child->prefetch != NULL) {
+    if (child_move_waits(child) || child->prefetch != NULL) {
         if (child_is_left_to_finish(child)) return WAITING_FOR(RUN_END);
         if (child->assigned->move_after != NULL) return WAITING_FOR(DEPENDENTS);
         bool fetches = child->prefetch != NULL && !child->prefetch->done;

@@ -19,7 +19,8 @@ void removed_states_keep_child(struct state *state, const struct child_record *c
         sleeper_store(state, child);
         return;
     }
-    if (child->stored == NULL) return;
+    bool may_hand_off = child->node != NULL && child_assigned_spec(child)->hands_off;
+    if (child->stored == NULL && !may_hand_off) return;
     Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
     head.workload = child->spec->service != NULL ? child->spec->service : child->name;
     head.removed_by = rollout;
@@ -29,7 +30,45 @@ void removed_states_keep_child(struct state *state, const struct child_record *c
         g_tree_insert(state->keys->removed, table->head, table);
     }
     struct key_record *record = key_record_new(child->name);
+    record->create_index = child->create_index;
     record->stored = stored_state_ref(child->stored);
+    key_table_put(table, record);
+}
+
+static bool keeps_child(const struct key_table *table, const struct child_record *child)
+{
+    const struct key_record *record = key_table_get(table, child->name);
+    return record != NULL && record->create_index == child->create_index;
+}
+
+/* The table that keeps the state of a child that is being removed, or NULL. */
+static struct key_table *find_keeper(const struct state *state, const struct child_record *child)
+{
+    char *workload = child->spec->service != NULL ? child->spec->service : child->name;
+    struct key_table *table = state_key_table(state, workload);
+    if (keeps_child(table, child)) return table;
+    GTreeNode *at =
+        g_tree_lower_bound(state->keys->removed, &(Brood__KeyTable){.workload = workload});
+    for (; at != NULL; at = g_tree_node_next(at)) {
+        table = g_tree_node_value(at);
+        if (strcmp(table->head->workload, workload) != 0) break;
+        if (keeps_child(table, child)) return table;
+    }
+    return NULL;
+}
+
+bool removed_states_has(const struct state *state, const struct child_record *child)
+{
+    return find_keeper(state, child) != NULL;
+}
+
+void removed_states_update(struct state *state, const struct child_record *child)
+{
+    struct key_table *table = find_keeper(state, child);
+    struct key_record *record = key_copy(key_table_get(table, child->name));
+    stored_state_unref(record->stored);
+    record->stored = stored_state_ref(child->stored);
+    if (child->is_worker) record->wake_at_ms = sleeper_wake_at_ms(state, child->stored);
     key_table_put(table, record);
 }
 

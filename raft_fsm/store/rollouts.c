@@ -4,6 +4,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec_checks.h"
+#include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/release_views.h"
@@ -474,8 +475,17 @@ static void remove_from_indexes(struct state *state, const struct rollout *rollo
         g_hash_table_remove(store->steps, rollout->steps[i].name);
 }
 
+/* Call before the steps are replaced, or the rollout ends. */
+static void touch_watches(struct state *state, const struct rollout *rollout)
+{
+    if (!rollout_is_active(rollout)) return;
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
+        watch_touch(state, step);
+}
+
 void rollout_detach(struct state *state, struct rollout *rollout)
 {
+    touch_watches(state, rollout);
     remove_from_indexes(state, rollout);
     g_clear_pointer(&rollout->index, step_index_free);
 }
@@ -526,6 +536,7 @@ void rollout_splice_steps(struct state *state, struct rollout *rollout, const GA
         change->step_count = list_origins(change, splice, &origins[count]);
         change->first_step = change->step_count > 0 ? count : 0;
         if (splice != NULL && splice->removes) {
+            watch_touch(state, &splice->step);
             g_hash_table_remove(state->rollouts->steps, splice->step.name);
             assert_rule(rollout->by_state[splice->step.state] > 0);
             rollout->by_state[splice->step.state] -= 1;
@@ -620,6 +631,7 @@ void rollout_enter(struct state *state, struct rollout *rollout, Brood__Rollout_
                    const char *reason)
 {
     Brood__Rollout *head = rollout->head;
+    touch_watches(state, rollout);
     remove_from_indexes(state, rollout);
     head->state = next;
     string_set(&head->reason, reason);

@@ -121,6 +121,7 @@ struct state *state_new(void)
     state->unconverged = child_map_new();
     state->impaired = child_map_new();
     state->touched_surges = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    state->touched_watches = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->touched_sidecars = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->memory = memory_sums_new();
     state->tokens = tokens_new();
@@ -165,6 +166,7 @@ void state_free(struct state *state)
     name_set_free(state->impaired);
     g_tree_unref(state->touched_sidecars);
     g_tree_unref(state->touched_surges);
+    g_tree_unref(state->touched_watches);
     g_hash_table_unref(state->memory);
     tokens_free(state->tokens);
     external_names_free(state->external);

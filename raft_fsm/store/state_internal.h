@@ -137,6 +137,7 @@ struct state {
     GHashTable *penalised;           /* child → set of the nodes on which it has had a penalty */
     GTree *sidecars;                 /* see sidecars_new */
     GTree *touched_surges;           /* names; empty between two commands */
+    GTree *touched_watches;          /* likewise */
     GTree *touched_sidecars;         /* names; empty between two commands */
     GHashTable *memory;              /* see memory_sums_new; its iteration order is never used */
     struct external_names *external; /* names of what brood does not run */

@@ -1,6 +1,7 @@
 #include "raft_fsm/store/waiting_moves.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services.h"
@@ -16,7 +17,7 @@
 /* A service, a group and a node of the same name share their entry, which at worst causes a review
  * that changes nothing. */
 struct waiting_moves {
-    GTree *all;           /* name → record, of those with move_waits */
+    GTree *all;           /* name → record, of those whose move waits */
     GHashTable *by_peers; /* service or group → a tree like `all`; its order is never used */
     GTree *touched;       /* keys of by_peers or of `all`, copied; empty between two commands */
 };
@@ -46,7 +47,7 @@ static GPtrArray *peer_sets(const struct child_record *child)
     GPtrArray *sets = child_groups(child);
     const char *service = child->spec->service;
     if (service != NULL && !child_in_group(child, service)) g_ptr_array_add(sets, (char *)service);
-    if (child->assigned->move_unplaced) g_ptr_array_add(sets, (char *)UNPLACED_MOVES);
+    if (child_move_is_unplaced(child)) g_ptr_array_add(sets, (char *)UNPLACED_MOVES);
     if (child->assigned->move_after != NULL &&
         !g_ptr_array_find_with_equal_func(sets, child->node, g_str_equal, NULL))
         g_ptr_array_add(sets, (char *)child->node);
@@ -56,22 +57,21 @@ static GPtrArray *peer_sets(const struct child_record *child)
 bool child_awaits_surge(const struct child_record *child)
 {
     const Brood__ChildAssigned *assigned = child->assigned;
-    if (assigned->restart_waits) return true;
-    return assigned->move_surges && assigned->move_waits_for == NULL &&
+    if (child_restart_waits(child)) return true;
+    return child_move_surges(child) && assigned->move_waits_for == NULL &&
            assigned->move_after == NULL;
 }
 
 bool child_waits_to_leave(const struct child_record *child)
 {
-    return child->assigned->move_waits ||
-           (child->assigned->misplaced != NULL && child->rare->pinned_node != NULL &&
-            child_is_member(child));
+    return child_move_waits(child) || (child->assigned->misplaced != NULL &&
+                                       child->rare->pinned_node != NULL && child_is_member(child));
 }
 
 void waiting_moves_add(struct waiting_moves *moves, const struct child_record *child)
 {
     g_autoptr(GPtrArray) sets = peer_sets(child);
-    if (child->assigned->move_waits) g_tree_insert(moves->all, child->name, (void *)child);
+    if (child_move_waits(child)) g_tree_insert(moves->all, child->name, (void *)child);
     for (guint i = 0; i < sets->len; i++) {
         GTree *waiting = g_hash_table_lookup(moves->by_peers, sets->pdata[i]);
         if (waiting == NULL) {
@@ -118,8 +118,7 @@ static bool is_same_to_peers(const struct child_record *a, const struct child_re
     return a->state == b->state && child_serves(a) == child_serves(b) &&
            child_is_reloading(a) == child_is_reloading(b) &&
            child_is_unavailable(a) == child_is_unavailable(b) && spec_equal(a->spec, b->spec) &&
-           a->assigned->move_surges == b->assigned->move_surges &&
-           a->rare->n_joined == b->rare->n_joined;
+           child_move_surges(a) == child_move_surges(b) && a->rare->n_joined == b->rare->n_joined;
 }
 
 /* Whether the two records are the same to drain_order_new. */
@@ -141,7 +140,7 @@ void waiting_moves_record_child(struct waiting_moves *moves, const struct child_
     if (old != NULL && old->node != NULL && (next == NULL || !is_same_in_order(old, next)))
         waiting_moves_touch(moves, old->node);
     if (old != NULL && next != NULL) {
-        if (next->assigned->move_waits && is_left_running(old) && !is_left_running(next))
+        if (child_move_waits(next) && is_left_running(old) && !is_left_running(next))
             g_tree_insert(moves->touched, g_strdup(next->name), NULL);
         if (is_same_to_peers(old, next)) return;
     }

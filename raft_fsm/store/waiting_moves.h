@@ -1,5 +1,5 @@
 /* waiting_moves.h — the index of the children whose move waits for the budget, a dependent or room
- * (rare->move_waits). It is derived from the children's records, so no snapshot contains it.
+ * (child_move_waits). It is derived from the children's records, so no snapshot contains it.
  * child/moves.c decides about the moves. Pure; the state's lock guards it. */
 #ifndef BROOD_RAFT_FSM_STORE_WAITING_MOVES_H
 #define BROOD_RAFT_FSM_STORE_WAITING_MOVES_H

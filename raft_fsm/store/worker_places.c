@@ -1,6 +1,7 @@
 #include "raft_fsm/store/worker_places.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/worker_health.h"
 #include <string.h>
 
@@ -36,7 +37,7 @@ void worker_places_clear(struct worker_places *places)
 bool worker_is_leaving(const struct child_record *worker)
 {
     if (worker->desired == BROOD__DESIRED__DESIRED_STOPPED) return true;
-    return worker->rare->falls_asleep && worker->want_down;
+    return child_falls_asleep(worker) && worker->want_down;
 }
 
 bool worker_holds_place(const struct child_record *worker)

@@ -14,6 +14,7 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts.h"
 #include <stdio.h>
 #include <time.h>
@@ -276,7 +277,7 @@ static void add_reports(const char *node, GPtrArray *commands)
 {
     Brood__AgentReport *open = NULL;
     EACH_CHILD (child, walk_assigned(state, node, 0)) {
-        bool stops = child->want_down || child->rare->handoff_index != 0;
+        bool stops = child_stop_has_begun(child);
         if (!stops && child->state != BROOD__CHILD_STATE__STARTING) continue;
         Brood__ChildState next = stops ? BROOD__CHILD_STATE__STOPPED : BROOD__CHILD_STATE__RUNNING;
         Brood__Command *command = report(state, child->name, next, stops);

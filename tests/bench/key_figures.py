@@ -35,6 +35,7 @@ def release(cluster, number):
         "count": "on_demand",
         "command": [os.path.abspath(f"{cluster.build}/examples/hello")],
         "channel": True,
+        "handoff_timeout_ms": 5000,
         "env": {"RELEASE": str(number)},
         "on_demand": {"idle_ms": 100, "max_workers": 1000000},
     }

@@ -9,8 +9,8 @@
 #define BATCH 1000
 #define BATCHES 3 /* before the measurement, to fill the ring of events, and again during it */
 #define MANIFEST                                                                                   \
-    "{'update':{'stable_ms':0},'children':[{'name':'%s','command':['x'],'channel':true,'count':%"  \
-    "s}]}"
+    "{'update':{'stable_ms':0},'children':[{'name':'%s','command':['x'],'channel':true,"           \
+    "'handoff_timeout_ms':5000,'count':%s}]}"
 
 static struct state *state;
 
@@ -37,9 +37,6 @@ static void add_child(unsigned number, bool sleeps)
     submit(assign(state, name, node));
     submit(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
     if (!sleeps) return;
-    Brood__Command *idle = report(state, name, BROOD__CHILD_STATE__RUNNING, false);
-    MESSAGE_SET(idle->report->report->children[0], idle, true);
-    submit(idle);
     submit(report_handoff(state, name, BROOD__HANDOFF_RESPONSE__KIND__RESUME, "7"));
     submit(report(state, name, BROOD__CHILD_STATE__STOPPED, true));
 }

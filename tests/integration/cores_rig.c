@@ -92,6 +92,7 @@ static void carry_out(struct rig *rig, struct rig_node *node, const struct manag
     case EFFECT_DELAY:
     case EFFECT_EXTEND:
     case EFFECT_SIGNAL:
+    case EFFECT_BUSY_CHECK:
     case EFFECT_HANDOFF_REQUEST:
     case EFFECT_CONFLICT_DELIVER:
     case EFFECT_REPORT_DEAD:

@@ -5,6 +5,7 @@
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
 #include "tests/simulation/callers.h"
@@ -652,7 +653,7 @@ static bool visit_child(const struct child_record *child, struct settling *settl
             child->state == BROOD__CHILD_STATE__BACKOFF || child->rare->turn == TURN(WAITS);
         settling->waits = child->node == NULL && waits;
     }
-    if (settling->why == NULL && child->rare->handoff_index != 0)
+    if (settling->why == NULL && (child_stop_is_offered(child) || child_owes_handoff(child)))
         settling->why = g_strdup_printf("%s is asked for its state", child->name);
     return settling->why == NULL;
 }

@@ -266,6 +266,12 @@ void child_checks_update(struct child_checks *checks, const char *name)
     g_error("what is there to be checked of '%s'?", name);
 }
 
+void child_checks_ask_busy(struct child_checks *checks, const char *name)
+{
+    (void)checks;
+    g_error("the simulated worker %s has a busy check", name);
+}
+
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket)
 {

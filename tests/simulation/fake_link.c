@@ -146,9 +146,10 @@ bool agent_http_drain(struct agent_http *http, bool refuse)
 /* `brood exec` changes no state, and simulated nodes have no sessions. */
 
 struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *manager,
-                                         struct launch *launch)
+                                         struct launch *launch,
+                                         void (*used)(const char *name, void *data), void *data)
 {
-    (void)loop, (void)manager, (void)launch;
+    (void)loop, (void)manager, (void)launch, (void)used, (void)data;
     return NULL;
 }
 

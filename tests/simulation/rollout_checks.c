@@ -4,6 +4,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/secret_store.h"
 #include "tests/simulation/canary_checks.h"
@@ -78,7 +79,7 @@ static GPtrArray *replicas_of(const struct state *state, const char *service)
 static bool serves(const struct child_record *child)
 {
     return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING &&
-           child->rare->handoff_index == 0;
+           !child_stop_is_offered(child);
 }
 
 static bool is_on_lost_node(const struct state *state, const struct child_record *child)
@@ -102,7 +103,7 @@ static bool has_process(const struct state *state, const struct child_record *ch
 
 static bool is_told_to_stop(const struct child_record *child)
 {
-    return child->want_down || child->rare->handoff_index != 0;
+    return child_stop_has_begun(child);
 }
 
 static bool is_beyond_count(const struct service_record *service, const struct child_record *child)
@@ -209,10 +210,9 @@ static bool may_move(const Brood__Command *command, const struct child_record *c
 {
     if (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE &&
         command->node_change->kind == BROOD__NODE_CHANGE__KIND__DRAIN)
-        return child->assigned->move_waits || strcmp(command->node_change->name, child->node) == 0;
-    return child->assigned->move_waits ||
-           (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST &&
-            strcmp(command->child_request->name, child->name) == 0);
+        return child_move_waits(child) || strcmp(command->node_change->name, child->node) == 0;
+    return child_move_waits(child) || (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST &&
+                                       strcmp(command->child_request->name, child->name) == 0);
 }
 
 /* False if the entry has not stopped the replica `old`, or not voluntarily: it may also have
@@ -686,8 +686,8 @@ static void observe_replica(const struct child_record *replica, void *state)
           json_enum_name(&brood__child_state__descriptor, (int)replica->state),
           replica->node != NULL ? replica->node : "no node", replica->reason);
     if (replica->reported_state == BROOD__CHILD_STATE__RUNNING) ready_for(replica);
-    if (replica->assigned->move_unplaced) coverage_count(COVERED_DRAIN_UNPLACED);
-    if (replica->assigned->move_waits) coverage_count(COVERED_MOVE_WAITED);
+    if (child_move_is_unplaced(replica)) coverage_count(COVERED_DRAIN_UNPLACED);
+    if (child_move_waits(replica)) coverage_count(COVERED_MOVE_WAITED);
 }
 
 static void observe_service(const struct service_record *service, void *state)

@@ -35,11 +35,9 @@ struct manager *manager_new(void)
     return manager;
 }
 
-void manager_set_calls_query(struct manager *manager,
-                             bool (*has_calls)(const char *name, void *data), void *data)
+void manager_set_queries(struct manager *manager, const struct manager_queries *queries)
 {
-    manager->has_calls = has_calls;
-    manager->calls_data = data;
+    manager->queries = *queries;
 }
 
 void manager_free(struct manager *manager)
@@ -112,6 +110,12 @@ static void end_delay(struct manager *manager, struct child *child)
     else manager_enter(manager, child, LIFE_WANT_DOWN);
 }
 
+static void review_stop(struct manager *manager, struct child *child)
+{
+    if (child->stop.phase == STOP_NONE) manager_review_sleep(manager, child);
+    manager_advance_stop(manager, child);
+}
+
 static void step_timer(struct manager *manager)
 {
     while (manager_deadline_ms(manager) <= manager->now_ms) {
@@ -122,12 +126,12 @@ static void step_timer(struct manager *manager)
         struct child *child = g_tree_node_value(g_tree_node_first(manager->deadlines));
         if (child->state == CHILD_BACKOFF)
             manager_enter(manager, child, manager_decide_start(manager, child));
-        else if (manager_owes_request(child) && child_delay_end_ms(child) <= manager->now_ms)
-            manager_enter(manager, child, LIFE_CHANGED);
+        else if (manager_stop_due_ms(child) <= manager->now_ms) review_stop(manager, child);
         else if (child->state == CHILD_DELAYING) end_delay(manager, child);
         else if (child_time_limit_end_ms(child) <= manager->now_ms)
             reach_time_limit(manager, child);
         else if (child->reload != NULL) manager_enter(manager, child, LIFE_CHANGED);
+        else if (child->state == CHILD_RUNNING) manager_advance_stop(manager, child);
         else manager_enter(manager, child, LIFE_READY);
     }
 }
@@ -136,13 +140,21 @@ static void step_timer(struct manager *manager)
 static bool step_handoff_response(struct manager *manager, const struct manager_event *event,
                                   GError **error)
 {
-    if (!manager_step_handoff_response(manager, event, error)) return false;
+    bool signals;
+    if (!manager_step_handoff_response(manager, event, &signals, error)) return false;
     struct child *child = g_tree_lookup(manager->children, event->name);
-    if (child->state == CHILD_DELAYING)
-        manager_enter(manager, child,
-                      child->status->handoff != NULL ? LIFE_WANT_DOWN : LIFE_DELAY_STOP);
-    else if (manager_owes_request(child)) manager_enter(manager, child, LIFE_CHANGED);
+    if (signals) manager_enter(manager, child, LIFE_WANT_DOWN);
+    else if (child->state == CHILD_DELAYING) manager_enter(manager, child, LIFE_DELAY_STOP);
+    else manager_advance_stop(manager, child);
     return true;
+}
+
+static bool step_sleep(struct manager *manager, const struct manager_event *event, GError **error)
+{
+    bool is_accepted = event->kind == EVENT_SLEEP ? manager_step_sleep(manager, event, error)
+                                                  : manager_step_busy_result(manager, event, error);
+    if (is_accepted) manager_advance_stop(manager, g_tree_lookup(manager->children, event->name));
+    return is_accepted;
 }
 
 bool manager_step(struct manager *manager, uint64_t now_ms, uint64_t wall_ms,
@@ -179,6 +191,8 @@ bool manager_step(struct manager *manager, uint64_t now_ms, uint64_t wall_ms,
     case EVENT_ALIVE: return manager_step_alive(manager, event, error);
     case EVENT_LISTED: step_listed(manager); return true;
     case EVENT_HANDOFF_RESPONSE: return step_handoff_response(manager, event, error);
+    case EVENT_SLEEP:
+    case EVENT_BUSY_RESULT: return step_sleep(manager, event, error);
     case EVENT_CONFLICT: return manager_step_conflict(manager, event, error);
     case EVENT_CONFLICT_RESPONSE: return manager_step_conflict_response(manager, event, error);
     case EVENT_CONFLICT_DELIVERED: return manager_step_conflict_delivered(manager, event, error);

@@ -40,7 +40,9 @@ enum manager_event_kind {
     EVENT_ACKNOWLEDGED,  /* the control plane knows that (name, epoch) has ended */
     EVENT_ALIVE,  /* the warden lists it; `pid`, `executed`, `stopping`, `ended`, `started_ms` */
     EVENT_LISTED, /* the warden's list is complete: what was not in it has ended */
-    EVENT_HANDOFF_RESPONSE,   /* `response` to EFFECT_HANDOFF_REQUEST */
+    EVENT_HANDOFF_RESPONSE,   /* `response` to EFFECT_HANDOFF_REQUEST; `timed_out` */
+    EVENT_SLEEP,              /* put this worker to sleep now, if it is unused */
+    EVENT_BUSY_RESULT,        /* `is_busy`, for EFFECT_BUSY_CHECK */
     EVENT_CONFLICT,           /* another epoch has taken the place of (name, epoch) */
     EVENT_CONFLICT_RESPONSE,  /* `response` to EFFECT_CONFLICT_REQUEST */
     EVENT_CONFLICT_DELIVERED, /* the state `conflict_index` was sent to it */
@@ -67,6 +69,7 @@ struct manager_event {
     struct lease lease;
     int64_t limit_ms;
     const Brood__HandoffResponse *response;
+    bool timed_out, is_busy;
     uint64_t conflict_index;
     const char *error_text; /* NULL: there was none */
 };
@@ -78,8 +81,8 @@ enum manager_effect_kind {
     EFFECT_EXTEND, /* postpone the kill until `kill_after_ms` from now */
     EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
     EFFECT_RUNNER_REQUEST,   /* `request` with `value` */
-    EFFECT_HANDOFF_REQUEST,  /* give its calls `delay_ms` to finish, and request its state;
-                                EVENT_HANDOFF_RESPONSE follows */
+    EFFECT_BUSY_CHECK,       /* run on_demand.busy: EVENT_BUSY_RESULT follows */
+    EFFECT_HANDOFF_REQUEST,  /* request its state for `cause`: EVENT_HANDOFF_RESPONSE follows */
     EFFECT_CONFLICT_REQUEST, /* likewise, for a replaced child: EVENT_CONFLICT_RESPONSE */
     EFFECT_CONFLICT_DELIVER, /* send it its conflict_state: EVENT_CONFLICT_DELIVERED */
     EFFECT_SAVE,             /* write the record */
@@ -100,6 +103,8 @@ struct manager_effect {
     uint32_t delay_ms;
     enum runner_request request;
     int32_t value;
+    Brood__PlannedStop__Cause cause;
+    bool may_cancel; /* the stop is cancelled if the hand-off fails */
 };
 
 /* Opened and closed by the caller; manager_step appends to it. */
@@ -112,10 +117,25 @@ void manager_effects_close(struct manager_effects *effects);
 struct manager;
 struct manager *manager_new(void);
 void manager_free(struct manager *manager);
-/* Sets the query, without side effects, for whether a child has calls in progress. They start and
- * finish too often to be events. Without it, no child has any. */
-void manager_set_calls_query(struct manager *manager,
-                             bool (*has_calls)(const char *name, void *data), void *data);
+
+struct child_calls {
+    bool are_in_progress; /* calls, or requests that a proxy has sent or may yet send */
+    bool await_state;     /* the process has yet to be sent its stored state */
+    bool store_state;     /* it stores its state with its replies */
+};
+struct worker_use {
+    bool is_in_use;      /* a request, a commit or a `brood exec` is in progress */
+    uint64_t channel_ms; /* the last traffic on its channel; 0: none */
+    uint64_t other_ms;   /* its last other use; 0: none */
+};
+/* What changes too often to be events. The functions must not step the manager. */
+struct manager_queries {
+    struct child_calls (*calls)(const char *name, void *data);
+    struct worker_use (*use)(const char *name, void *data);
+    void *data;
+};
+/* Copies `queries`. Without them, no child has calls or is used. */
+void manager_set_queries(struct manager *manager, const struct manager_queries *queries);
 
 /* Restores a child from a copy of its record, before the first step. Its times count only with
  * `same_boot`. False if the record is invalid. */
@@ -140,6 +160,10 @@ const Brood__ChildStatus *manager_status(const struct manager *manager, const ch
 /* Whether the child's gate is open: its process is ready and has
  * not passed the delay of a planned stop. Only then may it be given calls and messages. */
 bool manager_admits_calls(const struct manager *manager, const char *name);
+/* Since when the worker has been unused; UINT64_MAX if it is in use or may not sleep now. */
+uint64_t manager_unused_since_ms(const struct manager *manager, const char *name, uint64_t now_ms);
+/* Whether an idle stop of the worker has begun, and has not been cancelled. */
+bool manager_falls_asleep(const struct manager *manager, const char *name);
 /* Which checks the agent should run for a child. */
 enum manager_watch {
     WATCH_NOTHING,   /* no process is alive */

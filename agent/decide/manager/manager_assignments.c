@@ -108,9 +108,9 @@ static bool check_assignment(const Brood__Assignment *assignment, GError **error
 static void override_for_leave(const struct manager *manager, Brood__Assignment *assignment)
 {
     /* The servers make the same request when they learn of the leave, but it may arrive later. */
-    if (assignment->want == BROOD__ASSIGNMENT__WANT__UP && spec_hands_off(assignment->spec)) {
-        MESSAGE_SET(assignment, handoff, assignment->epoch);
-        MESSAGE_SET(assignment, handoff_cause, BROOD__PLANNED_STOP__CAUSE__SHUTDOWN);
+    if (assignment->want == BROOD__ASSIGNMENT__WANT__UP) {
+        assignment->has_stop_cause = spec_hands_off(assignment->spec);
+        assignment->stop_cause = BROOD__PLANNED_STOP__CAUSE__SHUTDOWN;
     }
     MESSAGE_SET(assignment, want, BROOD__ASSIGNMENT__WANT__DOWN);
     MESSAGE_SET(assignment, stops_in_order, true);

@@ -5,6 +5,7 @@
 #include "lib/model/manifest/replica.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/parameters.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
@@ -73,10 +74,25 @@ uint64_t child_signal_by_ms(const struct child *child)
     return child->stop_by_ms - stop_ms;
 }
 
+bool child_is_ready(const struct child *child)
+{
+    return child->state == CHILD_RUNNING || child->state == CHILD_DELAYING;
+}
+
+bool child_has_handed_off(const struct child *child)
+{
+    return child->status->handoff != NULL && !child->status->handoff->cancelled;
+}
+
+bool child_awaits_handoff(const struct child *child)
+{
+    return child->assignment->has_stop_cause && !child_has_handed_off(child);
+}
+
 uint64_t child_handoff_ms(const struct child *child)
 {
-    const Brood__Assignment *assignment = child->assignment;
-    return assignment->handoff != 0 ? 2 * (uint64_t)assignment->spec->handoff_timeout_ms : 0;
+    uint64_t timeout_ms = (uint64_t)child->assignment->spec->handoff_timeout_ms;
+    return child_awaits_handoff(child) ? 2 * timeout_ms : 0;
 }
 
 uint64_t child_delay_end_ms(const struct child *child)
@@ -170,8 +186,9 @@ bool child_is_checked(const struct child *child)
     bool has_runner = child->status != NULL && child->status->runner != NULL;
     /* The wait for READY=1 needs its timeout, even if a new spec withdraws the checks. */
     bool is_announced = child->reload != NULL && child->reload->announced;
-    return child->assignment != NULL && (child_checks_readiness(child) ||
-                                         child->unready_why != NULL || has_runner || is_announced);
+    if (child->assignment == NULL) return false;
+    return child_checks_readiness(child) || child->unready_why != NULL || has_runner ||
+           is_announced || spec_on_demand(child->assignment->spec)->busy != NULL;
 }
 
 bool child_awaits_reload(const struct child *child)
@@ -233,7 +250,8 @@ static void forget_handoff(struct child *child)
     g_clear_pointer(&status->handoff, message_free);
     status->has_conflict_delivered = FALSE;
     status->conflict_delivered = 0;
-    child->handoff_requested = 0;
+    child->stop = (struct stop_progress){.phase = STOP_NONE};
+    child->sleep.is_wanted = false;
     child->conflict_sent = 0;
     child->conflict = false;
     g_clear_pointer(&status->conflict, message_free);
@@ -490,7 +508,7 @@ static void show_unhealthy(struct child *child)
 static const char *delay_reason(const struct child *child)
 {
     if (child->dependents_ms == NO_DEADLINE) return "waiting for the children that depend on it";
-    if (child->assignment->handoff != 0) return "waiting for stop_delay_ms and the hand-off";
+    if (child_awaits_handoff(child)) return "waiting for stop_delay_ms and the hand-off";
     if (child->assignment->spec->stop_delay_ms == 0) return "waiting for the calls in progress";
     return "waiting for stop_delay_ms to pass";
 }

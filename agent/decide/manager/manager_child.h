@@ -11,6 +11,33 @@
 
 #define NO_DEADLINE UINT64_MAX
 
+/* The phases of a stop that needs the child's state or consent: see manager_stop.c. */
+enum stop_phase {
+    STOP_NONE,
+    STOP_CHECKING, /* on_demand.busy is running */
+    STOP_DELAYING, /* it serves until its stop delay ends */
+    /* In the following phases the gate is closed. */
+    STOP_DRAINING, /* its calls are finishing */
+    STOP_ASKING,   /* waiting for its response to begin_handoff, and for the commit */
+};
+
+/* Not recorded: the next agent begins again, unless the status has the result. */
+struct stop_progress {
+    enum stop_phase phase;
+    uint64_t request;  /* what the stop answers; 0: nothing */
+    uint64_t began_ms; /* the first phase */
+    uint64_t since_ms; /* the current phase */
+    uint64_t poll_ms;  /* when to look at its calls again */
+};
+
+/* Of a worker's process: see manager_sleep.c. */
+struct sleep_plan {
+    bool is_wanted;           /* it is unused, and should be stopped */
+    uint64_t used_ms;         /* its last use was no earlier than this */
+    uint64_t review_ms;       /* its use is not examined before then */
+    uint64_t paused_until_ms; /* it has left a hand-off unanswered */
+};
+
 struct child {
     enum child_state state;
     Brood__Assignment *assignment; /* NULL only while disowned */
@@ -35,13 +62,14 @@ struct child {
     uint64_t stop_by_ms;       /* the deadline for that delay and the stop together */
     uint64_t signal_seen;      /* last signal_index that was delivered or skipped */
     uint64_t reload_requested; /* the reload_index that was sent to its runner */
-    uint64_t handoff_requested;   /* the Assignment.handoff whose response is awaited, or 0 */
-    uint64_t conflict_sent;       /* index of the state that was or is being delivered */
-    bool conflict;                /* replaced: its state is requested, then it is killed */
-    Brood__RestartWindow *window; /* its restarts in this epoch, or NULL */
-    bool was_running;             /* its process has reached CHILD_RUNNING */
-    bool watched;                 /* it had checks at the last transition */
-    uint64_t passed_ms;           /* when it passed its readiness check; 0: not yet */
+    struct stop_progress stop;
+    struct sleep_plan sleep;
+    uint64_t conflict_sent;              /* index of the state that was or is being delivered */
+    bool conflict;                       /* replaced: its state is requested, then it is killed */
+    Brood__RestartWindow *window;        /* its restarts in this epoch, or NULL */
+    bool was_running;                    /* its process has reached CHILD_RUNNING */
+    bool watched;                        /* it had checks at the last transition */
+    uint64_t passed_ms;                  /* when it passed its readiness check; 0: not yet */
     Brood__ChildStatus__Failure failing; /* the check that its process has failed; NONE */
     char *failing_why;
     char *overdue_why; /* why its first health check is overdue; recorded in `status` */
@@ -66,6 +94,12 @@ int64_t assignment_stop_ms(const Brood__Assignment *assignment);
 /* Returns when the stop signal is due at the latest, or NO_DEADLINE. Under a deadline, the child
  * keeps its shutdown_ms, or half of the available time if that is less. */
 uint64_t child_signal_by_ms(const struct child *child);
+/* Whether its process has passed its readiness check, and has not been signalled. */
+bool child_is_ready(const struct child *child);
+/* Whether its hand-off or idle stop has a result with which the stop proceeds. */
+bool child_has_handed_off(const struct child *child);
+/* Whether the servers have ordered or offered a stop that has no such result yet. */
+bool child_awaits_handoff(const struct child *child);
 /* The longest time that its pending hand-off can take: for the calls in progress, and then for the
  * response. 0 if none is pending. */
 uint64_t child_handoff_ms(const struct child *child);
@@ -104,7 +138,7 @@ void child_set_text(struct child *child, const char *text);
 bool child_checks_readiness(const struct child *child);
 /* How long it must stay up before it counts as running. */
 uint64_t child_stable_ms(const struct child *child);
-/* Whether the child has a readiness check, a health check, or a runner that sends reports. */
+/* Whether the child has any check, or a runner that sends reports. */
 bool child_is_checked(const struct child *child);
 /* Adds to the reason that no retry is left. */
 void child_record_given_up(struct child *child);

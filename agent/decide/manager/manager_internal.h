@@ -31,8 +31,7 @@ struct manager {
     uint64_t order_review_ms; /* when manager_review_order is due; NO_DEADLINE: nobody waits */
     uint64_t now_ms, wall_ms; /* of the current step */
     struct manager_effects *effects;
-    bool (*has_calls)(const char *name, void *data); /* may be NULL */
-    void *calls_data;
+    struct manager_queries queries;
 };
 
 /* manager_effects.c */
@@ -47,25 +46,51 @@ void manager_save_and_report(struct manager *manager, const struct child *child)
 bool manager_stale(GError **error, const char *name, const char *why);
 bool manager_refuse(GError **error, enum error_code code, const char *name, const char *why);
 
-/* manager_handoff.c. manager_follow_handoff runs after every transition. */
-void manager_follow_handoff(struct manager *manager, struct child *child);
-/* When the child's planned stop takes its next step without an event, or NO_DEADLINE. */
-uint64_t manager_stop_step_ms(const struct child *child);
-/* How long its calls and proxied requests may take after the stop delay; 0 if it has only calls,
- * and a hand-off waits for them instead. */
-uint64_t manager_calls_ms(const struct manager *manager, const struct child *child);
-/* Whether it has calls in progress for which no hand-off waits. */
-bool manager_awaits_calls(const struct manager *manager, const struct child *child);
-/* Whether its state has yet to be requested. */
-bool manager_owes_request(const struct child *child);
-bool manager_step_handoff_response(struct manager *manager, const struct manager_event *event,
-                                   GError **error);
+/* manager_conflict.c */
+/* Whether the state of an overlapping process has yet to be delivered to the child. */
+bool manager_awaits_conflict_state(const struct child *child);
+/* Begins that delivery if it is due. Call it after every transition. */
+void manager_follow_conflict(struct manager *manager, struct child *child);
 bool manager_step_conflict(struct manager *manager, const struct manager_event *event,
                            GError **error);
 bool manager_step_conflict_response(struct manager *manager, const struct manager_event *event,
                                     GError **error);
 bool manager_step_conflict_delivered(struct manager *manager, const struct manager_event *event,
                                      GError **error);
+
+/* manager_sleep.c */
+/* Call when a process has become ready: its idle time begins. */
+void manager_begin_serving(const struct manager *manager, struct child *child);
+/* Whether the child is a running worker that its assignment allows to sleep. */
+bool manager_permits_sleep(const struct child *child);
+/* When manager_review_sleep is due, or NO_DEADLINE. */
+uint64_t manager_sleep_due_ms(const struct child *child);
+/* Sets sleep.is_wanted if the worker has been idle for long enough, or postpones the review. */
+void manager_review_sleep(struct manager *manager, struct child *child);
+/* Whether the worker is in use, or has been used after `since_ms`. */
+bool manager_is_used_after(const struct manager *manager, const struct child *child,
+                           uint64_t since_ms);
+/* Whether use forbids an idle stop that the servers offer. */
+bool manager_declines_sleep(const struct manager *manager, const struct child *child);
+/* Handles EVENT_SLEEP. Call manager_advance_stop afterwards. */
+bool manager_step_sleep(struct manager *manager, const struct manager_event *event, GError **error);
+
+/* manager_stop.c */
+/* Advances the child's hand-off or idle stop. Returns true if LIFE_WANT_DOWN must follow. */
+bool manager_follow_stop(struct manager *manager, struct child *child);
+/* When that, or a review of its sleep, is due without an event; or NO_DEADLINE. */
+uint64_t manager_stop_due_ms(const struct child *child);
+/* How long its calls and proxied requests may take after the stop delay; 0 if it has only calls,
+ * and a hand-off waits for them instead. */
+uint64_t manager_calls_ms(const struct manager *manager, const struct child *child);
+/* Whether it has calls in progress for which no hand-off waits. */
+bool manager_awaits_calls(const struct manager *manager, const struct child *child);
+/* Handles EVENT_BUSY_RESULT. Call manager_advance_stop afterwards. */
+bool manager_step_busy_result(struct manager *manager, const struct manager_event *event,
+                              GError **error);
+/* Likewise EVENT_HANDOFF_RESPONSE. Sets `*signals` if LIFE_WANT_DOWN must follow instead. */
+bool manager_step_handoff_response(struct manager *manager, const struct manager_event *event,
+                                   bool *signals, GError **error);
 
 /* manager_reload.c */
 /* Begins, advances or ends the child's reload. Call it in every transition, once the new state is
@@ -87,6 +112,8 @@ enum manager_watch manager_reload_watch(const struct child *child);
 struct child *manager_add_child(struct manager *manager, const char *name);
 /* Every transition of the life table goes through here. An impossible event aborts. */
 void manager_enter(struct manager *manager, struct child *child, enum life_event event);
+/* Calls manager_follow_stop, carries out its result, and sets a ready child's deadline. */
+void manager_advance_stop(struct manager *manager, struct child *child);
 /* Stops a child as its assignment requests. A ready child first waits for stop_delay_ms, and for
  * its calls and a requested hand-off. */
 void manager_stop(struct manager *manager, struct child *child);

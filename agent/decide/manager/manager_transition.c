@@ -98,8 +98,24 @@ static void act(struct manager *manager, struct child *child, unsigned actions)
 
 static uint64_t running_deadline_ms(const struct child *child)
 {
-    uint64_t stop_ms = MIN(child_time_limit_end_ms(child), manager_stop_step_ms(child));
+    uint64_t stop_ms = MIN(child_time_limit_end_ms(child), manager_stop_due_ms(child));
     return MIN(stop_ms, manager_reload_deadline_ms(child));
+}
+
+static uint64_t delaying_deadline_ms(const struct child *child)
+{
+    if (child_has_handed_off(child)) return 0;
+    if (!child_awaits_handoff(child)) return child_delay_end_ms(child);
+    return MIN(manager_stop_due_ms(child), child_signal_by_ms(child));
+}
+
+void manager_advance_stop(struct manager *manager, struct child *child)
+{
+    if (manager_follow_stop(manager, child)) manager_enter(manager, child, LIFE_WANT_DOWN);
+    else if (child->state == CHILD_DELAYING)
+        manager_set_deadline(manager, child, delaying_deadline_ms(child));
+    else if (child->state == CHILD_RUNNING)
+        manager_set_deadline(manager, child, running_deadline_ms(child));
 }
 
 /* What holds for every child after a transition. */
@@ -114,6 +130,9 @@ static void assert_consistent(const struct manager *manager, const struct child 
     /* The servers may start a child elsewhere as soon as it is reported as ended. */
     if (child_state_is_alive(child->state) && child->state != CHILD_DISOWNED)
         g_assert(!child->status->ended);
+    /* The servers rely on a stop that the agent has reported as proceeding. */
+    if (child->state != CHILD_DISOWNED && child->state != CHILD_GONE && child_has_handed_off(child))
+        g_assert(!child_wants_up(child));
     if (child_state_is_final(child->state)) g_assert(child->deadline_ms == NO_DEADLINE);
 
     bool is_waiting = g_tree_lookup(manager->waiting, child->name) == child;
@@ -133,6 +152,8 @@ void manager_enter(struct manager *manager, struct child *child, enum life_event
     bool was_alive = child_state_is_alive(child->state);
     if (was_alive) manager->alive -= 1;
     if (child->state == CHILD_WAITING) g_tree_remove(manager->waiting, child->name);
+    if (rule->next == CHILD_RUNNING && child->state != CHILD_RUNNING)
+        manager_begin_serving(manager, child);
     child->state = rule->next;
     if (child->state == CHILD_RUNNING) child->was_running = true;
     if (child_state_is_alive(child->state)) manager->alive += 1;
@@ -151,11 +172,8 @@ void manager_enter(struct manager *manager, struct child *child, enum life_event
     bool checked = child_is_checked(child);
     if (lives && (checked || child->watched)) manager_add_effect(manager, child, EFFECT_CHECK);
     child->watched = checked;
-    manager_follow_handoff(manager, child);
-    if (child->state == CHILD_DELAYING)
-        manager_set_deadline(manager, child, manager_stop_step_ms(child));
-    else if (child->state == CHILD_RUNNING)
-        manager_set_deadline(manager, child, running_deadline_ms(child));
+    manager_follow_conflict(manager, child); /* first, so that a hand-off includes that state */
+    manager_advance_stop(manager, child);
     assert_consistent(manager, child);
     if (child->state == CHILD_GONE) remove_child(manager, child);
 }
@@ -163,10 +181,8 @@ void manager_enter(struct manager *manager, struct child *child, enum life_event
 void manager_stop(struct manager *manager, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
-    /* If the servers have accepted a response, the delay is over. */
-    bool waits = assignment->handoff != 0 || child->dependents_ms != 0 ||
-                 manager_awaits_calls(manager, child) ||
-                 (assignment->spec->stop_delay_ms > 0 && child->status->handoff == NULL);
+    bool waits = assignment->has_stop_cause || child->dependents_ms != 0 ||
+                 manager_awaits_calls(manager, child) || assignment->spec->stop_delay_ms > 0;
     if (child->state == CHILD_RUNNING && waits) {
         if (child->delay_began_ms == 0) child->delay_began_ms = manager->now_ms;
     } else if (child->state != CHILD_DELAYING) {

@@ -9,6 +9,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/waiting_moves.h"
@@ -32,7 +33,7 @@ static bool stays_down(const struct child_record *child)
 static bool is_in_bounded_phase(const struct child_record *child)
 {
     if (child->state == CHILD_STATE(STOPPING))
-        return (child->want_down || child->rare->handoff_index != 0) && !child->unkillable;
+        return child_stop_has_begun(child) && !child->unkillable;
     return child->state == CHILD_STATE(STARTING) && child->pid > 0 && child->incarnation <= 1 &&
            child->rare->streak == 0 && child->rare->exhausted == 0 && !child_awaits_data(child) &&
            child->failure != BROOD__CHILD_STATUS__FAILURE__HEALTH && !child_start_is_overdue(child);
@@ -127,7 +128,7 @@ void evaluate_surge_wait(struct evaluation *evaluation, const struct child_recor
                         other->name, other->name, condition);
         evaluation->verdict->bounded |= is_in_bounded_phase(other);
     }
-    bool is_stuck = child->assigned->move_unplaced || surge_is_stuck(evaluation->state, other);
+    bool is_stuck = child_move_is_unplaced(child) || surge_is_stuck(evaluation->state, other);
     if (is_stuck && !ends_by_itself)
         evaluation_find(evaluation, OUTCOME(BLOCKED), OUTCOME_GRACE_MS, "the move is blocked: %s",
                         wait->str);
@@ -191,7 +192,7 @@ static void evaluate_running(struct evaluation *evaluation, const struct child_r
         evaluate_reloaded(evaluation, child);
     } else if (child->state != CHILD_STATE(RUNNING)) {
         evaluate_absent(evaluation, child, goal);
-    } else if (goal == GOAL_RUNNING && child->assigned->restart_waits) {
+    } else if (goal == GOAL_RUNNING && child_restart_waits(child)) {
         evaluate_surge_wait(evaluation, child, true);
     } else if (goal == GOAL_RUNNING &&
                child->assigned->restart_cancelled_index > evaluation->expected->since) {
@@ -199,7 +200,7 @@ static void evaluate_running(struct evaluation *evaluation, const struct child_r
                         child->assigned->restart_cancelled_reason);
     } else if (goal == GOAL_MOVED && child_awaits_surge(child)) {
         evaluate_surge_wait(evaluation, child, false);
-    } else if (goal == GOAL_MOVED && child->assigned->move_waits) {
+    } else if (goal == GOAL_MOVED && child_move_waits(child)) {
         find(evaluation, child, OUTCOME(PENDING));
     } else if (!child->spec->has_readiness && (!child->is_worker || is_started) &&
                !goal_is_of_rollout(goal)) {
@@ -283,7 +284,9 @@ void evaluate_child(struct evaluation *evaluation, const struct child_record *ch
     else if (!goal_is_of_rollout(goal) || !(stays_down(child) || spec_is_job(child->spec)))
         evaluate_running(evaluation, child, goal);
     if (reports_kills(goal)) evaluate_last_stop(evaluation, child);
-    if (goal == GOAL_MOVED && child->rare->stayed_index > evaluation->expected->since)
+    const Brood__PendingStop *stop = child_stop(child);
+    if (goal == GOAL_MOVED && stop->phase == STOP_PHASE(DECLINED) &&
+        stop->cause == STOP_FOR(MOVE) && stop->index > evaluation->expected->since)
         evaluation_find(evaluation, OUTCOME(CONFLICT), 0, "%s was not moved: %s", child->name,
                         handoff_failure(child));
 }

@@ -9,6 +9,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/stranded_keys.h"
 #include "raft_fsm/store/waiting_moves.h"
@@ -17,7 +18,7 @@
 
 static bool is_on_its_way(const struct child_record *child)
 {
-    if (child->assigned->move_unplaced) return false;
+    if (child_move_is_unplaced(child)) return false;
     return (child->state == CHILD_STATE(STARTING) && !child_awaits_data(child)) ||
            child->state == CHILD_STATE(STOPPING);
 }
@@ -79,7 +80,7 @@ static void evaluate_remaining(struct evaluation *evaluation, const struct node_
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = children->pdata[i];
         /* One child stands for all that wait for the same peer, or for a node. */
-        char *peer = child->assigned->move_unplaced ? (char *)"" : child->assigned->move_waits_for;
+        char *peer = child_move_is_unplaced(child) ? (char *)"" : child->assigned->move_waits_for;
         record_if_bound(evaluation, child);
         moves = moves || is_on_its_way(child);
         awaits_sleep = awaits_sleep || child_is_left_to_sleep(child);
@@ -94,7 +95,7 @@ static void evaluate_remaining(struct evaluation *evaluation, const struct node_
             waits = true;
             continue;
         }
-        if (!child->assigned->move_waits) continue;
+        if (!child_move_waits(child)) continue;
         if (peer != NULL) {
             bool is_new = g_hash_table_add(peers, peer);
             if (!is_new) continue;

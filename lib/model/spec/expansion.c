@@ -20,6 +20,7 @@ static const struct {
     {&brood__child_spec__descriptor, "cwd", EXPANDS_ALL},
     {&brood__ready__descriptor, "command", EXPANDS_CHECK},
     {&brood__health__descriptor, "command", EXPANDS_CHECK},
+    {&brood__busy_check__descriptor, "command", EXPANDS_CHECK},
     /* Root opens these paths. Unlike a worker's key, a file name cannot lead out of a directory. */
     {&brood__directory__descriptor, "path", EXPANDS_NAMES},
     {&brood__child_spec__descriptor, "env_files", EXPANDS_NAMES},

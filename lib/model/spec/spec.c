@@ -639,12 +639,30 @@ static bool check_place(const Brood__ChildSpec *spec, const struct json_path *at
     return true;
 }
 
+static bool check_busy(const Brood__ChildSpec *spec, const struct json_path *parent,
+                       struct fault *fault)
+{
+    const Brood__BusyCheck *busy = spec->on_demand->busy;
+    struct json_path at = json_path_key(parent, "busy");
+    if ((busy->port != NULL) == (busy->n_command > 0))
+        return json_path_refuse_key(parent, "busy", fault,
+                                    "'busy' needs either a 'port' or a 'command'");
+    struct probe probe = {.http = busy->port != NULL,
+                          .command = busy->port == NULL,
+                          .port = busy->port,
+                          .path = busy->path,
+                          .arguments = busy->command,
+                          .count = busy->n_command};
+    return check_probe(spec, &probe, &at, fault);
+}
+
 static bool check_on_demand(const Brood__ChildSpec *spec, const struct json_path *at,
                             struct fault *fault)
 {
     if (spec->on_demand == NULL) return true;
     struct json_path path = json_path_key(at, "on_demand");
     if (!parameters_check_declared(spec->on_demand, &path, fault)) return false;
+    if (spec->on_demand->busy != NULL && !check_busy(spec, &path, fault)) return false;
     const char *error = pattern_check(spec->on_demand->key_pattern);
     if (error == NULL) return true;
     return json_path_refuse_key(&path, "key_pattern", fault,

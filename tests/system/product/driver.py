@@ -191,6 +191,7 @@ class Driver:
         if name == COUNTER:
             manifest["command"] = [self.counter, str(self.users.counter_log.path)]
             manifest |= {"env": {"VERSION": service.version}, "channel": True}
+            manifest["handoff_timeout_ms"] = 5000
         else:
             manifest["command"] = self.command(service.version)
             manifest |= {"ports": {"http": 0}, "expose": "http"}

@@ -126,12 +126,6 @@ def a_failed_release_destroys_states(violation, seen):
 # ---------------------------------------------------------------- keys
 
 
-@known_fault(HAND_OFF, example="remove_and_restore_the_counters")
-def an_undone_removal_returns_an_old_state(violation, seen):
-    """A worker whose service is removed is not asked to hand off its state."""
-    return is_in(seen, "remove_and_restore_the_counters")
-
-
 @known_fault("every_alarm_fires", example="reminders_for_the_same_time")
 def an_alarm_that_is_set_to_the_same_time_is_lost(violation, seen):
     """brood takes the time in the reply to an alarm for unchanged, and clears the alarm."""

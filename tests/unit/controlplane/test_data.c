@@ -7,6 +7,7 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/tokens.h"
 #include "tests/unit/controlplane/data_rig.h"
 #include <string.h>
@@ -158,9 +159,9 @@ END_TEST
 
 START_TEST(a_rebind_can_be_cancelled_during_its_hand_off)
 {
-    start_on_n1(STATE_DIRECTORY ",'channel':true");
+    start_on_n1(STATE_DIRECTORY ",'channel':true,'handoff_timeout_ms':5000");
     must(move("n2", true));
-    ck_assert_uint_ne(db()->rare->handoff_index, 0);
+    ck_assert(child_owes_handoff(db()));
     must(move("n1", false));
     must(report_handoff(state, "db", BROOD__HANDOFF_RESPONSE__KIND__RESTART, NULL));
     ends();

@@ -6,6 +6,7 @@
 #include "lib/model/manifest/replica.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/worker_health.h"
 #include "tests/unit/controlplane/decisions.h"
@@ -108,9 +109,9 @@ static void add_place(const struct child_record *at, GString *text)
 {
     g_string_append_printf(text, "%s%s:%s%s", text->len > 0 ? " " : "", at->name,
                            at->node != NULL ? at->node : "-",
-                           at->want_down              ? "!"
-                           : at->assigned->move_waits ? "?"
-                                                      : "");
+                           at->want_down          ? "!"
+                           : child_move_waits(at) ? "?"
+                                                  : "");
 }
 
 /* "db:n1 vip:-"; with "!" for a child that is stopping, and "?" for one whose move waits. Static.
@@ -626,7 +627,7 @@ START_TEST(a_drain_stops_only_what_fits_elsewhere_as_its_plan_says)
     expect_drain_plan(true, "a:move b:stop db:stop vip:stop");
     deploy(node_change("n1", NODE(DRAIN)));
     EXPECT("a:n2 b:n1? db:- vip:n1");
-    ck_assert(child("b")->assigned->move_unplaced);
+    ck_assert(child_move_is_unplaced(child("b")));
     if (_i == 0) boot("n3", 4, "boot");
     else must(_i == 1 ? child_request("a", REQUEST(STOP), NULL) : forced_drain("n1"));
     settle();

@@ -1,6 +1,7 @@
 /* Which children are moved to even the nodes out. */
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/scheduler.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <stdlib.h>
 #include <string.h>
@@ -348,7 +349,7 @@ START_TEST(a_child_in_a_handoff_gets_no_second_move)
     for (int i = 0; i < 2; i++) { /* to no node in particular */
         Brood__Command *move = child_request(names[i], BROOD__CHILD_REQUEST__KIND__MOVE, NULL);
         ck_assert_int_eq(apply_code(state, move), FAULT_NONE);
-        ck_assert_uint_ne(state_child(state, names[i])->rare->handoff_index, 0);
+        ck_assert(child_owes_handoff(state_child(state, names[i])));
     }
     ck_moves("");
 }

@@ -3,6 +3,7 @@
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/scheduler.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/services.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
@@ -67,7 +68,7 @@ static void add_place(const struct child_record *replica, GString *text)
 {
     g_string_append_printf(text, "%s%s%s%s", text->len > 0 ? " " : "",
                            replica->node != NULL ? replica->node : "-",
-                           replica->want_down ? "!" : "", replica->assigned->move_waits ? "?" : "");
+                           replica->want_down ? "!" : "", child_move_waits(replica) ? "?" : "");
 }
 
 #define ck_web(expected)                                                                           \
@@ -356,13 +357,13 @@ END_TEST
 START_TEST(a_replica_is_asked_for_its_state_only_at_its_turn)
 {
     add_three_nodes();
-    run_web("n1 n1", ",'channel':true");
+    run_web("n1 n1", ",'channel':true,'handoff_timeout_ms':5000");
     drain(false, -1);
     ck_web("n1! n1?");
     must(report_handoff(state, "web-0", BROOD__HANDOFF_RESPONSE__KIND__RESUME, "{}"));
     arrive("web-0");
-    ck_assert_uint_ne(child("web-1")->rare->handoff_index, 0);
-    ck_assert(child("web-1")->want_down && !child("web-1")->assigned->move_waits);
+    ck_assert(child_owes_handoff(child("web-1")));
+    ck_assert(child("web-1")->want_down && !child_move_waits(child("web-1")));
 }
 END_TEST
 
@@ -391,7 +392,7 @@ START_TEST(a_waiting_move_is_ended_by_a_stop_a_restart_or_a_move_to_its_own_node
     must(child_request("web-1", REQUEST(MOVE), "n3"));
     ck_web("n1! n1?");
     must(child_request("web-1", kinds[_i], "n1"));
-    ck_assert(!child("web-1")->assigned->move_waits);
+    ck_assert(!child_move_waits(child("web-1")));
     arrive("web-0");
     ck_web(places[_i]);
 }
@@ -434,7 +435,7 @@ START_TEST(a_deadline_overrides_the_budget_while_each_replica_still_has_its_time
     ck_assert_int_eq(child("web-2")->assigned->stop_within_ms, 21000);
     ck_assert(
         g_str_has_prefix(overridden(), "the deadline of the drain is near: stopping 'web-1'"));
-    ck_assert(child("api-1")->assigned->move_waits);
+    ck_assert(child_move_waits(child("api-1")));
     ck_assert_uint_eq(tick_deadlines(NOW_MS + 54999), 0);
     ck_assert_uint_eq(tick_deadlines(NOW_MS + 55000), 1);
     ck_assert(child("api-1")->want_down);

@@ -6,6 +6,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
 
@@ -508,7 +509,8 @@ Brood__Command *reseal_stored(const struct state *state, const char *key)
 Brood__Command *put_channel_child(const char *name)
 {
     Brood__Command *command = put_child(name, "/bin/true");
-    command->put_child->spec->has_channel = command->put_child->spec->channel = true;
+    MESSAGE_SET(command->put_child->spec, channel, true);
+    MESSAGE_SET(command->put_child->spec, handoff_timeout_ms, 5000);
     return command;
 }
 
@@ -552,12 +554,18 @@ Brood__Command *report_handoff(const struct state *state, const char *name,
     const struct child_record *child = state_child(state, name);
     Brood__ChildStatus *status;
     Brood__Command *command = report_again(state, name, &status);
-    status->handoff = g_new(Brood__HandoffResponse, 1);
-    brood__handoff_response__init(status->handoff);
-    status->handoff->has_index = status->handoff->has_kind = true;
-    status->handoff->index = child != NULL ? child->rare->handoff_index : 0;
-    status->handoff->kind = kind;
-    if (text != NULL && status->handoff->index != 0) {
+    Brood__HandoffResponse *result = message_new(&brood__handoff_response__descriptor);
+    status->handoff = result;
+    MESSAGE_SET(result, kind, kind);
+    if (child == NULL || (!child->is_worker && !child_stop_has_begun(child))) return command;
+    MESSAGE_SET(result, at, state_index(state));
+    MESSAGE_SET(result, cause,
+                child_stop_has_begun(child) ? child_stop(child)->cause : STOP_FOR(IDLE));
+    if (child_stop_is_offered(child)) MESSAGE_SET(result, index, child_stop(child)->index);
+    bool has_failed = kind == BROOD__HANDOFF_RESPONSE__KIND__IGNORE ||
+                      kind == BROOD__HANDOFF_RESPONSE__KIND__NOTHING;
+    MESSAGE_SET(result, cancelled, has_failed && !child->want_down);
+    if (text != NULL) {
         Brood__StateRequest *request = add_state_write(command, text);
         MESSAGE_SET(request, handoff, true);
     }

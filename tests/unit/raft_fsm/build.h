@@ -4,6 +4,7 @@
 
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/store/planned_stop.h"
 #include <check.h>
 
 Suite *suite_children(void);
@@ -121,10 +122,10 @@ Brood__Command *with_blob(Brood__Command *put, const char *sum);
 /* The child runs, and its prefetch has ended; `trouble` NULL: well. */
 Brood__Command *report_fetched(const struct state *state, const char *name, const char *trouble);
 
-/* With a channel; always the same spec. */
+/* With a channel and hand-offs; always the same spec. */
 Brood__Command *put_channel_child(const char *name);
-/* The child answers what it was last asked (`text` NULL: without a state), or has been given the
- * state that waited; nothing else is new. */
+/* The result of the child's pending stop, or else of a worker's sleep (`text` NULL: without a
+ * state); or it has been given the state that waited. Nothing else is new. */
 Brood__Command *report_handoff(const struct state *state, const char *name,
                                Brood__HandoffResponse__Kind kind, const char *text);
 Brood__Command *report_delivered(const struct state *state, const char *name);

@@ -20,7 +20,7 @@ NOT_STORED = {
         state.strings state.unconverged state.impaired state.pruned_ms state.penalised""",
     "used only while a command is applied": """
         state.caller state.made state.touched_sidecars state.touched_surges
-        state.touched_places state.restarting
+        state.touched_places state.touched_watches state.restarting
         services.touched_nodes waiting_moves.touched rollouts.touched rollouts.acting
         rollout.touched_first rollout.touched_end rollout.changed step.touched
         keys.asleep key_totals.asleep state.begun_steps dependents.touched""",

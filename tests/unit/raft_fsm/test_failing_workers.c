@@ -2,6 +2,7 @@
  * worker crashes if its key is in `broken` or its program is BAD. */
 #include "lib/base/message.h"
 #include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/step_records.h"
 #include "raft_fsm/store/workload.h"
 #include "tests/unit/raft_fsm/service_rig.h"
@@ -45,25 +46,29 @@ static void wait_ms(uint64_t duration_ms)
     DO(command);
 }
 
-static void report_as(char key, Brood__ChildState reported, bool idle)
+static void report_as(char key, Brood__ChildState reported)
 {
     Brood__Command *command = report(state, name_of(key), reported, reported != STATE(RUNNING));
     Brood__ChildStatus *status = command->report->report->children[0];
     status->incarnation = 1;
     MESSAGE_SET(status, started_at, status->epoch);
-    MESSAGE_SET(status, idle, idle);
     DO(command);
 }
 
 static void answer_idle_stop(char key, bool is_in_use)
 {
-    Brood__HandoffResponse__Kind kind =
-        is_in_use ? BROOD__HANDOFF_RESPONSE__KIND__IGNORE : BROOD__HANDOFF_RESPONSE__KIND__UNUSED;
-    Brood__Command *command = report_handoff(state, name_of(key), kind, NULL);
+    Brood__Command *command =
+        report_handoff(state, name_of(key), BROOD__HANDOFF_RESPONSE__KIND__UNUSED, NULL);
     Brood__ChildStatus *status = command->report->report->children[0];
     MESSAGE_SET(status, started_at, status->epoch);
-    MESSAGE_SET(status->handoff, in_use, is_in_use);
+    MESSAGE_SET(status->handoff, cancelled, is_in_use);
     DO(command);
+}
+
+/* Its agent has begun to put it to sleep. */
+static void report_idle(char key)
+{
+    answer_idle_stop(key, false);
 }
 
 static bool is_stopping(char key)
@@ -76,14 +81,14 @@ static void advance(char key)
 {
     const struct child_record *child = worker(key);
     if (child == NULL) return;
-    if (child->rare->handoff_index != 0) answer_idle_stop(key, false);
+    if (child_stop_is_offered(child)) answer_idle_stop(key, false);
     child = worker(key);
     if (child->node == NULL) DO(assign(state, name_of(key), "n1"));
-    else if (child->want_down) report_as(key, STATE(STOPPED), false);
-    else if (child->state == STATE(STARTING)) report_as(key, STATE(RUNNING), false);
+    else if (child->want_down) report_as(key, STATE(STOPPED));
+    else if (child->state == STATE(STARTING)) report_as(key, STATE(RUNNING));
     else if (strchr(broken, key) != NULL || program_of(child->spec) == BAD)
         DO(report_spent(state, name_of(key)));
-    else if (program_of(child->spec) == EXITS) report_as(key, STATE(COMPLETED), false);
+    else if (program_of(child->spec) == EXITS) report_as(key, STATE(COMPLETED));
 }
 
 static void run(char key)
@@ -103,7 +108,7 @@ static void use(char key)
 {
     wake(key);
     wait_ms(WORKER_SETTLE_MS);
-    report_as(key, STATE(RUNNING), true);
+    report_idle(key);
     advance(key);
 }
 
@@ -220,7 +225,7 @@ START_TEST(a_request_learns_of_a_failure_although_another_has_started_the_worker
     DO(request('c'));
     uint64_t since = state_index(state);
     advance('c');
-    report_as('c', STATE(FAILED), false);
+    report_as('c', STATE(FAILED));
     ck_assert_int_eq(worker('c')->state, STATE(FAILED));
     DO(request('c'));
     ck_assert_int_eq(start_outcome('c', since), OUTCOME(FAILED));
@@ -260,7 +265,7 @@ START_TEST(requests_retry_a_failed_worker_with_a_growing_delay_even_if_it_sleeps
     DO(request('x'));
     for (size_t i = 0; i < G_N_ELEMENTS(delays_ms); i++) {
         advance('x');
-        report_as('x', STATE(FAILED), false);
+        report_as('x', STATE(FAILED));
         if (i % 2 == 1) retire('x');
         DO(request('x'));
         DO(request('x'));
@@ -496,7 +501,7 @@ START_TEST(exiting_at_once_fails_a_release_only_if_workers_did_not_do_so_before)
 {
     DO(web_with(EXITS, ON_DEMAND));
     FINISH(ROLLED_BACK);
-    report_as('b', STATE(COMPLETED), false);
+    report_as('b', STATE(COMPLETED));
     DO(web_with(EXITS, ON_DEMAND));
     FINISH(SUCCEEDED);
     ck_assert(!lacks_proof());
@@ -534,7 +539,7 @@ static void act_randomly(GRand *random)
         case 1: wake(key); break;
         case 2:
             if (strchr(broken, key) != NULL) retire(key);
-            else if (child_is_up(worker(key))) report_as(key, STATE(RUNNING), true);
+            else if (child_is_up(worker(key))) report_idle(key);
             break;
         default: advance(key);
         }
@@ -600,7 +605,7 @@ static void interfere(GRand *random)
     case 14:
     case 15: run(key); break;
     case 16:
-        if (child_serves(worker(key))) report_as(key, STATE(RUNNING), true);
+        if (child_serves(worker(key))) report_idle(key);
         else if (is_stopping(key)) answer_idle_stop(key, true);
         break;
     default: advance(key);
@@ -634,25 +639,32 @@ END_TEST
 
 /* ------------------------------------------ idle stops, and waiting for them */
 
-START_TEST(the_agent_can_decline_an_idle_stop_without_a_handoff)
+START_TEST(use_cancels_the_idle_stop_after_a_trial)
 {
-    wake('a');
-    report_as('a', STATE(RUNNING), true);
-    ck_assert(!worker('a')->want_down);
-    answer_idle_stop('a', true);
-    ck_assert(child_serves(worker('a')));
-    ck_assert_ptr_null(worker('a')->rare->handoff_error);
+    use('a');
+    DO(web_with(GOOD, ON_DEMAND));
+    FINISH(SUCCEEDED);
+    wait_ms(WORKER_SETTLE_MS);
+    char key = '\0';
+    for (const char *each = "abc"; *each != '\0'; each++)
+        if (worker(*each) != NULL && worker(*each)->rare->woken_for_trial) key = *each;
+    retire(key);
+    ck_assert(child_falls_asleep(worker(key)) && !worker(key)->want_down);
+    if (_i == 0) answer_idle_stop(key, true);
+    else DO(request(key));
+    ck_assert(child_serves(worker(key)));
+    ck_assert_ptr_null(worker(key)->rare->handoff_error);
 }
 END_TEST
 
 START_TEST(an_interrupted_idle_stop_without_a_handoff_loses_no_state)
 {
     wake('a');
-    report_as('a', STATE(RUNNING), true);
+    report_idle('a');
     if (_i == 1) DO(CHILD(name_of('a'), STOP));
     if (_i == 2) DO(CHANGE_NODE(DRAIN));
     if (_i == 3) DO(web_with(GOOD, ON_DEMAND ",'channel':true"));
-    report_as('a', STATE(STOPPED), false);
+    report_as('a', STATE(STOPPED));
     g_autoptr(child_scope) stopped = state_child_or_sleeper(state, name_of('a'));
     ck_assert_ptr_null(stopped->rare->handoff_error);
     ck_assert_uint_eq(stopped->rare->state_lost_index, 0);
@@ -691,7 +703,7 @@ START_TEST(a_waiting_release_is_tried_on_the_first_worker_that_sleeps)
     if (is_only_key) DO(worker_request("b", true));
     else wake('b');
     DO(web_with(BAD, PATIENT));
-    report_as('a', STATE(RUNNING), true);
+    report_idle('a');
     advance('a');
     FINISH(ROLLED_BACK);
     if (!is_only_key) ck_assert(child_serves(worker('b')) && !is_awaited('b'));
@@ -708,7 +720,7 @@ START_TEST(a_release_ends_when_its_workers_have_fallen_asleep_or_crashed)
     crash(name_of('c'));
     ck_assert_int_eq(program_of(worker('c')->spec), GOOD);
     FINISH(RUNNING);
-    report_as('a', STATE(RUNNING), true);
+    report_idle('a');
     FINISH(SUCCEEDED);
     ck_assert_ptr_null(worker('a'));
 }
@@ -722,7 +734,7 @@ START_TEST(a_new_key_gets_the_previous_revision_while_the_trial_waits_for_sleep)
     wake('c');
     ck_assert_int_eq(program_of(worker('c')->spec), 1);
     ck_assert(is_awaited('c'));
-    report_as('c', STATE(RUNNING), true);
+    report_idle('c');
     advance('c');
     FINISH(ROLLED_BACK);
 }
@@ -749,9 +761,7 @@ START_TEST(a_drain_waits_for_sleep_until_either_deadline)
     ck_assert(is_awaited('a'));
     DO(CHANGE_NODE(UNCORDON));
     ck_assert(!is_awaited('a'));
-    report_as('a', STATE(RUNNING), true);
     DO(CHANGE_NODE(DRAIN));
-    answer_idle_stop('a', true);
     ck_assert(is_awaited('a'));
     if (_i == 0) {
         wait_ms(PATIENCE_MS);
@@ -808,7 +818,7 @@ Suite *suite_failing_workers(void)
     tcase_add_loop_test(tests,
                         after_any_commands_the_rollout_ends_and_only_serving_workers_stay_awake, 0,
                         seed_count(20));
-    tcase_add_test(tests, the_agent_can_decline_an_idle_stop_without_a_handoff);
+    tcase_add_loop_test(tests, use_cancels_the_idle_stop_after_a_trial, 0, 2);
     tcase_add_loop_test(tests, an_interrupted_idle_stop_without_a_handoff_loses_no_state, 0, 4);
     tcase_add_test(tests, a_release_waits_for_all_workers_at_once_until_the_deadline);
     tcase_add_loop_test(tests, a_waiting_release_is_tried_on_the_first_worker_that_sleeps, 0, 2);

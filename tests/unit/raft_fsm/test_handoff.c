@@ -1,5 +1,6 @@
 /* Hand-off of state: what is asked, what an answer leads to, and what a crash does not lose. */
 #include "lib/model/limits.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
@@ -66,11 +67,11 @@ START_TEST(a_move_stores_the_state)
     begin();
     ck_done(MOVE("n2"));
     ck_state(STOPPING);
-    ck_assert(!web()->want_down && web()->rare->handoff_index == state_index(state));
+    ck_assert(!web()->want_down && child_owes_handoff(web()));
     ck_assert_uint_eq(web()->wanted_index, state_index(state));
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "{\"n\":7}"));
     ck_state(STOPPING);
-    ck_assert(web()->want_down && web()->rare->handoff_index == 0);
+    ck_assert(web()->want_down && !child_stop_is_offered(web()));
     ck_assert_str_eq(stored(), "{\"n\":7}");
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     ck_state(PENDING);
@@ -101,7 +102,7 @@ START_TEST(a_child_that_declines_a_move_stays_and_an_event_is_recorded)
     ck_done(MOVE("n2"));
     ck_done(report_handoff(state, "web", ANSWER(IGNORE), NULL));
     ck_state(RUNNING);
-    ck_assert(!web()->want_down && web()->rare->handoff_index == 0 && web()->epoch == epoch);
+    ck_assert(!child_stop_has_begun(web()) && web()->epoch == epoch);
     ck_assert_ptr_null(web()->rare->move_to);
     ck_assert_ptr_nonnull(web()->rare->handoff_error);
     ck_assert_uint_eq(count_events("handoff_ignored"), 1);
@@ -171,7 +172,7 @@ START_TEST(a_node_lost_before_the_answer_loses_the_question_and_not_the_child)
     ck_done(MOVE("n2"));
     ck_done(node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
     ck_state(LOST);
-    ck_assert_uint_eq(web()->rare->handoff_index, 0);
+    ck_assert(!child_stop_has_begun(web()));
     ck_assert_uint_eq(count_events("handoff_failed"), 1);
 }
 END_TEST
@@ -197,7 +198,7 @@ START_TEST(a_new_answer_replaces_a_state_that_waits)
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     start_on("n2");
     ck_done(MOVE("n1"));
-    ck_assert_uint_ne(web()->rare->handoff_index, 0);
+    ck_assert(child_owes_handoff(web()));
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "5"));
     ck_assert_str_eq(stored(), "5");
     ck_assert_uint_eq(web()->stored->index, state_index(state));
@@ -296,8 +297,7 @@ START_TEST(a_snapshot_keeps_the_question_and_the_state)
     ck_assert_uint_eq(again->len, bytes->len);
     ck_assert_mem_eq(again->data, bytes->data, bytes->len);
     ck_assert_str_eq(stored_state_text(state_child(restored, "web")->stored), "{\"deep\":[1,2]}");
-    ck_assert_uint_eq(state_child(restored, "db")->rare->handoff_index,
-                      state_child(state, "db")->rare->handoff_index);
+    ck_assert(child_stop_is_offered(state_child(restored, "db")));
     state_free(restored);
 }
 END_TEST
@@ -308,7 +308,7 @@ START_TEST(a_failed_handoff_cancels_a_move_but_not_a_restart)
     ck_done(MOVE("n2"));
     ck_done(report_handoff(state, "web", ANSWER(NOTHING), NULL));
     ck_state(RUNNING);
-    ck_assert_uint_eq(web()->rare->stayed_index, state_index(state));
+    ck_assert_int_eq(child_stop(web())->phase, STOP_PHASE(DECLINED));
     ck_assert_uint_eq(web()->rare->state_lost_index, 0);
     ck_done(child_request("web", BROOD__CHILD_REQUEST__KIND__RESTART, NULL));
     ck_done(report_handoff(state, "web", ANSWER(NOTHING), NULL));
@@ -342,9 +342,36 @@ START_TEST(a_stop_during_a_move_accepts_its_state_but_not_its_refusal)
     Brood__Command *export = report_handoff(state, "web", ANSWER(RESUME), "6");
     ck_done(child_request("web", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
     ck_done(refusal);
-    ck_assert(web()->want_down && web()->rare->handoff_index != 0);
+    ck_assert(web()->want_down && child_owes_handoff(web()));
     ck_done(export);
     ck_assert_str_eq(stored(), "6");
+}
+END_TEST
+
+START_TEST(a_result_that_is_reported_again_does_not_answer_the_next_move)
+{
+    begin();
+    ck_done(MOVE("n2"));
+    Brood__Command *repeated = report_handoff(state, "web", ANSWER(IGNORE), NULL);
+    ck_done(report_handoff(state, "web", ANSWER(IGNORE), NULL));
+    ck_done(MOVE("n2"));
+    ck_done(repeated);
+    ck_assert(child_stop_is_offered(web()));
+    ck_assert_uint_eq(count_events("handoff_ignored"), 1);
+}
+END_TEST
+
+START_TEST(a_channel_alone_does_not_enable_handoffs)
+{
+    begin();
+    Brood__Command *put = put_channel_child("web");
+    put->put_child->spec->has_handoff_timeout_ms = false;
+    put->put_child->spec->handoff_timeout_ms = 0;
+    ck_done(put);
+    ck_done(MOVE("n2"));
+    ck_assert(web()->want_down && !child_owes_handoff(web()));
+    ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
+    ck_assert_uint_eq(web()->rare->state_lost_index, 0);
 }
 END_TEST
 
@@ -372,6 +399,8 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_failed_handoff_cancels_a_move_but_not_a_restart);
     tcase_add_test(tests, a_process_that_was_never_ready_leaves_the_state_to_the_next);
     tcase_add_test(tests, a_stop_during_a_move_accepts_its_state_but_not_its_refusal);
+    tcase_add_test(tests, a_result_that_is_reported_again_does_not_answer_the_next_move);
+    tcase_add_test(tests, a_channel_alone_does_not_enable_handoffs);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -359,17 +359,17 @@ START_TEST(undoing_a_removal_or_a_pruning_release_restores_the_state)
 }
 END_TEST
 
-START_TEST(a_removal_that_is_undone_while_the_process_stops_restores_the_state)
+START_TEST(a_removal_that_is_undone_while_the_process_stops_keeps_its_last_state)
 {
     const char *name = create_with_state(_i / 2, "7");
     DO(_i % 2 == 0 ? WEB("'remove'") : prune());
     if (_i % 2 == 1) pass("api");
     ck_assert(state_child(state, name)->removing);
     DO(rollout_request(current, REQUEST(ROLLBACK)));
-    ask(report_state(state, name, "8"));
+    DO(report_state(state, name, "8"));
     finish_stops();
     settle();
-    ck_assert_str_eq(state_of(name), "7");
+    ck_assert_str_eq(state_of(name), "8");
 }
 END_TEST
 
@@ -664,8 +664,9 @@ Suite *suite_keys(void)
     tcase_add_test(tests, a_request_to_a_sleeper_needs_the_scope_of_its_service);
     tcase_add_loop_test(tests, undoing_a_removal_or_a_pruning_release_restores_the_state, 0,
                         2 * SHAPES);
-    tcase_add_loop_test(tests, a_removal_that_is_undone_while_the_process_stops_restores_the_state,
-                        0, 2 * ASLEEP);
+    tcase_add_loop_test(tests,
+                        a_removal_that_is_undone_while_the_process_stops_keeps_its_last_state, 0,
+                        2 * ASLEEP);
     tcase_add_loop_test(tests, each_workload_that_has_had_a_name_gets_only_its_own_state, 0,
                         2 * SHAPES);
     tcase_add_loop_test(tests, returning_to_a_release_from_before_a_removal_restores_the_state, 0,

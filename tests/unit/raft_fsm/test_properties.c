@@ -7,6 +7,7 @@
 #include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "tests/lib/lease_parameters.h"
 #include "tests/unit/raft_fsm/build.h"
@@ -173,6 +174,7 @@ static Brood__Command *random_put(GRand *random, const char *name)
     if (g_rand_boolean(random)) {
         command->put_child->spec->has_channel = true;
         command->put_child->spec->channel = true;
+        MESSAGE_SET(command->put_child->spec, handoff_timeout_ms, 5000);
     }
     if (g_rand_int_range(random, 0, 5) == 0) add_random_schedule(random, command->put_child->spec);
     command->put_child->spec->backoff =
@@ -406,8 +408,8 @@ static void ck_same_bytes(const struct state *a, const struct state *b, unsigned
 static void find_stray_sidecar(const struct child_record *child, const struct state *state)
 {
     if (!sidecar_is_left_behind(state, child)) return;
-    ck_assert_msg(child->want_down || child->rare->handoff_index != 0 ||
-                      child->assigned->misplaced != NULL || child->rare->turn == TURN(WAITS),
+    ck_assert_msg(child_stop_has_begun(child) || child->assigned->misplaced != NULL ||
+                      child->rare->turn == TURN(WAITS),
                   "'%s' does not follow its target", child->name);
 }
 

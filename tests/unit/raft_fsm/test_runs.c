@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/events.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/runs.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 
@@ -290,7 +291,7 @@ START_TEST(a_drain_waits_for_a_job)
     DO(run_job("a", 0));
     begin_attempt();
     DO(drain(false));
-    ck_assert(!job()->want_down && job()->assigned->move_waits);
+    ck_assert(!job()->want_down && child_move_waits(job()));
     END(COMPLETED);
     EXPECT_RUNS("1/succeeded");
 }
@@ -341,7 +342,7 @@ START_TEST(a_drain_waits_for_a_job_whose_target_has_left)
     begin_attempt();
     DO(drain(false));
     DO(report(state, "db", BROOD__CHILD_STATE__STOPPED, true));
-    ck_assert(!job()->want_down && job()->assigned->move_waits);
+    ck_assert(!job()->want_down && child_move_waits(job()));
     if (_i == 1) DO(drain(true));
     if (_i == 0) END(COMPLETED);
     else END(STOPPED);

@@ -1,6 +1,7 @@
 /* start_first outside of rollouts. Most tests run with a replica (even _i) and a single child. */
 #include "lib/base/message.h"
 #include "raft_fsm/child/moves.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 #include <string.h>
 
@@ -156,7 +157,7 @@ START_TEST(a_failing_surge_replica_cancels_a_restart)
     DO(assign(state, surge, "n2"));
     crash(surge);
     end(surge);
-    ck_assert(child_serves(child(web)) && !child(web)->assigned->restart_waits);
+    ck_assert(child_serves(child(web)) && !child_restart_waits(child(web)));
     ck_assert_ptr_nonnull(strstr(child(web)->assigned->restart_cancelled_reason, surge));
 }
 END_TEST

@@ -1,10 +1,11 @@
 /* The workers of an on-demand service, where they meet releases. */
 #include "lib/base/message.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/services.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
-#define ON_DEMAND "'count':'on_demand','channel':true"
+#define ON_DEMAND "'count':'on_demand','channel':true,'handoff_timeout_ms':5000"
 #define API "{'name':'api','count':1,'command':['%d']}"
 #define CANARY ON_DEMAND ",'update':{'canary':1}"
 
@@ -29,12 +30,18 @@ static void wake(const char *key)
     bring_up(name_of(key));
 }
 
+/* Its agent has begun to put it to sleep. */
 static Brood__Command *report_idle(const char *key)
 {
-    Brood__Command *command = report(state, name_of(key), BROOD__CHILD_STATE__RUNNING, false);
-    MESSAGE_SET(command->report->report->children[0], idle, true);
-    if (worker(key) != NULL)
-        command->report->report->children[0]->incarnation = MAX(worker(key)->incarnation, 1);
+    return report_handoff(state, name_of(key), BROOD__HANDOFF_RESPONSE__KIND__UNUSED, NULL);
+}
+
+/* The only report of a sleep that takes no time. */
+static Brood__Command *report_asleep(const char *key)
+{
+    Brood__Command *command = report_idle(key);
+    MESSAGE_SET(command->report->report->children[0], state, BROOD__CHILD_STATE__STOPPED);
+    MESSAGE_SET(command->report->report->children[0], ended, true);
     return command;
 }
 
@@ -51,12 +58,6 @@ static void hand_off_and_stop(const char *key)
     stop(key);
 }
 
-static void put_to_sleep(const char *key)
-{
-    DO(report_idle(key));
-    hand_off_and_stop(key);
-}
-
 static void set_up_workers(void)
 {
     set_up();
@@ -68,7 +69,7 @@ static void set_up_workers(void)
     wake("a");
     wake("b");
     wake("c");
-    put_to_sleep("c");
+    hand_off_and_stop("c");
 }
 
 START_TEST(a_sleeping_worker_keeps_its_state_and_needs_no_rare_fields)
@@ -86,8 +87,69 @@ START_TEST(a_request_during_an_idle_stop_gives_the_worker_a_successor)
 {
     DO(report_idle("a"));
     DO(worker_request("a", false));
-    hand_off_and_stop("a");
+    stop("a");
     ck_assert_int_eq(worker("a")->state, BROOD__CHILD_STATE__PENDING);
+}
+END_TEST
+
+START_TEST(one_report_puts_a_worker_to_sleep)
+{
+    DO(report_asleep("a"));
+    ck_assert(child_is_asleep(worker("a")));
+    ck_assert_ptr_null(state_sleeper(state, name_of("a"))->rare);
+}
+END_TEST
+
+START_TEST(a_key_remembers_that_its_idle_stop_failed)
+{
+    Brood__Command *command = report_asleep("a");
+    Brood__ChildStatus *status = command->report->report->children[0];
+    if (_i == 0) {
+        status->stop_error = g_strdup("trouble");
+    } else {
+        status->runner = message_new(&brood__runner_report__descriptor);
+        status->runner->hook_error = g_strdup("trouble");
+    }
+    DO(command);
+    ck_assert(child_is_asleep(worker("a")));
+    ck_assert_str_eq(worker("a")->rare->incident, "a stop failed: trouble");
+    ck_assert(g_str_has_suffix(worker("a")->reason, "trouble"));
+}
+END_TEST
+
+START_TEST(a_worker_stays_awake_while_a_rollout_watches_it)
+{
+    DO(web_with(2, ON_DEMAND));
+    const char *key = worker("a")->want_down ? "a" : "b";
+    hand_off_and_stop(key);
+    bring_up(name_of(key));
+    ck_assert(worker(key)->assigned->stays_awake);
+    DO(report_asleep(key)); /* its agent had not been told yet */
+    ck_assert_int_eq(worker(key)->state, BROOD__CHILD_STATE__PENDING);
+    bring_up(name_of(key));
+    pass(name_of(key));
+    ck_assert(!worker(key)->assigned->stays_awake);
+    ck_assert_uint_eq(worker(key)->wanted_index, state_index(state));
+}
+END_TEST
+
+START_TEST(a_removal_keeps_the_state_that_is_handed_off)
+{
+    bool is_undone_early = _i == 1;
+    DO(WEB("'remove'"));
+    ck_assert(child_owes_handoff(worker("a")));
+    if (is_undone_early) DO(rollback_request("web", 0));
+    hand_off_and_stop("a");
+    stop("b");
+    if (!is_undone_early) DO(rollback_request("web", 0));
+    ck_assert_str_eq(stored_state_text(worker("a")->stored), "7");
+}
+END_TEST
+
+START_TEST(a_deleted_key_is_not_asked_for_its_state)
+{
+    DO(worker_request("a", true));
+    ck_assert(worker("a")->want_down && !child_owes_handoff(worker("a")));
 }
 END_TEST
 
@@ -140,8 +202,8 @@ END_TEST
 
 START_TEST(a_release_prunes_sleeping_workers_only_if_it_succeeds)
 {
-    put_to_sleep("a");
-    put_to_sleep("b");
+    hand_off_and_stop("a");
+    hand_off_and_stop("b");
     DO(apply_manifest("{'supervisor':'shop','prune':true,'update':{},'children':[" API "]}", 1));
     DO(rollout_request(current, REQUEST(ABORT)));
     ck_assert_ptr_nonnull(worker("c"));
@@ -175,7 +237,7 @@ START_TEST(waking_and_sleeping_do_not_renew_the_restart_budget_of_the_supervisor
     bring_up("api-0");
     crash("api-0");
     wake("c");
-    put_to_sleep("c");
+    hand_off_and_stop("c");
     ck_assert_ptr_nonnull(state_supervisor(state, "shop")->window);
 }
 END_TEST
@@ -250,6 +312,11 @@ Suite *suite_workers(void)
     tcase_add_checked_fixture(tests, set_up_workers, tear_down);
     tcase_add_test(tests, a_sleeping_worker_keeps_its_state_and_needs_no_rare_fields);
     tcase_add_test(tests, a_request_during_an_idle_stop_gives_the_worker_a_successor);
+    tcase_add_test(tests, one_report_puts_a_worker_to_sleep);
+    tcase_add_loop_test(tests, a_key_remembers_that_its_idle_stop_failed, 0, 2);
+    tcase_add_test(tests, a_worker_stays_awake_while_a_rollout_watches_it);
+    tcase_add_loop_test(tests, a_removal_keeps_the_state_that_is_handed_off, 0, 2);
+    tcase_add_test(tests, a_deleted_key_is_not_asked_for_its_state);
     tcase_add_test(tests, a_worker_that_wakes_during_a_canary_is_updated_only_after_the_promotion);
     tcase_add_test(tests, a_release_neither_fails_for_deleted_workers_nor_creates_them_again);
     tcase_add_test(tests, a_restart_can_discard_the_states_of_sleeping_workers);

@@ -57,7 +57,6 @@ def deploy(cluster, service="room", own="${BROOD_NAME}", **on_demand):
         "count": "on_demand",
         "command": ["/usr/bin/python3", "-Sc", WORKER],
         "channel": True,
-        "handoff_timeout_ms": 0,
         "shutdown_ms": 60000,
         "env": {"HOLD": f"{cluster.directory}/hold"},
         "on_demand": on_demand,

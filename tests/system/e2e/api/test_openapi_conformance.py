@@ -79,7 +79,6 @@ def furnish(api, cluster):
         {
             "command": SPEAKER,
             "channel": True,
-            "handoff_timeout_ms": 0,
             "may_call": ["web"],
             "groups": ["web"],
             "reload": {"signal": "SIGCONT", "settle_ms": 0},
@@ -91,7 +90,7 @@ def furnish(api, cluster):
     api("callChild", 200)
     wait_until("it has output", lambda: "heard" in cluster.get("/v1/children/web/logs").text)
     api("applyManifest", 200, service_manifest("1"), **RUNNING)
-    room = {"command": SPEAKER, "channel": True, "handoff_timeout_ms": 0, "count": "on_demand"}
+    room = {"command": SPEAKER, "channel": True, "count": "on_demand"}
     api("putService", 200, room, name="room")
     api("putWorkerState", 200)
     api("putWorkerState", 200, key="hall")
@@ -258,7 +257,7 @@ def messages(api):
     for name in ("sendMessage", "callChild"):
         api(name, 409, name="unplaced")
         api(name, 503, name="absent", timeout_ms=50)
-    api("putChild", 201, SLEEP | {"channel": True, "handoff_timeout_ms": 0}, name="deaf", **RUNNING)
+    api("putChild", 201, SLEEP | {"channel": True}, name="deaf", **RUNNING)
     wait_until(
         "its socket is full",
         lambda: api("sendMessage", (202, 504), ["x" * 60000], name="deaf", timeout_ms=100).status

@@ -159,7 +159,7 @@ def test_a_stop_without_a_handoff_lets_calls_finish(cluster):
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_surge_replica_of_a_child_that_hands_off_gets_no_calls(cluster):
-    spec = python("web", COUNTER, count=1, start_first=True)
+    spec = python("web", COUNTER, count=1, start_first=True, handoff_timeout_ms=5000)
     cluster.apply([spec], update={"stable_ms": 0})
     cluster.wait_all_running(1)
     never_ready = {"type": "notify", "timeout_ms": 600000}
@@ -192,7 +192,7 @@ def test_a_childs_own_calls_get_their_results_in_a_restart_of_the_agent(cluster,
         return [json.loads(line) for line in lines if '"result"' in line]
 
     cluster.put(speaker("web"))
-    spec = python("caller", CALLER, may_call=["web"], handoff_timeout_ms=0)
+    spec = python("caller", CALLER, may_call=["web"])
     spec["command"].append(json.dumps({"do": callee, "ms": 100}))
     cluster.put(spec)
     wait_heard(cluster, "web", callee, 2)

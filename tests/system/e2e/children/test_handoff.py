@@ -100,6 +100,32 @@ def test_every_planned_stop_hands_off_and_says_why(cluster):
     assert values(cluster, "heir", "expects") == [None, *"11111", None], "BROOD_HANDOFF"
 
 
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.parametrize("is_undone_early", [False, True])
+def test_a_removal_that_can_be_undone_hands_off(cluster, is_undone_early):
+    cluster.apply([handoff_spec(cluster, "heir")], update={"stable_ms": 0})
+    cluster.wait_all_running(1)
+    assert call(cluster, "heir") == 1, "the first reply"
+    with held(cluster, "heir", "answer"):
+        brood(cluster, "rm", "heir", "--no-wait")
+        wait_until("it is asked", lambda: values(cluster, "heir", "asked"))
+        if is_undone_early:
+            brood(cluster, "rollback", "heir", "--no-wait")
+    if not is_undone_early:
+        wait_until("it is gone", lambda: not cluster.children())
+        brood(cluster, "rollback", "heir")
+    wait_heir(cluster, "heir")
+    assert call(cluster, "heir") == 2, "the reply after the removal was undone"
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_removal_reports_a_failed_handoff(cluster):
+    spec = handoff_spec(cluster, "heir", "answer=ignore", ready={"type": "notify"})
+    cluster.apply([spec], update={"stable_ms": 0})
+    cluster.wait_all_running(1)
+    brood(cluster, "rm", "heir", code=14)
+
+
 @pytest.mark.cluster(servers=1, agents=2)
 def test_the_state_is_requested_after_the_calls_in_progress(cluster):
     child = cluster.put(handoff_spec(cluster, "heir"))

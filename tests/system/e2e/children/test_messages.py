@@ -24,7 +24,6 @@ EXAMPLES = ("hello-c", "hello-python", "hello-sh")
 
 
 def speaker(name, *arguments, **fields):
-    fields.setdefault("handoff_timeout_ms", 0)
     return dict(
         {"name": name, "command": [sys.executable, SPEAKER, *arguments], "channel": True}, **fields
     )
@@ -389,7 +388,7 @@ def test_ten_stuck_children_with_full_backlogs_do_not_delay_another(cluster):
     if limit < 16384:
         pytest.skip("needs 16384 file descriptors")
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    stuck = speaker("stuck", command=["/bin/sleep", "100000"], count=10, handoff_timeout_ms=0)
+    stuck = speaker("stuck", command=["/bin/sleep", "100000"], count=10)
     cluster.apply([stuck, speaker("web")])
     cluster.wait_all_running(11)
     with contextlib.ExitStack() as stack:

@@ -767,7 +767,6 @@ def test_artifacts_secrets_and_the_channel_pass_through_a_runner_whose_death_is_
         cwd=None,
         command=sh("cd $BROOD_DATA_DIR && . $BROOD_ARTIFACTS/run"),
         channel=True,
-        handoff_timeout_ms=0,
         artifacts=[{"blob": blob, "to": "run"}],
         secrets={"KEY": "open-sesame"},
         sandbox={"private_tmp": True},

@@ -59,7 +59,7 @@ def test_a_worker_that_ignores_its_handoff_is_reported_and_left_running(cluster)
         call(cluster, "other")
         wait_asleep(cluster, 1)
     events = [event["type"] for event in cluster.events() if event["name"] == name]
-    assert events.count("handoff_begun") == 1
+    assert events.count("handoff_failed") == 1
     assert cluster.api("GET", path("deaf"))["state"] == "running"
 
 

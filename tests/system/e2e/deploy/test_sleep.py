@@ -1,5 +1,6 @@
-"""What keeps a worker without a channel awake, and what waits for it to sleep."""
+"""What keeps a worker awake, what its sleep costs, and what waits for it."""
 
+import os
 import signal
 import socket
 import threading
@@ -7,9 +8,9 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-from tests.lib.harness import wait_until
+from tests.lib.harness import assert_stays, process_alive, wait_until
 from tests.lib.managed import ManagedCluster
-from tests.system.e2e.deploy.test_on_demand import path, wait_asleep
+from tests.system.e2e.deploy.test_on_demand import call, path, wait_asleep
 
 # Echoes lines. It never finishes its response to a health check, so that connection stays open.
 ECHO = r"""
@@ -19,6 +20,14 @@ class Echo(socketserver.StreamRequestHandler):
         for line in self.rfile:
             self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" if line.startswith(b"GET") else line)
 socketserver.ThreadingTCPServer(("", int(os.environ["BROOD_PORT_TCP"])), Echo).serve_forever()
+"""
+
+# Answers calls, and nothing else.
+REPLIER = r"""
+import json, os
+for line in map(json.loads, filter(str.strip, open(3))):
+    if line["type"] == "message":
+        os.write(3, json.dumps(line | {"type": "reply"}).encode() + b"\n")
 """
 
 
@@ -85,13 +94,74 @@ def test_leases_and_data_keep_a_worker_awake_but_checks_and_unused_connections_d
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_use_after_the_report_of_idleness_cancels_the_stop(cluster):
-    deploy(cluster, stop_delay_ms=2000, on_demand={"idle_ms": 500})
-    worker = cluster.api("PUT", path("a"))
-    cluster.wait_state(worker["name"], "stopping")
-    with session(worker):
-        assert cluster.api("PUT", path("a"))["epoch"] == worker["epoch"]
-    assert "sleep_cancelled" in [event["type"] for event in cluster.events()]
+def test_a_worker_that_only_answers_calls_sleeps_with_one_entry_and_restarts(cluster):
+    entry = {"command": ["/usr/bin/python3", "-Sc", REPLIER], "channel": True, "ready": None}
+    deploy(cluster, **entry)
+    assert call(cluster, "a") == 1
+    name = cluster.api("GET", path("a"))["name"]
+    wait_asleep(cluster, 1)
+    indexes = {event["index"] for event in cluster.events() if event["name"] == name}
+    [idle] = [event["index"] for event in cluster.events() if event["type"] == "idle"]
+    assert len([index for index in indexes if index >= idle]) <= 2
+    assert call(cluster, "a") == 1
+    assert cluster.run("restart", "room").returncode == 0
+    assert "child_incident" not in cluster.problems()
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.parametrize("kind", ["command", "http"])
+def test_a_worker_stays_awake_while_its_busy_check_passes(cluster, kind):
+    top = cluster.public_directory()
+    (top / "busy").touch()
+    server = ["/usr/bin/python3", "-m", "http.server", "-d", str(top), "${BROOD_PORT_TCP}"]
+    checks = {
+        "command": {"command": ["/usr/bin/test", "-e", str(top / "busy")]},
+        "http": {"port": "tcp", "path": "/busy"},
+    }
+    deploy(cluster, command=server, on_demand={"idle_ms": 200, "busy": checks[kind]})
+    pid = cluster.api("PUT", path("a"))["pid"]
+    assert_stays("it is awake", lambda: process_alive(pid), 2)
+    (top / "busy").unlink()
+    wait_asleep(cluster, 1)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.parametrize(
+    "fields, why",
+    [
+        ({"stop_signal": "SIGWINCH", "shutdown_ms": 100}, "killed"),
+        ({"hooks": {"after_stop": [{"command": ["/bin/false"]}]}}, "after_stop"),
+    ],
+)
+def test_a_failed_idle_stop_is_a_problem_and_shows_in_the_list_of_keys(cluster, fields, why):
+    deploy(cluster, on_demand={"idle_ms": 200}, **fields)
+    cluster.api("PUT", path("a"))
+    wait_asleep(cluster, 1)
+    assert "child_incident" in cluster.problems()
+    [key] = cluster.api("GET", "/v1/services/room/workers")["items"]
+    assert why in key["reason"], key["reason"]
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_worker_does_not_sleep_while_a_rollout_watches_it(cluster):
+    deploy(cluster, on_demand={})
+    cluster.api("PUT", path("a"))
+    release = deploy(cluster, "2", on_demand={"idle_ms": 200}, update={"stable_ms": 2000})
+    assert outcome(cluster, release) == "succeeded"
+    wait_asleep(cluster, 1)
+    assert [event["type"] for event in cluster.events()].count("unassigned") == 2
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=10000)
+def test_a_worker_does_not_sleep_in_an_outage(cluster):
+    deploy(cluster, on_demand={"idle_ms": 4000})
+    pid = cluster.api("PUT", path("a"))["pid"]
+    server = cluster.kill("server-1", signal.SIGSTOP)
+    try:
+        assert_stays("it is awake", lambda: process_alive(pid), 5)
+    finally:
+        os.kill(server, signal.SIGCONT)
+    wait_asleep(cluster, 1)
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -29,7 +29,6 @@ for line in filter(str.strip, open(3)):
 ENTRY = {
     "command": ["/usr/bin/python3", "-Sc", SHELL],
     "channel": True,
-    "handoff_timeout_ms": 0,
     "dynamic_user": True,
     "update": {"stable_ms": 0},
 }

@@ -712,7 +712,6 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
             {
                 "name": "talker",
                 "channel": True,
-                "handoff_timeout_ms": 0,
                 "command": ["/bin/sh", "-c", "echo private-output; exec cat <&$BROOD_CHANNEL_FD"],
             }
         )

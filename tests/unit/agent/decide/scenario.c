@@ -9,8 +9,10 @@
 #define LEASE_MS 10000
 #define KILL_BUDGET_MS 500
 
-static const struct lease long_lease = {
-    .end_ms = UINT64_C(1) << 50, .lease_ms = LEASE_MS, .kill_budget_ms = KILL_BUDGET_MS};
+static const struct lease long_lease = {.end_ms = UINT64_C(1) << 50,
+                                        .granted_ms = UINT64_C(1) << 49,
+                                        .lease_ms = LEASE_MS,
+                                        .kill_budget_ms = KILL_BUDGET_MS};
 
 struct scenario *scenario_before_list(void)
 {
@@ -44,7 +46,7 @@ static void describe_handoff(GString *text, const Brood__ChildStatus *status)
     if (status->conflict != NULL && status->conflict->index != 0)
         g_string_append(text, " conflict");
     if (status->handoff != NULL)
-        g_string_append_printf(text, " handoff=%" G_GUINT64_FORMAT, status->handoff->index);
+        g_string_append(text, status->handoff->cancelled ? " declined" : " concluded");
     if (status->has_conflict_delivered)
         g_string_append_printf(text, " delivered=%" G_GUINT64_FORMAT, status->conflict_delivered);
 }
@@ -79,6 +81,7 @@ static void describe(struct scenario *s, const struct manager_effect *effect)
         g_string_append_printf(text, "signal %s %s", effect->name, signal_to_name(effect->signal));
         break;
     case EFFECT_CHECK: break;
+    case EFFECT_BUSY_CHECK: g_string_append_printf(text, "check %s", effect->name); break;
     case EFFECT_HANDOFF_REQUEST: g_string_append_printf(text, "ask %s", effect->name); break;
     case EFFECT_REPORT_DEAD: g_string_append_printf(text, "report %s dead", effect->name); break;
     case EFFECT_REPORT_STUCK: g_string_append_printf(text, "report %s stuck", effect->name); break;
@@ -225,6 +228,44 @@ static Brood__ConflictState *state_of(Brood__Assignment *assignment)
     return assignment->conflict_state;
 }
 
+static void set_handoff(Brood__Assignment *assignment, uint64_t timeout_ms)
+{
+    SET(assignment->spec, channel, true);
+    SET(assignment->spec, handoff_timeout_ms, (int64_t)timeout_ms);
+}
+
+static void set_cause(Brood__Assignment *assignment, const char *name)
+{
+    bool is_idle = strcmp(name, "idle") == 0;
+    SET(assignment, stop_cause,
+        is_idle ? BROOD__PLANNED_STOP__CAUSE__IDLE : BROOD__PLANNED_STOP__CAUSE__STOP);
+}
+
+static void set_offer(Brood__Assignment *assignment, uint64_t index)
+{
+    SET(assignment, offer_index, index);
+    assignment->has_stop_cause = TRUE; /* by default, a move */
+}
+
+/* Makes the child a worker. */
+static Brood__OnDemand *on_demand_of(Brood__Assignment *assignment)
+{
+    if (assignment->spec->on_demand == NULL) {
+        assignment->key = g_strdup("key");
+        assignment->spec->on_demand = g_new0(Brood__OnDemand, 1);
+        brood__on_demand__init(assignment->spec->on_demand);
+    }
+    return assignment->spec->on_demand;
+}
+
+static void set_busy(Brood__Assignment *assignment, const char *port)
+{
+    Brood__BusyCheck *busy = g_new0(Brood__BusyCheck, 1);
+    brood__busy_check__init(busy);
+    busy->port = g_strdup(port);
+    on_demand_of(assignment)->busy = busy;
+}
+
 static void set_assignment(Brood__Assignment *assignment, const char *key, const char *value)
 {
     int64_t number = g_ascii_strtoll(value, NULL, 10);
@@ -234,7 +275,12 @@ static void set_assignment(Brood__Assignment *assignment, const char *key, const
     else if (strcmp(key, "revision") == 0) SET(assignment, revision, (uint64_t)number);
     else if (strcmp(key, "stop_within") == 0) SET(assignment, stop_within_ms, number);
     else if (strcmp(key, "signal") == 0) assignment->signal = g_strdup(value);
-    else if (strcmp(key, "handoff") == 0) SET(assignment, handoff, (uint64_t)number);
+    else if (strcmp(key, "handoff") == 0) set_handoff(assignment, (uint64_t)number);
+    else if (strcmp(key, "cause") == 0) set_cause(assignment, value);
+    else if (strcmp(key, "offer") == 0) set_offer(assignment, (uint64_t)number);
+    else if (strcmp(key, "idle") == 0) SET(on_demand_of(assignment), idle_ms, number);
+    else if (strcmp(key, "busy") == 0) set_busy(assignment, value);
+    else if (strcmp(key, "watched") == 0) SET(assignment, stays_awake, number != 0);
     else if (strcmp(key, "state_index") == 0) SET(state_of(assignment), index, (uint64_t)number);
     else if (strcmp(key, "state") == 0) state_of(assignment)->text = g_strdup(value);
     else if (strcmp(key, "incarnation") == 0)

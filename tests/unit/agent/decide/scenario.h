@@ -6,8 +6,9 @@
  * Words of an assignment: the name, then epoch= (1) index= (grows) revision= restart= initial=
  * factor= max_wait= reset= max= within= stable= shutdown= partition= success= stop_within=
  * signal= signal_index= reload_index= incarnation= ordered= streak= ends= delay= port=LABEL
- * ready=notify|exec health=notify|none handoff= state= state_index= time_limit=. Effects are joined
- * by "; "; writing of records is left out unless `show_saves` is set. */
+ * ready=notify|exec health=notify|none handoff=MS offer=INDEX cause=idle|stop idle= busy=PORT
+ * watched= state= state_index= time_limit=. Effects are joined by "; "; writing of records is left
+ * out unless `show_saves` is set. */
 #ifndef BROOD_TESTS_UNIT_AGENT_DECIDE_SCENARIO_H
 #define BROOD_TESTS_UNIT_AGENT_DECIDE_SCENARIO_H
 

@@ -76,6 +76,7 @@ static void check_effects(struct walk *walk)
         case EFFECT_DELAY:
         case EFFECT_EXTEND: ck_assert(place->state != PROCESS_NONE); break;
         case EFFECT_SIGNAL: ck_assert_int_ge(place->state, PROCESS_RUNS); break;
+        case EFFECT_BUSY_CHECK:
         case EFFECT_HANDOFF_REQUEST:
         case EFFECT_CONFLICT_REQUEST:
         case EFFECT_CONFLICT_DELIVER:
@@ -117,6 +118,7 @@ static void wish(struct walk *walk, struct place *place)
 {
     static const char *const partitions[] = {"hold", "fence", "overlap"};
     static const char *const policies[] = {"permanent", "transient", "temporary"};
+    static const char *const workers[] = {"", " idle=50", " idle=50 busy=web"};
     uint64_t epoch = place->newest_epoch;
     if (epoch == 0 || pick(walk, 4) == 0) epoch = ++walk->index;
     if (epoch > 1 && pick(walk, 10) == 0) epoch -= 1; /* old news */
@@ -124,14 +126,16 @@ static void wish(struct walk *walk, struct place *place)
     place->newest_epoch = MAX(place->newest_epoch, epoch);
     g_autofree char *words = g_strdup_printf(
         "%s epoch=%" G_GUINT64_FORMAT " restart=%s initial=%u max=%u within=500 stable=%u "
-        "ready=%s health=%s partition=%s signal=SIGHUP signal_index=%u handoff=%u state_index=%u "
-        "state=1 delay=%u",
+        "ready=%s health=%s partition=%s signal=SIGHUP signal_index=%u offer=%u state_index=%u "
+        "state=1 delay=%u handoff=%u%s",
         place->name, epoch, policies[pick(walk, 3)], pick(walk, 3) * 20, pick(walk, 6),
         pick(walk, 2) * 30, pick(walk, 2) == 0 ? "notify" : "exec",
         pick(walk, 2) == 0 ? "notify" : "none", partitions[pick(walk, 3)],
         (unsigned)walk->index + pick(walk, 3), pick(walk, 3) == 0 ? (unsigned)walk->index : 0,
-        pick(walk, 3), pick(walk, 2) * 100);
+        pick(walk, 3), pick(walk, 2) * 100, pick(walk, 2) * 200, workers[pick(walk, 3)]);
     Brood__Assignment *assignment = assignment_of(words, ++walk->index);
+    assignment->has_stop_cause = assignment->offer_index != 0;
+    assignment->stop_cause = (Brood__PlannedStop__Cause)pick(walk, 2);
     assignment->has_reload_index = true;
     assignment->reload_index = walk->index / 8;
     if (pick(walk, 3) == 0) assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
@@ -202,17 +206,18 @@ static void check(struct walk *walk, struct place *place)
 /* An answer, or the news that it has its state: in time, late, or never asked for. */
 static void hand_over(struct walk *walk, struct place *place)
 {
-    const Brood__Assignment *known = manager_assignment(walk->s->manager, place->name);
     struct manager_event event = about(place, EVENT_CONFLICT_DELIVERED);
     Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
     event.error_text = pick(walk, 3) == 0 ? "it does not read" : NULL;
     event.conflict_index = pick(walk, 3);
-    uint32_t choice = pick(walk, 4);
+    event.is_busy = pick(walk, 2) == 0;
+    uint32_t choice = pick(walk, 6);
     if (choice == 3) event.kind = EVENT_CONFLICT;
+    if (choice == 4) event.kind = EVENT_SLEEP;
+    if (choice == 5) event.kind = EVENT_BUSY_RESULT;
     if (choice < 2) {
         event.kind = choice == 0 ? EVENT_HANDOFF_RESPONSE : EVENT_CONFLICT_RESPONSE;
         event.response = &response;
-        response.index = known != NULL ? known->handoff : walk->index;
         response.kind = (Brood__HandoffResponse__Kind)pick(walk, 4);
         response.state = (char *)"1";
     }

@@ -40,7 +40,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'meta':{},'placement':{'require':[],'prefer':[],'apart_from':[],'strategy':'spread',"
         "'same_node_as':null,'bind_to_data':null},"
         "'partition':'auto','retain_ms':null,'channel':false,"
-        "'handoff_timeout_ms':5000,'limits':null,"
+        "'handoff_timeout_ms':0,'limits':null,"
         "'logs':{'max_bytes':10485760,'keep':5},'success_signals':[],'owner':null,"
         "'artifacts':[],'secrets':{},'env_files':[],'directories':[],'process':null,"
         "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main','service':null,"

@@ -110,6 +110,7 @@ START_TEST(good_specs_pass)
     expect_good("'backoff':{'factor':100,'jitter':1,'max_ms':2592000000}");
     expect_good("'restart_limit':{'max':0},'ready':{'stable_ms':5},'retain_ms':0");
     expect_good("'handoff_timeout_ms':0");
+    expect_good("'on_demand':{'busy':{'command':['pgrep','job']}}");
     expect_good("'restart_limit':{'max':10000,'within_ms':1}");
     expect_good("'ready':{'type':'notify','timeout_ms':1,'stable_ms':2592000000}");
     expect_good("'ports':{'http':0,'7':0},'ready':{'type':'http','port':'http','path':'/a?b=%20'},"
@@ -217,6 +218,8 @@ START_TEST(invalid_lifecycle_settings_are_rejected)
         {"'restart':'temporary','retries':101", "/retries", "100"},
         {"'keep_runs':0", "/keep_runs", "1000"},
         {"'retain_ms':-1", "/retain_ms", "between 0"},
+        {"'on_demand':{'busy':{}}", "/on_demand/busy", "either a 'port' or a 'command'"},
+        {"'on_demand':{'busy':{'port':'web'}}", "/on_demand/busy/port", "web"},
         {"'handoff_timeout_ms':-1", "/handoff_timeout_ms", "between 0"},
         {"'retain_ms':9000000000000000", "/retain_ms", "30 days"},
     };

@@ -29,7 +29,7 @@ START_TEST(the_canonical_form_omits_defaults)
         "'path':'/','command':[],'headers':{}},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'strategy':'spread'},"
         "'partition':'auto','retries':null,'keep_runs':10,'channel':false,"
-        "'handoff_timeout_ms':5000,'limits':{},"
+        "'handoff_timeout_ms':0,'limits':{},"
         "'logs':{'max_bytes':10485760,'keep':5}}");
     expect_same_form("{'name':'web','command':['a'],'health':{'port':'80'}}",
                      "{'name':'web','command':['a'],'health':{'type':'http','port':80,'path':'/',"
