@@ -47,11 +47,13 @@ void evaluate_stop_events(struct evaluation *evaluation)
     for (uint64_t at = events_after(ring, expected->since); at < events_end_position(ring); at++) {
         const struct event *event = events_at(ring, at);
         bool was_killed = is_removal && g_str_equal(event->type, "killed");
-        if (!was_killed && !g_str_equal(event->type, "stop_failed")) continue;
+        bool has_lost_state = is_removal && g_str_equal(event->type, "handoff_failed");
+        if (!was_killed && !has_lost_state && !g_str_equal(event->type, "stop_failed")) continue;
         if (!is_about_request(evaluation, event)) continue;
         if (!access_event(evaluation->state, expected->token, event)) continue;
-        if (was_killed)
-            evaluation_find(evaluation, OUTCOME(KILLED), 0, "%s: %s", event->name, event->reason);
+        if (was_killed || has_lost_state)
+            evaluation_find(evaluation, was_killed ? OUTCOME(KILLED) : OUTCOME(STATE_LOST), 0,
+                            "%s: %s", event->name, event->reason);
         else evaluation_warn(evaluation, STOP_FAILURE_FORMAT, event->name, event->reason);
     }
 }
