@@ -71,7 +71,7 @@ void callers_close(void)
 
 bool callers_use(const char *name)
 {
-    return g_str_has_prefix(name, SERVICE "-");
+    return g_str_has_prefix(name, SERVICE "/") || g_str_equal(name, CHILD);
 }
 
 static struct attempt *attempt_of(uint64_t number)

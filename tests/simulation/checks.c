@@ -268,6 +268,18 @@ void checks_will_end(const struct task *task)
     ((struct task *)(uintptr_t)task)->ended = true;
 }
 
+/* The servers learn only afterwards that an agent has accepted an offer, or begun a sleep. */
+static bool is_stopped_by_agent(const struct task *task, const struct child_record *child)
+{
+    if (!child->is_worker && !child_stop_is_offered(child)) return false;
+    GBytes *bytes = g_tree_lookup(node_get(task->node)->disk.records, task->name);
+    if (bytes == NULL) return false;
+    message_autofree Brood__AgentRecord *record =
+        brood__agent_record__unpack(NULL, g_bytes_get_size(bytes), g_bytes_get_data(bytes, NULL));
+    const Brood__HandoffResponse *result = record->status->handoff;
+    return result != NULL && !result->cancelled;
+}
+
 void checks_ended(const struct task *task)
 {
     g_ptr_array_remove(checks.live, (void *)(uintptr_t)task);
@@ -276,7 +288,8 @@ void checks_ended(const struct task *task)
     /* The only server that applied the latest entry has just died: the reason may be in there. */
     if (state == NULL || state_index(state) < checks.applied) return;
     const struct child_record *child = state_child(state, task->name);
-    if (child != NULL && child->epoch == task->epoch && child->node != NULL && !child->want_down) {
+    if (child != NULL && child->epoch == task->epoch && child->node != NULL && !child->want_down &&
+        !is_stopped_by_agent(task, child)) {
         world_fail("%s %" G_GUINT64_FORMAT "/%u on n%u was ended, though only agents and servers "
                    "failed for a short time",
                    task->name, task->epoch, task->incarnation, task->node);
