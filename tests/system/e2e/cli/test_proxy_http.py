@@ -395,6 +395,7 @@ def test_the_proxy_reports_limits_and_failures_without_details(cluster):
 
     command = sys.executable, "-Sc", SHOW_KEY
     deploy(cluster, "notes", "on_demand", *command, on_demand={"max_running": 1})
+    deploy(cluster, "rooms", "on_demand", *command, on_demand={"max_running": 1, "idle_ms": 0})
     cluster.api("PUT", "/v1/supervisors/strict", {"max_restarts": 0}, 201)
     deploy(cluster, "broken", "on_demand", "/bin/false", supervisor="strict")
     start_proxy(cluster)
@@ -402,7 +403,6 @@ def test_the_proxy_reports_limits_and_failures_without_details(cluster):
     keys = [f"user{number}" for number in range(6)]
     visitors = [visit(request(host=f"{key}.notes.localhost")) for key in keys]
     assert [each.read_response() for each in visitors] == [(200, key.encode()) for key in keys]
-    deploy(cluster, "rooms", "on_demand", *command, on_demand={"max_running": 1, "idle_ms": 0})
     assert ask("alice.rooms") == (200, b"alice")
     assert ask("bob.rooms") == (429, b"429 Too Many Requests\n")
     unavailable = b"503 Service Unavailable\n"

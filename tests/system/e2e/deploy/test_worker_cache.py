@@ -128,7 +128,7 @@ def test_unused_workers_give_way_when_their_limits_fill_the_memory_of_the_node(c
 def test_unused_workers_give_way_when_the_machine_runs_out_of_memory(cluster):
     if not harness.isolate_mounts():
         pytest.skip("cannot create a mount namespace")
-    cluster.programs["agent-n1"].stop()
+    cluster.stop()
     cluster.start()  # in that namespace
     release = deploy_workers(cluster)
     meminfo = release.with_name("meminfo")
