@@ -113,7 +113,9 @@ export class KeysView {
           button('next', 'Next', () => this.#turnTo([...cursors, next_cursor]),
               {disabled: !next_cursor}));
       return [
-        pager, tableElement(['Key', 'State', 'Node', 'Parameters', 'Stored', 'Fell asleep'], items.map(cells))
+        pager,
+        tableElement(
+            ['Key', 'State', 'Node', 'Parameters', 'Stored', 'Fell asleep'], items.map(cells))
       ];
     });
   }

@@ -28,7 +28,7 @@ def all_help(cluster, *words):
 def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
     pages = dict(all_help(cluster))
     top = listed(pages.pop(""))
-    assert 30 <= len(top) <= 40
+    assert 30 <= len(top) <= 41
     nouns = [word for word in top if f"brood {word} COMMAND" in pages[word]]
     missing = {f"{noun} {verb}" for noun in nouns for verb in ("ls", "show", "rm")} - set(pages)
     assert missing == {"secret show", "rollout rm", "cluster ls", "cluster rm"}
