@@ -3,6 +3,7 @@
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/artifact.h"
+#include <string.h>
 
 #define RETRY_FIRST_MS 2000
 #define RETRY_LAST_MS 300000
@@ -31,16 +32,32 @@ struct artifact_refs {
     struct artifact_refs_hooks hooks;
     struct artifact_cache *cache; /* NULL until a child has artifacts */
     GHashTable *children;         /* name → struct need */
+    GTree *due;                   /* the struct need that have a due time, by that time */
     struct deadline timer;
-    uint64_t due_ms;
 };
+
+static int compare_due(const void *a, const void *b)
+{
+    const struct need *left = a, *right = b;
+    if (left->due_ms != right->due_ms) return left->due_ms < right->due_ms ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
+/* NULL if nothing is due. */
+static struct need *first_due(const struct artifact_refs *refs)
+{
+    GTreeNode *first = g_tree_node_first(refs->due);
+    return first != NULL ? g_tree_node_key(first) : NULL;
+}
 
 static void set_due(struct need *need, uint64_t due_ms)
 {
     struct artifact_refs *refs = need->refs;
+    g_tree_remove(refs->due, need);
     need->due_ms = due_ms;
-    refs->due_ms = MIN(refs->due_ms, due_ms);
-    deadline_set(&refs->timer, refs->due_ms);
+    if (due_ms == NEVER) return;
+    g_tree_insert(refs->due, need, NULL);
+    deadline_set(&refs->timer, first_due(refs)->due_ms);
 }
 
 static void end_prefetch(struct need *need)
@@ -49,7 +66,7 @@ static void end_prefetch(struct need *need)
     g_clear_pointer(&need->error_text, g_free);
     need->fetch_index = need->retry_ms = 0;
     need->tried = false;
-    need->due_ms = NEVER;
+    set_due(need, NEVER);
 }
 
 static void need_free(void *data)
@@ -92,27 +109,25 @@ static void on_prefetched(const GError *error, void *data)
     if (changed) need->refs->hooks.prefetched(need->name, need->refs->hooks.data);
 }
 
-/* Returns whether the entry should be removed. */
-static gboolean do_if_due(gpointer name, gpointer value, gpointer refs)
+static void prefetch(struct need *need)
 {
-    struct need *need = value;
-    if (need->due_ms > clock_boot_ms()) {
-        set_due(need, need->due_ms);
-        return FALSE;
-    }
-    const Brood__Assignment *assignment = manager_assignment(need->refs->manager, name);
-    need->due_ms = NEVER;
-    if (!need->gone && assignment != NULL && assignment->n_fetch > 0)
-        need->wait = fetch(refs, assignment->fetch, assignment->n_fetch, on_prefetched, need);
-    return need->gone;
+    const Brood__Assignment *assignment = manager_assignment(need->refs->manager, need->name);
+    set_due(need, NEVER);
+    if (assignment != NULL && assignment->n_fetch > 0)
+        need->wait = fetch(need->refs, assignment->fetch, assignment->n_fetch, on_prefetched, need);
 }
 
 static void on_timer(void *data)
 {
     struct artifact_refs *refs = data;
-    refs->due_ms = NEVER;
-    if (g_hash_table_foreach_remove(refs->children, do_if_due, data) > 0)
-        artifact_cache_trim(refs->cache);
+    uint64_t now_ms = clock_boot_ms();
+    guint before = g_hash_table_size(refs->children);
+    struct need *need = first_due(refs);
+    for (; need != NULL && need->due_ms <= now_ms; need = first_due(refs))
+        if (need->gone) g_hash_table_remove(refs->children, need->name);
+        else prefetch(need);
+    if (need != NULL) deadline_set(&refs->timer, need->due_ms);
+    if (g_hash_table_size(refs->children) < before) artifact_cache_trim(refs->cache);
 }
 
 static void list_needed(GHashTable *folders, void *data)
@@ -211,7 +226,8 @@ struct artifact_refs *artifact_refs_open(uv_loop_t *loop, const struct agent_opt
 {
     struct artifact_refs *refs = g_new(struct artifact_refs, 1);
     *refs = (struct artifact_refs){
-        .loop = loop, .options = options, .manager = manager, .hooks = *hooks, .due_ms = NEVER};
+        .loop = loop, .options = options, .manager = manager, .hooks = *hooks};
+    refs->due = g_tree_new(compare_due);
     refs->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, need_free);
     deadline_open(&refs->timer, loop, on_timer, refs);
     return refs;
@@ -220,6 +236,7 @@ struct artifact_refs *artifact_refs_open(uv_loop_t *loop, const struct agent_opt
 void artifact_refs_close(struct artifact_refs *refs)
 {
     g_hash_table_unref(refs->children);
+    g_tree_unref(refs->due);
     if (refs->cache != NULL) artifact_cache_close(refs->cache);
     deadline_close_and_free(&refs->timer);
 }

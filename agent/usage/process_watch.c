@@ -35,7 +35,7 @@ struct process_watch {
     struct job_pool *pool;
     uv_timer_t timer;
     bool is_examining;
-    unsigned position;    /* among the children with a process: the first of the next round */
+    char *after;          /* the last name of a full round; NULL: begin with the first */
     GHashTable *outdated; /* name, borrowed from the value → struct finding */
     struct own_files own;
     char *unkillable_child; /* or NULL */
@@ -121,11 +121,8 @@ static bool has_process(const struct manager_child_view *view)
 static GArray *next_targets(const struct process_watch *watch, unsigned count)
 {
     GArray *targets = g_array_new(FALSE, FALSE, sizeof(struct sampler_target));
-    unsigned seen = 0;
-    EACH_LOCAL_CHILD (view, watch->manager) {
+    EACH_LOCAL_CHILD_AFTER (view, watch->manager, watch->after) {
         if (!has_process(view)) continue;
-        seen++;
-        if (seen <= watch->position) continue;
         struct sampler_target target = {.subject = {.epoch = view->epoch,
                                                     .incarnation = view->incarnation,
                                                     .pid = view->status->pid},
@@ -144,18 +141,19 @@ static gboolean has_exited(void *name, void *finding, void *data)
     return !concerns(finding, manager_status(watch->manager, name));
 }
 
-static void begin_round(struct process_watch *watch, unsigned children)
+static void begin_round(struct process_watch *watch)
 {
-    if (watch->position >= children) {
-        watch->position = 0;
-        g_hash_table_foreach_remove(watch->outdated, has_exited, watch);
-    }
+    unsigned share = (unsigned)manager_count(watch->manager) / ROUNDS_PER_PASS + 1;
+    unsigned count = MAX(CHILDREN_PER_ROUND_MIN, share);
+    if (watch->after == NULL) g_hash_table_foreach_remove(watch->outdated, has_exited, watch);
     struct round *round = g_new0(struct round, 1);
     round->watch = watch;
-    round->targets =
-        next_targets(watch, MAX(CHILDREN_PER_ROUND_MIN, children / ROUNDS_PER_PASS + 1));
+    round->targets = next_targets(watch, count);
     round->findings = g_new0(struct finding, round->targets->len);
-    watch->position += round->targets->len;
+    g_clear_pointer(&watch->after, g_free);
+    if (round->targets->len == count)
+        watch->after =
+            g_strdup(g_array_index(round->targets, struct sampler_target, count - 1).subject.name);
     watch->is_examining = true;
     job_pool_submit(watch->pool, examine, on_examined, round);
 }
@@ -163,15 +161,10 @@ static void begin_round(struct process_watch *watch, unsigned children)
 static void on_timer(uv_timer_t *timer)
 {
     struct process_watch *watch = timer->data;
-    unsigned children = 0;
-    g_clear_pointer(&watch->unkillable_child, g_free);
-    EACH_LOCAL_CHILD (view, watch->manager) {
-        if (has_process(view)) children++;
-        if (view->unkillable && watch->unkillable_child == NULL)
-            watch->unkillable_child = g_strdup(view->name);
-    }
+    g_free(watch->unkillable_child);
+    watch->unkillable_child = g_strdup(manager_find_unkillable(watch->manager));
     publish(watch); /* whatever makes a process unkillable may block the round too */
-    if (!watch->is_examining) begin_round(watch, children);
+    if (!watch->is_examining) begin_round(watch);
 }
 
 /* ---------------------------------------------------------------- opening and closing */
@@ -200,6 +193,7 @@ static void on_closed(uv_handle_t *timer)
     struct process_watch *watch = timer->data;
     g_hash_table_unref(watch->outdated);
     g_free(watch->unkillable_child);
+    g_free(watch->after);
     g_free(watch);
 }
 

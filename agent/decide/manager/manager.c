@@ -333,6 +333,14 @@ bool manager_next(const struct manager *manager, struct manager_child_view *view
     return true;
 }
 
+const char *manager_find_unkillable(const struct manager *manager)
+{
+    if (!manager->had_unkillable) return NULL; /* spares almost every node the search */
+    EACH_LOCAL_CHILD (view, manager)
+        if (view->unkillable) return view->name;
+    return NULL;
+}
+
 bool manager_any_alive(const struct manager *manager)
 {
     return manager->alive > 0;

@@ -220,6 +220,8 @@ struct manager_child_view {
          manager_next(manager, view);)
 struct manager_child_view manager_view_at(const struct manager *manager, const char *after);
 bool manager_next(const struct manager *manager, struct manager_child_view *view);
+/* The name of the first child whose view is `unkillable`, or NULL. Borrowed until the next step. */
+const char *manager_find_unkillable(const struct manager *manager);
 /* Whether any process is alive or being started. */
 bool manager_any_alive(const struct manager *manager);
 /* Whether a stop waits for other children to exit. No EFFECT_DELAY announces such a wait, because

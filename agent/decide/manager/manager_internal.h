@@ -23,6 +23,7 @@ struct manager {
     GPtrArray *gone;          /* freed at the next step: effects may still name them */
     struct lease lease;
     size_t alive;
+    bool had_unkillable;      /* some process has been reported as unkillable */
     bool listed;              /* the warden has listed its processes; nothing starts before that */
     bool leaving;             /* nothing starts any more */
     bool stops_all;           /* the leave has begun to stop the children */

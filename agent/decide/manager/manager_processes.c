@@ -117,6 +117,7 @@ static bool step_status_text(struct manager *manager, struct child *child,
 static void step_unkillable(struct manager *manager, struct child *child)
 {
     child->unkillable = true;
+    manager->had_unkillable = true;
     child_show(child, manager->now_ms, manager->wall_ms);
     if (child->state != CHILD_DISOWNED) manager_add_effect(manager, child, EFFECT_REPORT);
     else if (child->unwanted) manager_add_effect(manager, child, EFFECT_REPORT_STUCK);

@@ -27,7 +27,8 @@ NOT_STORED = {
     "points to values that are listed elsewhere": """
         step.change change.rollout rollout.names rollout.policies idempotency.link
         retained_locations.claims""",
-    "an index that the invariants compare with a new one": "rollout.index state.availability services.replica_counts",
+    "an index that the invariants compare with a new one": """
+        rollout.index state.availability services.replica_counts""",
     "local to one server": """
         state.kills state.routes_index tokens.index events.size_max events.first events.end
         event.assignment event.frees_place event.of_worker node_slot.progress_ms keys.dropped""",
