@@ -464,6 +464,7 @@ void wait_for_worker(struct request *request, const struct wait_renewal *renewal
         return;
     }
     wait.expected.since = request_state_index(request);
+    wait.expected.has_parameters = renewal->has_parameters;
     wait.renewal = *renewal;
     start(request, &wait);
 }

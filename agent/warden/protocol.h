@@ -20,7 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define WARDEN_PROTOCOL 4u
+#define WARDEN_PROTOCOL 5u
 #define WARDEN_SOCKET_FD 3
 #define WARDEN_LEASE_FD 4    /* in the agent: only for WARDEN_LEASE, _HANGING and _GRANTED */
 #define WARDEN_NAME_SIZE 176 /* LIMIT_CHILD_NAME_SIZE and a zero */

@@ -4,6 +4,8 @@ _brood() {
     COMPREPLY=()
     found=$(brood complete "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
     while IFS=$'\t' read -r line _; do
+        # A tenant chooses the key in a worker's name.
+        [[ $line != */* ]] || printf -v line %q "$line"
         [ -z "$line" ] || COMPREPLY+=("$line")
     done <<<"$found"
 }

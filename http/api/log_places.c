@@ -49,7 +49,7 @@ struct log_process log_previous_process(const struct state *state, const char *n
     for (guint end = events->len; end > 0; end--) {
         const struct event *event = events->pdata[end - 1];
         if (event->incarnation > 0 &&
-            (child == NULL || (event->epoch > child->create_index && event->epoch < child->epoch)))
+            (child == NULL || (event->epoch >= child->create_index && event->epoch < child->epoch)))
             return (struct log_process){event->epoch, 0};
     }
     return (struct log_process){0};
@@ -63,7 +63,8 @@ enum log_next log_place_next(const struct state *state, const char *name, uint64
     bool same = child != NULL && child->create_index == created;
 
     if (same && child->epoch <= epoch) return LOG_NEXT_NONE; /* as nearly always */
-    for (uint64_t position = events_after(ring, MAX(created, epoch));
+    /* The command that creates a worker may also begin its first epoch. */
+    for (uint64_t position = events_after(ring, MAX(MAX(created, 1) - 1, epoch));
          position < events_end_position(ring); position++) {
         const struct event *event = events_at(ring, position);
         if (!is_about(event, name)) continue;
@@ -116,7 +117,7 @@ static void add_place_of_child(GHashTable *places, const struct rollout *rollout
                                const struct child_record *child)
 {
     uint64_t last = log_last_epoch_of(rollout);
-    if (child->create_index >= last) return;
+    if (child->create_index > last) return;
     if (is_during(rollout, child->epoch) && (child->incarnation > 0 || child->node == NULL))
         keep_latest(places, child->name, (struct log_place){child->epoch, node_of_child(child)});
     if (child->epoch <= last) return;

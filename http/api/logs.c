@@ -276,7 +276,7 @@ static void update_inputs(struct log_stream *log, const struct state *state)
         if (log->from == NULL) continue;
         struct log_position from = resume_position(log, child->name);
         /* An older position is that of an earlier child, so all of this one's output is new. */
-        if (from.epoch > child->create_index) log_source_seek(source, state, from);
+        if (from.epoch >= child->create_index) log_source_seek(source, state, from);
         else if (from.epoch == 0 || !log->query.follow)
             log_source_seek(source, state, (struct log_position){0});
     }
@@ -501,11 +501,11 @@ void logs_get(struct request *request)
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     uint64_t created = child != NULL ? child->create_index : 0;
     /* ?from may point into the output of an earlier child of the same name. */
-    bool known = child != NULL ? from.epoch == 0 || from.epoch > created
+    bool known = child != NULL ? from.epoch == 0 || from.epoch >= created
                                : child_name_is_valid(name) &&
                                      (query->epoch > 0 || query->node != NULL || query->previous);
     /* So may ?epoch, and a removed child may have been in another scope. */
-    if (known && (child == NULL || (query->epoch > 0 && query->epoch <= created)))
+    if (known && (child == NULL || (query->epoch > 0 && query->epoch < created)))
         known = token_allows(request->caller.rules, BROOD__RULE__RIGHT__READ,
                              &(struct subject){.name = name});
     known = known && request->caller.denial == NULL;

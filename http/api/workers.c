@@ -195,7 +195,11 @@ static void put_done(struct request *request, struct apply_result *result)
     (void)result;
     struct waking *waking = waking_new(request, request->arguments[0], request->arguments[1]);
     name_worker(request);
-    wait_for_worker(request, &(struct wait_renewal){renew, find_delay, waking, waking_free});
+    message_autofree Brood__WorkerPut *body =
+        request_decode(request, &brood__worker_put__descriptor);
+    g_assert(body != NULL); /* submit has decoded it too */
+    wait_for_worker(request, &(struct wait_renewal){renew, find_delay, waking, waking_free,
+                                                    .has_parameters = body->n_parameters > 0});
 }
 
 static void delete_done(struct request *request, struct apply_result *result)

@@ -172,6 +172,8 @@ void worker_track(const struct state *state, const struct child_record *old,
         next->rare->exits_at_once &=
             !worker_has_served_for(old, WORKER_SETTLE_MS, state->steady_ms);
     }
+    /* That the previous build has worked says nothing about the one in the new parameters. */
+    if (next->epoch < next->rare->parameters_index) next->rare->worked_revision = 0;
     if (old != NULL && fails_to_start(old, next, state->steady_ms))
         next->rare->start_failed_index = state->index;
     /* A new spec clears the failures of a child, but the key is not known to work until it serves.

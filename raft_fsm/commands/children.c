@@ -267,8 +267,10 @@ static bool check_key_request(const struct state *state, const Brood__ChildReque
                               const Brood__WorkerRequest *request, struct apply_result *result)
 {
     if (!check_worker_request(state, request, result)) return false;
-    if (command->kind == BROOD__CHILD_REQUEST__KIND__REPLACE_STATE) return true;
     g_autoptr(child_scope) worker = state_child_or_sleeper(state, command->name);
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REPLACE_STATE)
+        return worker == NULL || worker->removing ||
+               check_replace_state(state, worker, command, &result->fault);
     if (worker == NULL || worker->removing)
         return check_condition(command->condition, 0, &result->fault);
     result->child = child_ref(worker);

@@ -786,6 +786,19 @@ static bool may_put_child(struct auth_context *auth, const Brood__Command *comma
     return may_put(auth, job) && may_inherit_secrets(auth, job, put->like);
 }
 
+/* During a rollout, a worker may still start with the spec from before it. */
+static bool may_name_blob(const struct state *state, const struct service_record *service,
+                          const char *parameter)
+{
+    const struct change *change = state_change(state, service->name);
+    const struct spec *specs[] = {service->spec, change != NULL ? change->before : NULL};
+    for (size_t i = 0; i < G_N_ELEMENTS(specs) && specs[i] != NULL; i++) {
+        message_autofree Brood__ChildSpec *spec = spec_unpack(specs[i]);
+        if (parameter_names_blob(spec, parameter)) return true;
+    }
+    return false;
+}
+
 /* Whoever chooses an artifact runs a program with the service's user and secrets. Any other new
  * value restarts the worker. Neither applies to values that the key already has. */
 static bool may_give_parameters(struct auth_context *auth, const char *name,
@@ -797,13 +810,12 @@ static bool may_give_parameters(struct auth_context *auth, const char *name,
         service != NULL ? state_service(auth->state, service) : NULL;
     if (record == NULL) return true; /* the command will fail */
     bool exists = worker_exists(auth->state, name);
-    message_autofree Brood__ChildSpec *spec = spec_unpack(record->spec);
     for (size_t i = 0; i < given.count; i++) {
         struct parameters one = {given.entries + i, 1};
         if (exists && !worker_parameters_differ(auth->state, name, one)) continue;
         if (exists && !access_name(auth->state, auth->token, OPERATE, name, auth->fault))
             return refuse_field(auth, "/parameters");
-        if (parameter_names_blob(spec, given.entries[i]->key) && !may_alter(auth, service))
+        if (may_name_blob(auth->state, record, given.entries[i]->key) && !may_alter(auth, service))
             return refuse_field(auth, "/parameters");
     }
     return true;

@@ -127,6 +127,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     kept.joined = rare->joined;
     kept.n_joined = rare->n_joined;
     MESSAGE_BORROW(&kept, parameters, rare);
+    kept.parameters_index = rare->parameters_index;
     if (rare->killed_index > worker->epoch) {
         kept.killed_index = rare->killed_index;
         kept.killed_reason = rare->killed_reason;

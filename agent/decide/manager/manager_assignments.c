@@ -162,6 +162,17 @@ static void keep_own_user(const struct manager *manager, Brood__Assignment *assi
     if (own->has_create_index) MESSAGE_SET(assignment, create_index, own->create_index);
 }
 
+/* New parameters, and the artifacts that they name, are for the worker's next epoch. Borrows from
+ * the current assignment, and edits the copy that keep_own_route has made in `spec`. */
+static void keep_own_parameters(const struct manager *manager, Brood__Assignment *assignment,
+                                Brood__ChildSpec *spec)
+{
+    const Brood__Assignment *own = manager_assignment(manager, assignment->spec->name);
+    if (own == NULL || own->epoch != assignment->epoch || own->key == NULL) return;
+    MESSAGE_BORROW(assignment, parameters, own);
+    MESSAGE_BORROW(spec, artifacts, own->spec);
+}
+
 bool manager_step_want(struct manager *manager, const Brood__Assignment *assignment, GError **error)
 {
     if (!check_assignment(assignment, error)) return false;
@@ -176,6 +187,7 @@ bool manager_step_want(struct manager *manager, const Brood__Assignment *assignm
     Brood__ChildSpec spec;
     keep_own_route(manager, &overridden, &spec);
     keep_own_user(manager, &overridden);
+    keep_own_parameters(manager, &overridden, &spec);
     /* An assignment made just before the leave is reported as ended, so that the child moves at
      * once. */
     if (manager->stops_all) override_for_leave(manager, &overridden);

@@ -1,5 +1,6 @@
 #include "cli/discovery/decide/dns_answer.h"
 #include "lib/base/each.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include <ldns/ldns.h>
 
@@ -211,10 +212,13 @@ static void collect(struct response *response, struct address_set *set, const ch
 
 /* Returns the target of a SRV record, MEMBER.HEX.addr.brood., for g_free. It spells out the
  * address, because a member can move while a client still has its old port. It also names the
- * member, because HAProxy does not use all of the records that share a target. */
-static char *target_of(const char *member, const ldns_rdf *address)
+ * member, because HAProxy does not use all of the records that share a target. A key is no DNS
+ * label, so a worker is named by its service and port. */
+static char *target_of(const char *member, const ldns_rdf *address, uint16_t port)
 {
-    GString *name = g_string_new(member);
+    g_autofree char *service = worker_name_service(member);
+    GString *name = g_string_new(service != NULL ? service : member);
+    if (service != NULL) g_string_append_printf(name, "-%u", port);
     g_string_append_c(name, '.');
     for (size_t i = 0; i < ldns_rdf_size(address); i++)
         g_string_append_printf(name, "%02x", ldns_rdf_data(address)[i]);
@@ -245,7 +249,7 @@ static void add_endpoint(struct response *response, const char *member, const ld
                          uint16_t port)
 {
     const uint16_t priority = 1, weight = 1;
-    g_autofree char *name = target_of(member, address);
+    g_autofree char *name = target_of(member, address, port);
     g_autoptr(ldns_rdf) target = ldns_dname_new_frm_str(name);
     if (target == NULL) return; /* "a..b" is a name, but not in DNS */
     ldns_rr *record = add_record(response, LDNS_SECTION_ANSWER, response->owner, LDNS_RR_TYPE_SRV,

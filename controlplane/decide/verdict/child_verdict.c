@@ -167,13 +167,16 @@ static void evaluate_running(struct evaluation *evaluation, const struct child_r
 {
     bool is_started = is_started_worker(evaluation, child, goal);
     uint64_t since = evaluation->expected->since;
-    if (is_started && child->rare->parameters_index > since) {
+    if ((is_started || evaluation->expected->has_parameters) &&
+        child->rare->parameters_index > since) {
         evaluation_find(evaluation, OUTCOME(SUPERSEDED), 0,
                         "another request changed the parameters of %s while this one was waiting",
                         child->name);
     } else if (child_is_asleep(child)) {
         bool has_failed = child->rare->worker_failure != NULL;
-        if (goal == GOAL_READY || (is_started && has_failed && child->modify_index > since))
+        bool has_run = child->has_run && child->epoch >= child->rare->parameters_index;
+        if (goal == GOAL_READY ||
+            (is_started && (has_failed || !has_run) && child->modify_index > since))
             find(evaluation, child, has_failed ? OUTCOME(FAILED) : OUTCOME(CONFLICT));
     } else if (stays_down(child) && goal == GOAL_MOVED && child_binding(child) != NULL) {
         evaluate_stopped(evaluation,

@@ -36,7 +36,6 @@ def deploy(cluster, **fields):
         "count": "on_demand",
         "command": ["/usr/bin/python3", "-Sc", WORKER],
         "channel": True,
-        "handoff_timeout_ms": 0,
         "secrets": {"PASSWORD": "confidential"},
         "api": {"read": "all"},
         "on_demand": {"key_pattern": ".+"},
@@ -69,6 +68,9 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster):
             brood(cluster, "exec", "--no-stdin", name, "--", "printenv", "BROOD_KEY") == key + "\n"
         )
 
+    brood(cluster, "restart", names["a"])
+    assert brood(cluster, "logs", "--previous", names["a"]) == f"I am {names['a']}\n"
+
     brood(cluster, "stop", SERVICE)
     brood(cluster, "start", SERVICE)
     listed, cursor = [], ""
@@ -77,7 +79,7 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster):
         listed += [each["name"] for each in page["items"]]
         cursor = page["next_cursor"] and "&cursor=" + page["next_cursor"]
     assert listed == sorted(names.values(), key=str.encode)
-    assert all(call(cluster, key)["starts"] == 2 for key in KEYS)
+    assert all(call(cluster, key)["starts"] == 2 + (key == "a") for key in KEYS)
 
     for name in names.values():
         cluster.api("DELETE", child_path(name) + "?wait", status=(200, 204))
