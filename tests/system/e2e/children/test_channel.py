@@ -123,6 +123,7 @@ def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
     cluster.put(relay("bank/ledger"))
     assert result(to="ledger") == 1, "the reply from another supervisor"
     assert result(to="room", key="a") == ("forbidden", "no"), "a name that was removed"
+    assert result(to="room/a") == ("forbidden", "no"), "the same worker by its name"
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -36,7 +36,7 @@ SERVICE = {
     "on_demand": {"key_pattern": ".+"},
 }
 AWAKE, ASLEEP, DELETED = "awake", "asleep", "deleted"
-REFUSED = "is asleep; run 'brood start {}' first"
+REFUSED = "'{}' is asleep; run 'brood start room/"
 IN_USE = "'{}' may still use its files"
 
 # The command: its arguments, the text that it prints if the worker is awake and if it is asleep,
