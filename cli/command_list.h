@@ -32,8 +32,7 @@ COMMAND(exec_command)
 COMMAND(call_command)
 
 ENTRY(.heading = "Manage ('brood NOUN --help' lists the verbs)")
-ENTRY(.name = "child",
-      .summary = "Move and signal children; send messages; manage states")
+ENTRY(.name = "child", .summary = "Move and signal children; send messages; manage states")
 ENTRY(.name = "child ls", .summary = "Same as 'brood ps'", .same_as = &ps_command)
 ENTRY(.name = "child show", .summary = "Same as 'brood show'", .same_as = &show_command)
 ENTRY(.name = "child rm", .summary = "Same as 'brood rm'", .same_as = &remove_command)
