@@ -15,7 +15,6 @@ from tests.system.product.model import (
     NOTES,
     OWNER,
     TIMER,
-    Target,
     commit_of,
     migration_of,
 )
