@@ -56,7 +56,7 @@ static inline struct file_name file_name_of(const char *name)
     struct file_name file = {""};
     const char *slash = strchr(name, '/');
     if (slash == NULL) {
-        memcpy(file.text, name, strnlen(name, sizeof file.text - 1));
+        memcpy(file.text, name, strnlen(name, LIMIT_CHILD_NAME_SIZE));
         return file;
     }
     size_t size = (size_t)(slash - name);
