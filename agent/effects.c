@@ -120,6 +120,7 @@ static void carry_out_forget(struct agent *agent, const char *name, uint64_t epo
 static void carry_out_report(struct agent *agent, const char *name)
 {
     const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
+    eviction_track(agent->eviction, assignment);
     if (assignment != NULL && assignment->key != NULL) eviction_review_memory(agent->eviction);
     agent_report(agent, name);
 }

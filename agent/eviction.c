@@ -1,4 +1,5 @@
 #include "agent/eviction.h"
+#include "agent/decide/use_order.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/each.h"
@@ -17,7 +18,7 @@
 #define MEMORY_REVIEW_MS 250
 /* The memory is short below a tenth of the total, or below this on a large machine. */
 #define MEMORY_RESERVE_BYTES (UINT64_C(512) << 20)
-#define MEMORY_SHARE 16 /* one in this many unused workers gives way at each look */
+#define MEMORY_SHARE 16 /* one in this many workers gives way at each look */
 
 /* Of a worker that has had a request. */
 struct requests {
@@ -30,6 +31,8 @@ struct eviction {
     const struct states *states;
     struct eviction_hooks hooks;
     GHashTable *requests; /* name → struct requests */
+    struct use_order *order;
+    bool has_adopted; /* `order` has the workers that an earlier agent started */
     struct deadline memory_review;
     bool reviews_memory; /* that deadline is set */
 };
@@ -64,63 +67,53 @@ void eviction_record_lease(struct eviction *eviction, const char *name)
 void eviction_forget(struct eviction *eviction, const char *name)
 {
     g_hash_table_remove(eviction->requests, name);
+    use_order_remove(eviction->order, name);
 }
 
 /* ------------------------------------------------------------------ the order */
 
-/* Fills `unused`, which borrows the name, if the child is a worker that may give way now. */
-static bool describe_unused(struct eviction *eviction, const Brood__Assignment *assignment,
-                            Brood__UnusedWorkers__Worker *unused)
+void eviction_track(struct eviction *eviction, const Brood__Assignment *assignment)
 {
+    if (assignment == NULL || assignment->key == NULL) return;
+    const Brood__ChildSpec *spec = assignment->spec;
+    use_order_add(eviction->order, spec->service, spec->name, assignment->epoch);
+}
+
+/* See struct use_query. */
+static bool examine(struct last_use *use, void *data)
+{
+    struct eviction *eviction = data;
+    const Brood__Assignment *assignment = manager_assignment(eviction->manager, use->name);
     if (assignment == NULL || assignment->key == NULL) return false;
     if (spec_on_demand(assignment->spec)->idle_ms == 0) return false;
-    const char *name = assignment->spec->name;
-    uint64_t since_ms = eviction->hooks.unused_since_ms(name, eviction->hooks.data);
-    if (since_ms == UINT64_MAX) return false;
-    enum alarm_progress alarm = states_alarm_progress(eviction->states, name);
+    use->since_ms = eviction->hooks.unused_since_ms(use->name, eviction->hooks.data);
+    if (use->since_ms == UINT64_MAX) return false;
+    enum alarm_progress alarm = states_alarm_progress(eviction->states, use->name);
     if (alarm == ALARM_DUE) return false;
 
     uint64_t now_ms = clock_boot_ms();
-    uint64_t unused_ms = now_ms - MIN(now_ms, since_ms);
-    const struct requests *requests = g_hash_table_lookup(eviction->requests, name);
-    bool was_requested = requests != NULL && requests->epoch == assignment->epoch;
-    if (was_requested && now_ms < requests->leased_until_ms) return false;
-    if (!was_requested && alarm == ALARM_NONE && unused_ms < FIRST_REQUEST_MS) return false;
-    brood__unused_workers__worker__init(unused);
-    unused->name = (char *)name;
-    MESSAGE_SET(unused, epoch, assignment->epoch);
-    MESSAGE_SET(unused, unused_ms, unused_ms);
-    MESSAGE_SET(unused, only_alarm, !was_requested && alarm == ALARM_HANDLED);
-    return true;
+    const struct requests *requests = g_hash_table_lookup(eviction->requests, use->name);
+    if (requests != NULL && requests->epoch == assignment->epoch)
+        return now_ms >= requests->leased_until_ms;
+    use->only_alarm = alarm == ALARM_HANDLED;
+    return use->only_alarm || use->since_ms + FIRST_REQUEST_MS <= now_ms;
 }
 
-static int compare_unused(const void *a, const void *b)
+static bool has_memory_limit(const char *name, void *data)
 {
-    const Brood__UnusedWorkers__Worker *left = a, *right = b;
-    if (left->only_alarm != right->only_alarm) return left->only_alarm ? -1 : 1;
-    return (left->unused_ms < right->unused_ms) - (left->unused_ms > right->unused_ms);
+    const struct eviction *eviction = data;
+    const Brood__Assignment *assignment = manager_assignment(eviction->manager, name);
+    const Brood__ChildSpec *spec = assignment != NULL ? assignment->spec : NULL;
+    return spec != NULL && spec->limits != NULL && spec->limits->memory_bytes > 0;
 }
 
-static bool matches(const Brood__ChildSpec *spec, const Brood__UnusedQuery *query)
+static struct use_order *complete_order(struct eviction *eviction)
 {
-    if (query == NULL) return true;
-    if (query->service != NULL) return g_strcmp0(spec->service, query->service) == 0;
-    return spec->limits != NULL && spec->limits->memory_bytes > 0;
-}
-
-/* The Brood__UnusedWorkers__Worker that match the query (NULL: all), the first to give way first.
- * Their names are borrowed until the manager's next step. The caller unrefs the array. */
-static GArray *collect_unused(struct eviction *eviction, const Brood__UnusedQuery *query)
-{
-    GArray *workers = g_array_new(FALSE, FALSE, sizeof(Brood__UnusedWorkers__Worker));
-    EACH_LOCAL_CHILD (view, eviction->manager) {
-        Brood__UnusedWorkers__Worker unused;
-        if (view->spec != NULL && matches(view->spec, query) &&
-            describe_unused(eviction, view->assignment, &unused))
-            g_array_append_val(workers, unused);
-    }
-    g_array_sort(workers, compare_unused);
-    return workers;
+    if (eviction->has_adopted) return eviction->order;
+    eviction->has_adopted = true;
+    EACH_LOCAL_CHILD (view, eviction->manager)
+        eviction_track(eviction, view->assignment);
+    return eviction->order;
 }
 
 /* ------------------------------------------------------------------ for the leader */
@@ -132,22 +125,32 @@ char *eviction_list_unused(struct eviction *eviction, struct json_text text)
         &brood__unused_query__descriptor, text.text, text.size, &fault);
     Brood__UnusedWorkers response = BROOD__UNUSED_WORKERS__INIT;
     if (query == NULL) return json_encode_text(&response.base, NULL);
-    g_autoptr(GArray) workers = collect_unused(eviction, query);
-    Brood__UnusedWorkers__Worker *listed[LIMIT_UNUSED_WORKERS];
+    uint64_t now_ms = clock_boot_ms();
+    struct use_query search = {query->service, MIN(query->count, LIMIT_UNUSED_WORKERS),
+                               now_ms,         examine,
+                               eviction,       query->service == NULL ? has_memory_limit : NULL};
+    g_autoptr(GArray) uses = use_order_find(complete_order(eviction), &search);
+    Brood__UnusedWorkers__Worker workers[LIMIT_UNUSED_WORKERS], *listed[LIMIT_UNUSED_WORKERS];
     response.workers = listed;
-    response.n_workers = MIN(workers->len, MIN(query->count, LIMIT_UNUSED_WORKERS));
-    for (size_t i = 0; i < response.n_workers; i++)
-        listed[i] = &g_array_index(workers, Brood__UnusedWorkers__Worker, i);
+    EACH_ELEMENT (const struct last_use, use, uses) {
+        Brood__UnusedWorkers__Worker *worker = &workers[response.n_workers];
+        brood__unused_workers__worker__init(worker);
+        worker->name = (char *)use->name;
+        MESSAGE_SET(worker, epoch, manager_assignment(eviction->manager, use->name)->epoch);
+        MESSAGE_SET(worker, unused_ms, now_ms - MIN(now_ms, use->since_ms));
+        MESSAGE_SET(worker, only_alarm, use->only_alarm);
+        listed[response.n_workers++] = worker;
+    }
     return json_encode_text(&response.base, NULL);
 }
 
 bool eviction_evict(struct eviction *eviction, const char *name, uint64_t epoch)
 {
-    Brood__UnusedWorkers__Worker unused;
-    if (!describe_unused(eviction, manager_assignment(eviction->manager, name), &unused) ||
-        unused.epoch != epoch)
-        return false;
-    return eviction->hooks.begin_sleep(name, eviction->hooks.data);
+    const Brood__Assignment *assignment = manager_assignment(eviction->manager, name);
+    if (assignment == NULL || assignment->epoch != epoch) return false;
+    if (manager_falls_asleep(eviction->manager, name)) return true;
+    return examine(&(struct last_use){.name = name}, eviction) &&
+           eviction->hooks.begin_sleep(name, eviction->hooks.data);
 }
 
 /* ------------------------------------------------------------------ memory */
@@ -165,12 +168,14 @@ static void review_memory(void *data)
     eviction->reviews_memory = false;
     struct supply memory = resources_measure_memory();
     if (memory.free >= MIN(memory.total / 10, MEMORY_RESERVE_BYTES)) return;
-    g_autoptr(GArray) workers = collect_unused(eviction, NULL);
-    if (workers->len == 0) return;
+    struct use_order *order = complete_order(eviction);
+    struct use_query search = {
+        NULL, use_order_count(order) / MEMORY_SHARE + 1, clock_boot_ms(), examine, eviction, NULL};
+    g_autoptr(GArray) uses = use_order_find(order, &search);
+    if (uses->len == 0) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    for (guint i = 0; i <= workers->len / MEMORY_SHARE; i++)
-        g_ptr_array_add(names,
-                        g_strdup(g_array_index(workers, Brood__UnusedWorkers__Worker, i).name));
+    EACH_ELEMENT (const struct last_use, use, uses)
+        g_ptr_array_add(names, g_strdup(use->name));
     g_message("unused workers give way, because memory is short count=%u", names->len);
     EACH_POINTER (const char, name, names)
         eviction->hooks.begin_sleep(name, eviction->hooks.data);
@@ -185,6 +190,7 @@ struct eviction *eviction_open(uv_loop_t *loop, const struct manager *manager,
     struct eviction *eviction = g_new(struct eviction, 1);
     *eviction = (struct eviction){.manager = manager, .states = states, .hooks = *hooks};
     eviction->requests = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    eviction->order = use_order_new();
     deadline_open(&eviction->memory_review, loop, review_memory, eviction);
     return eviction;
 }
@@ -193,5 +199,6 @@ void eviction_close(struct eviction *eviction)
 {
     if (eviction == NULL) return;
     g_hash_table_unref(eviction->requests);
+    use_order_free(eviction->order);
     deadline_close_and_free(&eviction->memory_review);
 }

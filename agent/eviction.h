@@ -22,6 +22,8 @@ struct eviction *eviction_open(uv_loop_t *loop, const struct manager *manager,
 /* Freed by the loop's next turn. Accepts NULL. */
 void eviction_close(struct eviction *eviction);
 
+/* Call when a child's status changes. Ignores NULL, and any child but a worker. */
+void eviction_track(struct eviction *eviction, const Brood__Assignment *assignment);
 /* A call or a visitor has reached the child. Like the next two, this ignores any but a worker. */
 void eviction_record_request(struct eviction *eviction, const char *name);
 /* A client has been given the child's address, and needs a moment to connect. */
@@ -33,9 +35,10 @@ void eviction_forget(struct eviction *eviction, const char *name);
 void eviction_review_memory(struct eviction *eviction);
 
 /* Returns the UnusedWorkers for an UnusedQuery, both in JSON, for g_free. An invalid query gets an
- * empty list. Cost: O(children). */
+ * empty list. For the cost, see use_order_find. */
 char *eviction_list_unused(struct eviction *eviction, struct json_text query);
-/* Begins to put this epoch of a worker to sleep. Returns false if it cannot give way now. */
+/* Begins to put this epoch of a worker to sleep, unless that has begun. Returns false if it cannot
+ * give way now. */
 bool eviction_evict(struct eviction *eviction, const char *name, uint64_t epoch);
 
 #endif

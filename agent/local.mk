@@ -83,6 +83,7 @@ agent_libagent_a_SOURCES = \
 	agent/session/witness_socket.c agent/session/witness_socket.h \
 	agent/decide/user_report.c agent/decide/user_report.h \
 	agent/decide/vouch_log.c agent/decide/vouch_log.h \
+	agent/decide/use_order.c agent/decide/use_order.h \
 	agent/decide/vouches.c agent/decide/vouches.h \
 	agent/decide/formats/runner_program.h \
 	agent/decide/formats/witness_packet.c agent/decide/formats/witness_packet.h \

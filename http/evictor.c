@@ -74,9 +74,22 @@ static void on_stop_result(struct agent_message *message, const struct link_fram
 {
     struct evictor *evictor = ((struct exchange *)message)->evictor;
     (void)error;
-    if (result->kind != FRAME_DONE)
-        evictions_record_refusal(evictor->evictions, message->frame.name);
+    if (result->kind == FRAME_DONE)
+        evictions_record_consent(evictor->evictions, message->frame.name);
+    else evictions_record_refusal(evictor->evictions, message->frame.name);
     g_hash_table_remove(evictor->stops, message);
+}
+
+static void send_stops(struct evictor *evictor, const struct state *state, const GPtrArray *workers)
+{
+    EACH_POINTER (const struct child_record, worker, workers) {
+        struct exchange *stop = g_new0(struct exchange, 1);
+        struct link_frame *frame = &stop->message.frame;
+        *frame = (struct link_frame){.kind = FRAME_EVICT, .epoch = worker->epoch, .body = {"", 0}};
+        g_strlcpy(frame->name, worker->name, sizeof frame->name);
+        stop->message.done = on_stop_result;
+        send_exchange(evictor, state_node(state, worker->node), stop, evictor->stops);
+    }
 }
 
 static void end_round(struct evictor *evictor)
@@ -86,14 +99,7 @@ static void end_round(struct evictor *evictor)
     const struct state *state = shared_state_read(thread->plane->state);
     g_autoptr(GPtrArray) chosen =
         evictions_choose(evictor->evictions, state, http_thread_now_ms(thread));
-    EACH_POINTER (const struct child_record, worker, chosen) {
-        struct exchange *stop = g_new0(struct exchange, 1);
-        struct link_frame *frame = &stop->message.frame;
-        *frame = (struct link_frame){.kind = FRAME_EVICT, .epoch = worker->epoch, .body = {"", 0}};
-        g_strlcpy(frame->name, worker->name, sizeof frame->name);
-        stop->message.done = on_stop_result;
-        send_exchange(evictor, state_node(state, worker->node), stop, evictor->stops);
-    }
+    send_stops(evictor, state, chosen);
     shared_state_done(thread->plane->state);
     begin_pause(evictor, chosen->len > 0);
 }
@@ -147,6 +153,9 @@ static void begin_round(struct evictor *evictor)
     const struct state *state = shared_state_read(thread->plane->state);
     bool is_crowded = state_has_crowded_service(state);
     if (is_crowded) {
+        g_autoptr(GPtrArray) repeats =
+            evictions_take_repeats(evictor->evictions, state, evictor->asked_ms);
+        send_stops(evictor, state, repeats);
         g_autoptr(GArray) questions = evictions_begin(evictor->evictions, state, evictor->asked_ms);
         EACH_ELEMENT (const struct unused_query, question, questions)
             send_query(evictor, question);

@@ -7,6 +7,7 @@
 
 /* Nodes list more workers than are needed, because they do not know which ones a rollout keeps. */
 #define SPARE_CANDIDATES 16
+#define REPEAT_MS 250       /* between two requests for the stop of one worker */
 #define UNPLACED_AT_ONCE 64 /* the workers of one service for which a round frees memory */
 
 struct candidate {
@@ -16,7 +17,9 @@ struct candidate {
 };
 
 struct request {
-    uint64_t epoch, asked_ms;
+    uint64_t epoch, chosen_ms;
+    uint64_t asked_ms; /* the last time */
+    bool has_consent;  /* since then */
 };
 
 struct evictions {
@@ -57,10 +60,34 @@ static void prune_requests(struct evictions *evictions, const struct state *stat
     for (void *name, *value; g_hash_table_iter_next(&each, &name, &value);) {
         const struct request *request = value;
         const struct child_record *worker = state_child(state, name);
+        bool is_late =
+            request->chosen_ms + EVICTION_LIMIT_MS <= now_ms ||
+            (!request->has_consent && request->asked_ms + EVICTION_PATIENCE_MS <= now_ms);
         if (worker == NULL || worker->node == NULL || worker->epoch != request->epoch ||
-            !worker_holds_place(worker) || request->asked_ms + EVICTION_PATIENCE_MS <= now_ms)
+            !worker_holds_place(worker) || is_late)
             g_hash_table_iter_remove(&each);
     }
+}
+
+GPtrArray *evictions_take_repeats(struct evictions *evictions, const struct state *state,
+                                  uint64_t now_ms)
+{
+    GPtrArray *workers = g_ptr_array_new();
+    prune_requests(evictions, state, now_ms);
+    EACH_HASH_KEY (const char, name, evictions->asked) {
+        struct request *request = g_hash_table_lookup(evictions->asked, name);
+        if (!request->has_consent || request->asked_ms + REPEAT_MS > now_ms) continue;
+        request->has_consent = false;
+        request->asked_ms = now_ms;
+        g_ptr_array_add(workers, (void *)state_child(state, name));
+    }
+    return workers;
+}
+
+void evictions_record_consent(struct evictions *evictions, const char *name)
+{
+    struct request *request = g_hash_table_lookup(evictions->asked, name);
+    if (request != NULL) request->has_consent = true;
 }
 
 void evictions_record_refusal(struct evictions *evictions, const char *name)
@@ -200,7 +227,7 @@ static bool is_asked(const struct round *round, const struct child_record *worke
 
 static void choose(struct round *round, const struct child_record *worker)
 {
-    struct request request = {worker->epoch, round->now_ms};
+    struct request request = {worker->epoch, .chosen_ms = round->now_ms, .asked_ms = round->now_ms};
     g_hash_table_insert(round->evictions->asked, g_strdup(worker->name),
                         g_memdup2(&request, sizeof request));
     g_ptr_array_add(round->chosen, (void *)worker);
@@ -224,9 +251,12 @@ static struct node_load *expected_load(struct round *round, const struct node_re
     struct node_load *load = node_loads_get(round->loads, round->state, node);
     if (!is_new) return load;
     struct node_memory *memory = node_load_memory(round->state, load);
-    EACH_CHILD (child, walk_assigned(round->state, node->name, 0))
-        if (child->is_worker && (worker_is_leaving(child) || is_asked(round, child)))
-            memory->assigned -= child->memory_bytes;
+    memory->assigned -= memory->of_leavers;
+    EACH_HASH_KEY (const char, name, round->evictions->asked) {
+        const struct child_record *worker = state_child(round->state, name);
+        if (strcmp(worker->node, node->name) == 0 && !worker_is_leaving(worker))
+            memory->assigned -= worker->memory_bytes;
+    }
     return load;
 }
 

@@ -10,8 +10,11 @@
 #include "lib/model/schema/agent.pb-c.h"
 #include "raft_fsm/store/state.h"
 
-/* For this long, a worker that was asked to stop is expected to free its place. */
+/* An agent has this long to confirm that it is stopping a worker. */
 #define EVICTION_PATIENCE_MS 500
+/* After this time another worker gives way too, so that one hand-off that hangs does not make the
+ * service refuse requests (WORKER_STALL_MS). */
+#define EVICTION_LIMIT_MS 3500
 
 struct evictions;
 struct evictions *evictions_new(void);
@@ -35,7 +38,13 @@ bool evictions_has_candidates(const struct evictions *evictions);
  * are to stop them. The caller unrefs the array. */
 GPtrArray *evictions_choose(struct evictions *evictions, const struct state *state,
                             uint64_t now_ms);
-/* The agent has not begun to stop a chosen worker, so another one is needed. */
+/* Returns the child records, as above, of the workers whose agents are to be asked again. A stop
+ * can be cancelled without a change of the state, so only this reveals whether it continues. */
+GPtrArray *evictions_take_repeats(struct evictions *evictions, const struct state *state,
+                                  uint64_t now_ms);
+/* The agent is stopping a chosen worker. */
+void evictions_record_consent(struct evictions *evictions, const char *name);
+/* The agent is not stopping a chosen worker, so another one is needed. */
 void evictions_record_refusal(struct evictions *evictions, const char *name);
 
 #endif

@@ -1,22 +1,41 @@
 #include "controlplane/decide/worker_problems.h"
 #include "raft_fsm/child/workers.h"
+#include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/worker_places.h"
 #include <inttypes.h>
 
 #define NEAR_PERCENT 80
 #define ALARM_OVERDUE_MS 10000
 
+/* Why the worker of this name does not handle its alarm. For g_free. */
+static char *explain_delay(const struct state *state, const struct service_record *service,
+                           const char *name)
+{
+    struct fault fault;
+    if (!worker_check_wake(state, service, worker_name_key(name), &fault))
+        return g_strdup(fault.detail);
+    const struct child_record *worker = state_child(state, name);
+    const struct key_record *sleeper = state_sleeper(state, name);
+    if (worker != NULL && !worker->rare->awaits_place) return g_strdup(worker_failure_text(worker));
+    if (sleeper != NULL && key_failure(sleeper) != NULL) return g_strdup(key_failure(sleeper));
+    if (worker == NULL && service_has_free_place(state, service->name))
+        return g_strdup("it was not handled at the last attempt");
+    return g_strdup_printf("it waits for another worker to give way (on_demand.max_running is %u)",
+                           worker_limits(service).max_running);
+}
+
 static void find_overdue_alarm(struct problem_list *list, const struct state *state,
                                const struct service_record *service, uint64_t now_ms)
 {
     if (service->stopped || !service->spec->channel) return;
-    uint64_t due_ms = service_first_alarm_at_ms(state, service->name);
-    if (due_ms == 0 || due_ms + ALARM_OVERDUE_MS > state_date_of(state, now_ms)) return;
-    problem_raise(list, PROBLEM_ALARMS_OVERDUE, service->name,
-                  "alarms are overdue, because their workers wait for others to give way "
-                  "(on_demand.max_running is %u)",
-                  worker_limits(service).max_running);
+    struct pending_alarm alarm = service_first_alarm(state, service->name);
+    if (alarm.worker == NULL || alarm.at_ms + ALARM_OVERDUE_MS > state_date_of(state, now_ms))
+        return;
+    g_autofree char *cause = explain_delay(state, service, alarm.worker);
+    problem_raise(list, PROBLEM_ALARMS_OVERDUE, service->name, "the alarm of %s is overdue: %s",
+                  alarm.worker, cause);
 }
 
 void worker_problems_find(struct problem_list *list, const struct state *state,

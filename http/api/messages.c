@@ -343,19 +343,18 @@ static bool send_to_child(struct recipient *recipient, const struct state *state
     return true;
 }
 
-/* Records the result if the recipient is a worker that cannot start. `child` may be NULL. With the
- * read lock held. */
-static void evaluate_start(struct recipient *recipient, const struct state *state,
-                           const struct child_record *child)
+/* Records the result if the recipient is a worker that cannot start. With the read lock held. */
+static void evaluate_start(struct recipient *recipient, const struct state *state)
 {
     struct delivery *delivery = recipient->delivery;
     delivery->start = OUTCOME(PENDING);
-    if (delivery->target.wake == NULL || child == NULL) return;
+    if (delivery->target.wake == NULL || delivery->request->caller.denial != NULL) return;
     /* Without a leader the record may be outdated, and only the agent knows. */
     if (http_thread_status(delivery->request->thread)->leader_id == 0) return;
     struct fault fault;
     uint64_t now_ms = shared_state_steady_ms(delivery->request->thread->plane->state);
-    delivery->start = worker_start_outcome(state, child, delivery->target.since, now_ms, &fault);
+    delivery->start =
+        key_start_outcome(state, delivery->target.name, delivery->target.since, now_ms, &fault);
     if (delivery->start != OUTCOME(PENDING))
         set_result(recipient, "error", fault.code, g_strdup(fault.detail));
 }
@@ -371,10 +370,10 @@ static bool try_recipient(struct recipient *recipient)
     const struct child_record *child = state_child(state, name);
     const struct fault *denial = request->caller.denial;
     bool continues = false;
-    evaluate_start(recipient, state, denial == NULL ? child : NULL);
+    evaluate_start(recipient, state);
     bool may_start = delivery->start == OUTCOME(PENDING);
     if (denial != NULL) set_result(recipient, "error", denial->code, g_strdup(denial->detail));
-    else if (child == NULL) set_absent(recipient, state, name);
+    else if (may_start && child == NULL) set_absent(recipient, state, name);
     else if (may_start) continues = send_to_child(recipient, state, child);
     bool is_sent = recipient->message.link != NULL;
     bool wakes = target->wake != NULL && may_start && recipient->code == FAULT_UNAVAILABLE;

@@ -252,11 +252,8 @@ static bool check_start(struct request *request)
     g_autofree char *name = worker_name(request->arguments[0], request->arguments[1]);
     uint64_t now_ms = shared_state_steady_ms(request->thread->plane->state);
     struct fault fault;
-    Brood__Verdict__Outcome outcome = OUTCOME(PENDING);
     const struct state *state = request_read_lock(request);
-    const struct child_record *worker = state_child(state, name);
-    if (worker != NULL && worker->is_worker)
-        outcome = worker_start_outcome(state, worker, since, now_ms, &fault);
+    Brood__Verdict__Outcome outcome = key_start_outcome(state, name, since, now_ms, &fault);
     request_read_unlock(request);
     if (outcome == OUTCOME(PENDING)) return true;
     wait_respond_failure(request, outcome, &fault);

@@ -20,9 +20,7 @@ bool check_supervisor_stays(const struct supervisor_record *supervisor, const ch
 bool check_coupled_children(const Brood__SupervisorSpec *spec, size_t count, const char *field,
                             struct fault *fault)
 {
-    bool is_coupled = spec->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE ||
-                      spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
-    if (!is_coupled || count <= LIMIT_COUPLED_CHILDREN) return true;
+    if (!supervisor_is_coupled(spec) || count <= LIMIT_COUPLED_CHILDREN) return true;
     return fault_set(fault, FAULT_LIMIT, field,
                      "the supervisor '%s' would have %zu children, and the limit with one_for_all, "
                      "rest_for_one or stop_all is %d",
@@ -38,8 +36,8 @@ bool check_supervisor_capacity(const struct state *state, const struct capacity_
                          request->supervisor);
     if (slot != NULL && !check_supervisor_stays(slot->record, "/supervisor", fault)) return false;
     const Brood__SupervisorSpec *spec = request->spec != NULL ? request->spec : slot->record->spec;
-    size_t count =
-        (slot != NULL ? name_set_count(slot->children) : 0) + request->joining - request->leaving;
+    size_t count = supervisor_load(slot) + request->joining;
+    count -= MIN(count, request->leaving);
     if (request->joining == 0) return true;
     if (!check_coupled_children(spec, count, request->field, fault)) return false;
     if (!spec->has_max_children || count <= spec->max_children) return true;

@@ -17,6 +17,7 @@
 #include "raft_fsm/rollout/engines.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/store/worker_places.h"
 #include <gnutls/crypto.h>
 #include <string.h>
 
@@ -329,14 +330,17 @@ static bool record_omitted(struct checking *checking, const char *name, const st
     if (!checking->part->allow_empty && !g_hash_table_contains(checking->joining, spec->supervisor))
         checking->emptied = spec->supervisor;
     Brood__PlanStep *step = plan_step_new(name, "delete");
+    size_t leaving = 1;
     if (spec->service != NULL) {
         const struct service_record *service = state_service(checking->state, name);
         MESSAGE_SET(step, service, true);
         MESSAGE_SET(step, count, 0);
         MESSAGE_SET(step, previous_count, state_service_counts(checking->state, service).replicas);
+        leaving = step->previous_count;
         if (service->count != COUNT_ON_DEMAND) checking->pruned_replicas += step->previous_count;
+        else leaving -= MIN(leaving, worker_places_waiting(service_places(checking->state, name)));
     }
-    add_leaving(checking, spec, spec->service != NULL ? step->previous_count : 1);
+    add_leaving(checking, spec, leaving);
     g_ptr_array_add(result->plan, step);
     return !prunes_too_much(checking);
 }

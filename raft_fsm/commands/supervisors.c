@@ -26,8 +26,7 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
                          "the cluster has reached the limit of %d supervisors", LIMIT_SUPERVISORS);
     }
     if (slot != NULL && !supervisor_has_spec(slot->record, command->spec) &&
-        !check_coupled_children(command->spec, name_set_count(slot->children), "/strategy",
-                                &result->fault))
+        !check_coupled_children(command->spec, supervisor_load(slot), "/strategy", &result->fault))
         return false;
     result->created = slot == NULL;
     result->changed = slot == NULL || !supervisor_has_spec(slot->record, command->spec) ||

@@ -77,8 +77,11 @@ bool worker_check_wake(const struct state *state, const struct service_record *s
     if (!worker_check_record(state, service, key, fault)) return false;
     g_autofree char *name = worker_name(service->name, key);
     if (is_awake(state, name)) return true;
+    /* Under a full supervisor, it can wait for another worker of the service to give way. */
+    const struct worker_places *places = service_places(state, service->name);
+    bool can_wait = places->holders + places->leavers > 0;
     struct capacity_request room = {service->spec->supervisor, .joining = 1, .field = ""};
-    return check_supervisor_capacity(state, &room, fault) &&
+    return (can_wait || check_supervisor_capacity(state, &room, fault)) &&
            check_cluster_capacity(state, 1, "", fault);
 }
 

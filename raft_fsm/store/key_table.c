@@ -78,6 +78,22 @@ static int compare_alarms(const char *a, const char *b)
     return strcmp(a, b);
 }
 
+static int compare_postponed_alarms(const char *a, const char *b)
+{
+    uint64_t left = record_of(a)->stored->alarm_at_ms, right = record_of(b)->stored->alarm_at_ms;
+    if (left != right) return left < right ? -1 : 1;
+    return strcmp(a, b);
+}
+
+static struct name_set *index_new(enum key_index index)
+{
+    switch (index) {
+    case KEYS_WITH_ALARM: return name_set_new_ordered(compare_alarms);
+    case KEYS_WITH_POSTPONED_ALARM: return name_set_new_ordered(compare_postponed_alarms);
+    default: return name_set_new_ordered(compare_uses);
+    }
+}
+
 static bool is_failing(const struct key_record *key)
 {
     const Brood__ChildRare *rare = key->rare;
@@ -92,6 +108,8 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
     case KEYS_FAILING: return is_failing(key);
     case KEYS_WITH_RECEIPTS: return key->stored != NULL && key->stored->receipt_count > 0;
     case KEYS_WITHOUT_ALARM: return key->wake_at_ms == 0;
+    case KEYS_WITH_POSTPONED_ALARM:
+        return key->stored != NULL && key->wake_at_ms > key->stored->alarm_at_ms;
     default: return key->wake_at_ms != 0;
     }
 }
@@ -153,8 +171,7 @@ struct key_table *key_table_new(const Brood__KeyTable *head)
     table->head = message_copy(&head->base);
     table->keys = name_set_new(ref_name, unref_name);
     for (enum key_index index = 0; index < KEY_INDEXES; index++)
-        table->indexes[index] =
-            name_set_new_ordered(index == KEYS_WITH_ALARM ? compare_alarms : compare_uses);
+        table->indexes[index] = index_new(index);
     table->claims = claims_new();
     table->by_home = g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)name_set_free);
     table->blobs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);

@@ -20,7 +20,8 @@ enum key_index {
     KEYS_FAILING, /* see walk_failing_sleepers */
     KEYS_WITH_RECEIPTS,
     KEYS_WITHOUT_ALARM,
-    KEYS_WITH_ALARM, /* in the order of wake_at_ms */
+    KEYS_WITH_ALARM,           /* in the order of wake_at_ms */
+    KEYS_WITH_POSTPONED_ALARM, /* those of them that wake after it, in the order of the alarms */
     KEY_INDEXES,
 };
 

@@ -2,6 +2,7 @@
 #include "lib/base/size_text.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/worker_places.h"
 
 bool child_keeps_memory(const struct child_record *child)
 {
@@ -36,6 +37,8 @@ static struct node_memory share_of(const struct child_record *child, const char 
     struct node_memory share = {0};
     if (child == NULL) return share;
     if (g_strcmp0(child->node, node) == 0) share.assigned = child->memory_bytes;
+    if (child->is_worker) share.of_workers = share.assigned;
+    if (child->is_worker && worker_is_leaving(child)) share.of_leavers = share.assigned;
     if (g_strcmp0(child_reserved_node(child), node) == 0)
         share.reserved = child_reserved_bytes(child);
     return share;
@@ -48,6 +51,11 @@ GHashTable *memory_sums_new(void)
     return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
 }
 
+static void count_bytes(uint64_t *sum, uint64_t bytes, bool one_more)
+{
+    *sum = one_more ? *sum + bytes : *sum - bytes;
+}
+
 static void count_on(GHashTable *sums, const char *node, const struct child_record *child,
                      bool one_more)
 {
@@ -57,8 +65,10 @@ static void count_on(GHashTable *sums, const char *node, const struct child_reco
         sum = g_new0(struct node_memory, 1);
         g_hash_table_insert(sums, g_strdup(node), sum);
     }
-    sum->assigned = one_more ? sum->assigned + share.assigned : sum->assigned - share.assigned;
-    sum->reserved = one_more ? sum->reserved + share.reserved : sum->reserved - share.reserved;
+    count_bytes(&sum->assigned, share.assigned, one_more);
+    count_bytes(&sum->reserved, share.reserved, one_more);
+    count_bytes(&sum->of_workers, share.of_workers, one_more);
+    count_bytes(&sum->of_leavers, share.of_leavers, one_more);
     if (sum->assigned == 0 && sum->reserved == 0) g_hash_table_remove(sums, node);
 }
 
@@ -76,7 +86,9 @@ bool memory_sums_equal(GHashTable *a, GHashTable *b)
     g_hash_table_iter_init(&each, a);
     for (void *node, *value; g_hash_table_iter_next(&each, &node, &value);) {
         const struct node_memory *left = value, *right = g_hash_table_lookup(b, node);
-        if (right == NULL || left->assigned != right->assigned || left->reserved != right->reserved)
+        if (right == NULL || left->assigned != right->assigned ||
+            left->reserved != right->reserved || left->of_workers != right->of_workers ||
+            left->of_leavers != right->of_leavers)
             return false;
     }
     return g_hash_table_size(a) == g_hash_table_size(b);

@@ -17,6 +17,7 @@
 struct node_memory {
     const struct node_record *node; /* borrowed */
     uint64_t assigned, reserved;
+    uint64_t of_workers, of_leavers; /* parts of `assigned`; see worker_is_leaving */
 };
 /* Strays (era.h) count as assigned. O(1) if the cluster has none. */
 struct node_memory state_node_memory(const struct state *state, const struct node_record *node);

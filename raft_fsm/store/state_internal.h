@@ -40,6 +40,7 @@ struct supervisor_slot {
     uint32_t by_state[CHILD_STATES];
     uint32_t waiting;  /* children that have a turn */
     uint32_t removing; /* children that are being removed */
+    uint32_t dormant;  /* workers that are asleep or wait for a place */
     uint64_t used_ms;  /* steady time: when it was last written, or a child left it */
 };
 
@@ -198,6 +199,10 @@ struct state {
 struct child_slot *state_child_slot(const struct state *state, const char *name);
 struct node_slot *state_node_slot(const struct state *state, const char *name);
 struct supervisor_slot *state_supervisor_slot(const struct state *state, const char *name);
+/* How many children count for the supervisor's limits. Accepts NULL. */
+size_t supervisor_load(const struct supervisor_slot *slot);
+/* Whether one child's failure can stop all, so that LIMIT_COUPLED_CHILDREN applies. */
+bool supervisor_is_coupled(const Brood__SupervisorSpec *spec);
 /* The children that are not replicas, by name: those of an owner, and those of a supervisor that
  * have no owner. */
 struct record_walk walk_owned(const struct state *state, const char *owner);

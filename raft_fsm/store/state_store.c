@@ -86,6 +86,17 @@ static void count_on_node(struct supervisor_slot *supervisor, const char *node, 
                             GSIZE_TO_POINTER(count));
 }
 
+size_t supervisor_load(const struct supervisor_slot *slot)
+{
+    return slot != NULL ? name_set_count(slot->children) - slot->dormant : 0;
+}
+
+bool supervisor_is_coupled(const Brood__SupervisorSpec *spec)
+{
+    return spec->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE ||
+           spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
+}
+
 /* Updates the counters and the indexes of owners, sidecars and waiting moves for one child, and
  * marks a restart of siblings as able to advance. */
 static void count_child(struct state *state, struct supervisor_slot *supervisor,
@@ -96,6 +107,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     supervisor->by_state[child->state] += step;
     if (child->rare->turn != TURN(NONE)) supervisor->waiting += step;
     if (child->removing) supervisor->removing += step;
+    if (child->rare->awaits_place || child_is_asleep(child)) supervisor->dormant += step;
     bool is_owned = child->spec->owner != NULL && child->spec->service == NULL;
     if (is_owned && one_more) g_tree_insert(state->owned, (void *)child, NULL);
     else if (is_owned) g_tree_remove(state->owned, child);

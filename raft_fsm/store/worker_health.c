@@ -104,6 +104,19 @@ Brood__Verdict__Outcome worker_start_outcome(const struct state *state,
     return OUTCOME(FAILED);
 }
 
+Brood__Verdict__Outcome key_start_outcome(const struct state *state, const char *name,
+                                          uint64_t since, uint64_t now_ms, struct fault *fault)
+{
+    const struct child_record *worker = state_child(state, name);
+    if (worker != NULL && worker->is_worker)
+        return worker_start_outcome(state, worker, since, now_ms, fault);
+    const struct key_record *sleeper = state_sleeper(state, name);
+    if (sleeper == NULL || key_failure(sleeper) == NULL || sleeper->modify_index <= since)
+        return OUTCOME(PENDING);
+    fault_set(fault, FAULT_UNAVAILABLE, "", "the worker has failed: %s", key_failure(sleeper));
+    return OUTCOME(FAILED);
+}
+
 bool child_is_left_to_sleep(const struct child_record *child)
 {
     return child->assigned->sleep_by_ms != 0 && !child->assigned->sleep_overdue;

@@ -35,6 +35,10 @@ const char *worker_failure_text(const struct child_record *worker);
 Brood__Verdict__Outcome worker_start_outcome(const struct state *state,
                                              const struct child_record *worker, uint64_t since,
                                              uint64_t now_ms, struct fault *fault);
+/* The same for the worker of this name, which may be asleep or not exist. In a full service, a
+ * worker that has failed may give way before the request sees its record. */
+Brood__Verdict__Outcome key_start_outcome(const struct state *state, const char *name,
+                                          uint64_t since, uint64_t now_ms, struct fault *fault);
 
 /* Whether a release or a drain is waiting for the child to fall asleep (child/sleep_wait.h). */
 bool child_is_left_to_sleep(const struct child_record *child);

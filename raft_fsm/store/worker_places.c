@@ -1,4 +1,5 @@
 #include "raft_fsm/store/worker_places.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/planned_stop.h"
@@ -63,7 +64,8 @@ void worker_places_count(struct worker_places *places, const struct child_record
         return;
     }
     if (!worker_holds_place(worker)) {
-        places->leavers += step;
+        /* One that is out of contact may stay so for ever, and must not hold up the others. */
+        if (worker->state != BROOD__CHILD_STATE__UNKNOWN) places->leavers += step;
         return;
     }
     places->holders += step;
@@ -75,7 +77,7 @@ void worker_places_count(struct worker_places *places, const struct child_record
         index_worker(places->unplaced, worker, one_more);
 }
 
-static uint32_t count_waiting(const struct worker_places *places)
+uint32_t worker_places_waiting(const struct worker_places *places)
 {
     return (uint32_t)(g_tree_nnodes(places->requested) + g_tree_nnodes(places->alarms));
 }
@@ -83,7 +85,7 @@ static uint32_t count_waiting(const struct worker_places *places)
 void keys_index_crowded(struct state *state, struct key_table *table)
 {
     const struct worker_places *places = &table->places;
-    bool is_crowded = count_waiting(places) > 0 || places->holders > table->max_running ||
+    bool is_crowded = worker_places_waiting(places) > 0 || places->holders > table->max_running ||
                       g_tree_nnodes(places->unplaced) > 0;
     if (is_crowded) g_tree_insert(state->keys->crowded, table->head->workload, table);
     else g_tree_remove(state->keys->crowded, table->head->workload);
@@ -116,18 +118,32 @@ static bool has_too_many_workers(const struct key_table *table)
     return table->places.holders + table->places.leavers >= limit + MAX(limit, LEAVERS_MIN);
 }
 
+/* How many more children the service's supervisor may have. */
+static uint32_t supervisor_room(const struct state *state, const char *service)
+{
+    const struct supervisor_slot *slot =
+        state_supervisor_slot(state, state_service(state, service)->spec->supervisor);
+    if (slot == NULL) return LIMIT_CHILDREN;
+    const Brood__SupervisorSpec *spec = slot->record->spec;
+    uint32_t limit = supervisor_is_coupled(spec) ? LIMIT_COUPLED_CHILDREN : LIMIT_CHILDREN;
+    if (spec->has_max_children) limit = MIN(limit, spec->max_children);
+    return limit - (uint32_t)MIN(limit, supervisor_load(slot));
+}
+
 bool service_has_free_place(const struct state *state, const char *service)
 {
     const struct key_table *table = state_key_table(state, service);
-    return table->places.holders < table->max_running && !has_too_many_workers(table);
+    return table->places.holders < table->max_running && !has_too_many_workers(table) &&
+           supervisor_room(state, service) > 0;
 }
 
 uint32_t service_place_shortage(const struct state *state, const char *service)
 {
     const struct key_table *table = state_key_table(state, service);
     uint32_t wanted = table->places.holders;
-    if (!has_too_many_workers(table)) wanted += count_waiting(&table->places);
-    return wanted - MIN(wanted, table->max_running);
+    if (!has_too_many_workers(table)) wanted += worker_places_waiting(&table->places);
+    uint32_t room = table->places.holders + table->places.leavers + supervisor_room(state, service);
+    return wanted - MIN(wanted, MIN(room, table->max_running));
 }
 
 const struct child_record *worker_places_first(GTree *index)
@@ -147,19 +163,42 @@ bool service_is_saturated(const struct state *state, const char *service)
 bool service_check_saturation(const struct state *state, const char *service, struct fault *fault)
 {
     if (!service_is_saturated(state, service)) return true;
+    const struct key_table *table = state_key_table(state, service);
+    if (table->places.holders < table->max_running && supervisor_room(state, service) == 0)
+        return fault_set(fault, FAULT_THROTTLED, "",
+                         "the supervisor '%s' has reached its limit on children, and every worker "
+                         "of the service '%s' is in use",
+                         state_service(state, service)->spec->supervisor, service);
     return fault_set(fault, FAULT_THROTTLED, "",
                      "the service '%s' has reached its on_demand.max_running of %u, and every "
                      "worker is in use; raise the limit, or use fewer keys at once",
-                     service, state_key_table(state, service)->max_running);
+                     service, table->max_running);
 }
 
-uint64_t service_first_alarm_at_ms(const struct state *state, const char *service)
+/* ------------------------------------------------------------------- alarms */
+
+static void keep_earlier(struct pending_alarm *first, const char *name,
+                         const struct stored_state *stored)
+{
+    if (stored == NULL || stored->alarm_at_ms == 0) return;
+    if (first->worker == NULL || stored->alarm_at_ms < first->at_ms)
+        *first = (struct pending_alarm){name, stored->alarm_at_ms};
+}
+
+struct pending_alarm service_first_alarm(const struct state *state, const char *service)
 {
     const struct key_table *table = state_key_table(state, service);
+    struct pending_alarm first = {0};
     const struct child_record *waiting = worker_places_first(table->places.alarms);
-    if (waiting != NULL && waiting->stored != NULL) return waiting->stored->alarm_at_ms;
-    const struct key_record *sleeper = key_table_first(table, KEYS_WITH_ALARM);
-    return sleeper != NULL ? sleeper->wake_at_ms : 0;
+    if (waiting != NULL) keep_earlier(&first, waiting->name, waiting->stored);
+    EACH_TREE_KEY (const struct child_record, worker, table->places.failing)
+        keep_earlier(&first, worker->name, worker->stored);
+    const struct key_record *sleepers[] = {key_table_first(table, KEYS_WITH_ALARM),
+                                           key_table_first(table, KEYS_WITH_POSTPONED_ALARM)};
+    for (size_t i = 0; i < G_N_ELEMENTS(sleepers); i++)
+        if (sleepers[i] != NULL)
+            keep_earlier(&first, sleepers[i]->name, key_table_stored(table, sleepers[i]));
+    return first;
 }
 
 /* ------------------------------------------------------------------- memory */
@@ -168,13 +207,8 @@ static bool needs_memory_on(const struct fit *fit, const struct node_record *nod
 {
     struct node_load load = state_node_load(fit->state, node);
     if (!fit_refusal(fit, &load).lacks_memory) return false;
-    EACH_CHILD (other, walk_assigned(fit->state, node->name, 0)) {
-        if (!other->is_worker) continue;
-        load.memory.assigned -= other->memory_bytes;
-        if (fit->memory_bytes <= memory_free_for(load.memory, fit->stored, fit->memory_bytes))
-            return true;
-    }
-    return false;
+    load.memory.assigned -= load.memory.of_workers;
+    return fit->memory_bytes <= memory_free_for(load.memory, fit->stored, fit->memory_bytes);
 }
 
 bool worker_needs_memory_on(const struct state *state, const struct child_record *worker,

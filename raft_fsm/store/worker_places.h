@@ -19,7 +19,7 @@ struct worker_places {
     GTree *failing;            /* holders that are failing, or were so when they were stored */
     GTree *unplaced;           /* holders with a memory limit, for which no node fits */
     uint32_t holders;
-    uint32_t leavers;         /* they neither hold a place nor wait for one */
+    uint32_t leavers;         /* leaving, in contact, and not waiting for a new place */
     uint32_t starting_alarms; /* woken only for an alarm, and not serving yet */
 };
 void worker_places_init(struct worker_places *places);
@@ -28,6 +28,8 @@ void worker_places_clear(struct worker_places *places);
 void worker_places_count(struct worker_places *places, const struct child_record *worker,
                          bool one_more);
 
+/* The number of workers in both queues. */
+uint32_t worker_places_waiting(const struct worker_places *places);
 /* The worker that was woken first in one of the trees, or NULL. */
 const struct child_record *worker_places_first(GTree *index);
 
@@ -35,7 +37,8 @@ const struct child_record *worker_places_first(GTree *index);
 bool worker_is_leaving(const struct child_record *worker);
 /* Whether the worker counts for max_running. One that is leaving or out of contact does not. */
 bool worker_holds_place(const struct child_record *worker);
-/* Whether one more worker of the on-demand service may hold a place. */
+/* Whether one more worker of the on-demand service may hold a place. Its supervisor must have room
+ * too, because a worker counts for that only once it has a place. */
 bool service_has_free_place(const struct state *state, const char *service);
 /* How many workers of the on-demand service have to give way, so that none waits and the service
  * is within max_running. */
@@ -44,8 +47,14 @@ uint32_t service_place_shortage(const struct state *state, const char *service);
 bool service_is_saturated(const struct state *state, const char *service);
 /* Returns false with FAULT_THROTTLED in that case. */
 bool service_check_saturation(const struct state *state, const char *service, struct fault *fault);
-/* The date of the earliest alarm whose worker has no place; 0 if there is none. */
-uint64_t service_first_alarm_at_ms(const struct state *state, const char *service);
+
+struct pending_alarm {
+    const char *worker; /* its name; NULL: there is no such alarm */
+    uint64_t at_ms;     /* the date for which it was set, however often it has been retried */
+};
+/* The earliest alarm whose worker is asleep, is first in the queue of alarms, or is failing. Cost:
+ * O(failing workers that are awake). */
+struct pending_alarm service_first_alarm(const struct state *state, const char *service);
 
 /* The names of the services that have a queue, exceed max_running, or have a worker in `unplaced`.
  * The caller unrefs the array. Cost: O(result). */
@@ -58,8 +67,8 @@ const struct worker_places *service_places(const struct state *state, const char
 /* Whether the node would fit the worker if the other workers there gave way, and only then. */
 bool worker_needs_memory_on(const struct state *state, const struct child_record *worker,
                             const struct node_record *node);
-/* Whether no node has fitted the worker, but one does once workers have given way. Cost: O(nodes),
- * and O(children) for each node that lacks only memory. */
+/* Whether no node has fitted the worker, but one does once workers have given way. Cost: O(nodes).
+ */
 bool worker_awaits_memory(const struct state *state, const struct child_record *worker);
 
 #endif

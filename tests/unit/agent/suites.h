@@ -38,6 +38,7 @@ Suite *suite_local_status(void);
 Suite *suite_secret_mask(void);
 Suite *suite_session(void);
 Suite *suite_lease_holder(void);
+Suite *suite_use_order(void);
 Suite *suite_vouches(void);
 Suite *suite_witness_packet(void);
 Suite *suite_agent_http(void);

@@ -21,9 +21,10 @@ int main(void)
         suite_error_line,     suite_local_status,
         suite_secret_mask,    suite_session,
         suite_lease_holder,   suite_usage,
-        suite_vouches,        suite_witness_packet,
-        suite_agent_http,     suite_channel_line,
-        suite_channel,        suite_stop_signal,
+        suite_use_order,      suite_vouches,
+        suite_witness_packet, suite_agent_http,
+        suite_channel_line,   suite_channel,
+        suite_stop_signal,
     };
     return suites_run(suites, sizeof suites / sizeof suites[0]);
 }

@@ -3,6 +3,8 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/key_timers.h"
+#include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/worker_places.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 #include <stdlib.h>
@@ -158,7 +160,7 @@ START_TEST(alarms_beyond_half_of_the_places_wait_as_sleepers)
     uint64_t due_ms = state_steady_ms(state) + 1;
     wait_ms(1);
     ck_assert_uint_eq(strlen(waiting()), 2);
-    ck_assert_uint_eq(service_first_alarm_at_ms(state, "web"), due_ms);
+    ck_assert_uint_eq(service_first_alarm(state, "web").at_ms, due_ms);
 }
 END_TEST
 
@@ -220,6 +222,69 @@ START_TEST(a_key_that_has_failed_before_gets_an_attempt_before_it_gives_way)
 }
 END_TEST
 
+START_TEST(a_request_learns_of_a_failure_after_the_worker_has_given_way)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    run_on('x', "n1");
+    uint64_t since = state_index(state);
+    DO(report(state, name_of('x'), BROOD__CHILD_STATE__FAILED, true));
+    DO(request('a'));
+    wait_ms(1000);
+    ck_assert_ptr_null(worker('x'));
+    struct fault fault;
+    ck_assert_int_eq(key_start_outcome(state, name_of('x'), since, 0, &fault), OUTCOME(FAILED));
+    ck_assert_int_eq(key_start_outcome(state, name_of('x'), state_index(state), 0, &fault),
+                     OUTCOME(PENDING));
+}
+END_TEST
+
+START_TEST(an_alarm_keeps_its_date_while_its_wake_up_is_postponed)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    sleep_with_alarm('t');
+    uint64_t due_ms = state_steady_ms(state) + 1;
+    DO(put_supervisor("shop", 0));
+    wait_ms(20000);
+    ck_assert_uint_gt(state_sleeper(state, name_of('t'))->wake_at_ms, state_steady_ms(state));
+    ck_assert_uint_eq(service_first_alarm(state, "web").at_ms, due_ms);
+}
+END_TEST
+
+START_TEST(an_alarm_keeps_its_date_while_its_worker_fails)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    sleep_with_alarm('t');
+    uint64_t due_ms = state_steady_ms(state) + 1;
+    wait_ms(1);
+    bring_up(name_of('t'));
+    DO(report(state, name_of('t'), BROOD__CHILD_STATE__FAILED, true));
+    ck_assert_uint_eq(service_first_alarm(state, "web").at_ms, due_ms);
+    DO(request('a'));
+    wait_ms(1000);
+    ck_assert_ptr_null(worker('t'));
+    ck_assert_uint_eq(service_first_alarm(state, "web").at_ms, due_ms);
+}
+END_TEST
+
+static Brood__Command *put_sibling(const char *name)
+{
+    Brood__Command *command = put_child(name, "/bin/true");
+    command->put_child->spec->supervisor = g_strdup("shop");
+    return command;
+}
+
+START_TEST(waiting_keys_leave_the_room_of_their_supervisor_to_others)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    DO(put_supervisor("shop", 2));
+    run_on('a', "n1");
+    for (const char *key = "xyz"; *key != '\0'; key++)
+        DO(request(*key));
+    DO(put_sibling("other"));
+    REFUSED(put_sibling("third"), LIMIT);
+}
+END_TEST
+
 /* ------------------------------------------------------------------ choices */
 
 START_TEST(as_many_workers_as_wait_give_way_after_those_that_were_woken_for_an_alarm)
@@ -236,6 +301,52 @@ START_TEST(as_many_workers_as_wait_give_way_after_those_that_were_woken_for_an_a
     evictions_record_refusal(evictions, name_of('c'));
     ck_assert_str_eq(choose_among("adc", 1), "d");
     ck_assert_str_eq(choose_among("c", EVICTION_PATIENCE_MS), "c");
+}
+END_TEST
+
+START_TEST(workers_give_way_under_a_full_supervisor)
+{
+    deploy(web_with(1, WITH_PLACES(4)));
+    DO(put_supervisor("shop", 2));
+    run_on('a', "n1");
+    run_on('b', "n1");
+    DO(request('x'));
+    ck_assert_str_eq(waiting(), "x");
+    ck_assert_str_eq(choose_among("ba", 0), "b");
+    complete(name_of('b'));
+    ck_assert_str_eq(waiting(), "");
+}
+END_TEST
+
+START_TEST(workers_that_are_out_of_contact_do_not_keep_others_from_giving_way)
+{
+    deploy(web_with(1, WITH_PLACES(8)));
+    for (char key = 'a'; key <= 'h'; key++)
+        run_on(key, "n1");
+    DO(node_change("n1", BROOD__NODE_CHANGE__KIND__SILENT));
+    ck_assert_int_eq(worker('a')->state, BROOD__CHILD_STATE__UNKNOWN);
+    for (char key = 'i'; key <= 'p'; key++)
+        run_on(key, "n2");
+    DO(request('x'));
+    ck_assert_str_eq(choose_among("ji", 0), "j");
+}
+END_TEST
+
+START_TEST(no_other_worker_gives_way_while_the_agent_confirms_a_slow_stop)
+{
+    deploy(web_with(1, WITH_PLACES(2)));
+    run_on('a', "n1");
+    run_on('b', "n1");
+    DO(request('x'));
+    ck_assert_str_eq(choose_among("ab", 0), "a");
+    for (uint64_t now_ms = 500; now_ms < EVICTION_LIMIT_MS; now_ms += 500) {
+        evictions_record_consent(evictions, name_of('a'));
+        g_autoptr(GPtrArray) repeats = evictions_take_repeats(evictions, state, now_ms);
+        ck_assert_uint_eq(repeats->len, 1);
+        ck_assert_str_eq(choose_among("b", now_ms), "-");
+    }
+    evictions_record_consent(evictions, name_of('a'));
+    ck_assert_str_eq(choose_among("b", EVICTION_LIMIT_MS), "b");
 }
 END_TEST
 
@@ -274,6 +385,11 @@ START_TEST(workers_give_way_for_memory_once_for_each_that_waits)
     }
     ck_assert_str_eq(choose_among("dacb", 0), "da");
     ck_assert_str_eq(choose_among("cb", 0), "");
+    DO(child_request(name_of('a'), BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    struct node_memory memory = state_node_memory(state, state_node(state, "n1"));
+    ck_assert_uint_eq(memory.of_workers, 2 * GIB);
+    ck_assert_uint_eq(memory.of_leavers, GIB);
+    ck_assert_str_eq(choose_among("cb", 0), "");
 }
 END_TEST
 
@@ -305,6 +421,13 @@ int main(void)
     tcase_add_test(tests, a_node_cannot_offer_the_worker_of_another);
     tcase_add_test(tests, workers_give_way_for_memory_once_for_each_that_waits);
     tcase_add_test(tests, no_worker_gives_way_to_one_that_would_not_fit_anyway);
+    tcase_add_test(tests, a_request_learns_of_a_failure_after_the_worker_has_given_way);
+    tcase_add_test(tests, an_alarm_keeps_its_date_while_its_wake_up_is_postponed);
+    tcase_add_test(tests, an_alarm_keeps_its_date_while_its_worker_fails);
+    tcase_add_test(tests, waiting_keys_leave_the_room_of_their_supervisor_to_others);
+    tcase_add_test(tests, workers_give_way_under_a_full_supervisor);
+    tcase_add_test(tests, workers_that_are_out_of_contact_do_not_keep_others_from_giving_way);
+    tcase_add_test(tests, no_other_worker_gives_way_while_the_agent_confirms_a_slow_stop);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -199,10 +199,9 @@ START_TEST(sleepers_do_not_fill_a_supervisor_and_an_alarm_waits_while_it_is_full
     sleep_with_alarm("a", 2000);
     wake("b");
     run_timers(2000);
-    ck_assert(!is_awake("a"));
+    ck_assert(state_child(state, name_of("a"))->rare->awaits_place);
     complete(name_of("b"));
-    run_timers(3000);
-    ck_assert(is_awake("a"));
+    ck_assert(!state_child(state, name_of("a"))->rare->awaits_place);
 }
 END_TEST
 
