@@ -261,6 +261,9 @@ bool manager_follow_stop(struct manager *manager, struct child *child)
                                 loses ? "the child exited or failed its health check" : NULL, true);
     }
     if (stop->phase == STOP_NONE) begin(manager, child);
+    /* A check that a new spec has removed has no result. */
+    if (stop->phase == STOP_CHECKING && spec_on_demand(child->assignment->spec)->busy == NULL)
+        enter(manager, child, STOP_DRAINING);
     if (stop->phase == STOP_DELAYING && manager->now_ms >= child_delay_end_ms(child))
         enter(manager, child, STOP_DRAINING);
     return stop->phase == STOP_DRAINING ? drain(manager, child) : false;

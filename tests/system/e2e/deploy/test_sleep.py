@@ -94,7 +94,7 @@ def test_leases_and_data_keep_a_worker_awake_but_checks_and_unused_connections_d
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_worker_that_only_answers_calls_sleeps_with_one_entry_and_restarts(cluster):
+def test_a_worker_that_only_answers_calls_sleeps_in_two_entries_and_restarts(cluster):
     entry = {"command": ["/usr/bin/python3", "-Sc", REPLIER], "channel": True, "ready": None}
     deploy(cluster, **entry)
     assert call(cluster, "a") == 1

@@ -303,6 +303,14 @@ START_TEST(a_busy_worker_counts_as_used)
 }
 END_TEST
 
+START_TEST(sleep_does_not_wait_for_a_busy_check_that_has_been_removed)
+{
+    running(WORKER " busy=web");
+    at(s, 1000), timer(s), expect(s, "check web");
+    want_up(s, WORKER), expect(s, SIGNALLED);
+}
+END_TEST
+
 START_TEST(an_offer_of_sleep_is_declined_while_a_lease_lasts)
 {
     running(WORKER);
@@ -414,6 +422,7 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_worker_does_not_sleep_in_an_outage_or_while_it_is_watched);
     tcase_add_test(tests, a_worker_that_refuses_to_sleep_is_asked_again_later);
     tcase_add_test(tests, a_busy_worker_counts_as_used);
+    tcase_add_test(tests, sleep_does_not_wait_for_a_busy_check_that_has_been_removed);
     tcase_add_loop_test(tests, silence_cancels_an_offered_stop_unless_replies_store_the_state, 0,
                         2);
     tcase_add_loop_test(tests, an_offer_of_sleep_is_declined_while_a_lease_lasts, 0, 2);
