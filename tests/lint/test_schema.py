@@ -19,6 +19,7 @@ from tests.lint import tree
 CONTEXT = {
     "health.": {"health": {"port": 80}},
     "ready.status": {"ready": {"port": 80}},
+    "on_demand.busy": {"count": "on_demand", "on_demand": {"busy": {"port": 80}}},
     "on_demand.": {"count": "on_demand", "channel": True},
     "schedule.every": {},
     "schedule.": {"schedule": {"every_ms": 1000}},
