@@ -481,8 +481,8 @@ static void open_channels(struct agent *agent)
     agent->states = states_open(&agent->loop, agent->channels, agent->manager, &hooks);
     agent->eviction = eviction_open(&agent->loop, agent->manager, agent->states,
                                     &(struct eviction_hooks){agent, unused_since_ms, begin_sleep});
-    agent->exposure =
-        exposure_open(&agent->loop, agent->options->name, agent->manager, record_use, agent);
+    agent->exposure = exposure_open(&agent->loop, agent->options->name, agent->manager,
+                                    &(struct exposure_hooks){agent, record_use, agent_await_proxy});
     agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->manager,
                                     feed_event, agent);
 }

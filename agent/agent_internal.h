@@ -139,6 +139,8 @@ void agent_save_again(void *agent);
 /* Records that a worker is being used, which keeps it awake for its idle_ms unless it is
  * already being stopped. Ignores any other name. */
 void agent_record_use(struct agent *agent, const char *name);
+/* A proxy without a link may have streams to the child, and needs time to report them again. */
+void agent_await_proxy(const char *name, void *agent);
 /* agent_http_hooks.keep_awake. */
 bool agent_keep_awake(const char *name, uint64_t epoch, void *agent);
 /* The manager_queries. */

@@ -33,6 +33,7 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     if (start == START_AWAITS_CLEANUP)
         reported.reason = (char *)"waiting for the clean-up of an earlier start";
     artifact_refs_show(agent->artifacts, &reported);
+    data_watch_review(agent->data_watch, status);
     reported.has_keeps_files = reported.keeps_files =
         data_watch_has_files(agent->data_watch, status);
     reported.replaced_file = (char *)process_watch_replaced_file(agent->process_watch, status);

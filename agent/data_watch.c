@@ -3,6 +3,7 @@
 #include "lib/base/files/directory_files.h"
 #include "lib/base/handles.h"
 #include "lib/model/file_name.h"
+#include "lib/model/spec/data_marks.h"
 #include <fcntl.h>
 
 #define SWEEP_MS 2000
@@ -14,6 +15,8 @@ struct data_watch {
     void (*found)(const char *name, void *data);
     void *data;
     GHashTable *with_files; /* names */
+    GHashTable *marked;     /* names, see data_watch_review; removed at their next turn */
+    GQueue marked_turns;    /* the same, borrowed */
     uv_timer_t timer;
     uv_work_t work;
     GPtrArray *batch; /* names; belongs to the other thread during a sweep, else NULL */
@@ -31,6 +34,8 @@ static void watch_free(void *data)
 {
     struct data_watch *watch = data;
     g_hash_table_unref(watch->with_files);
+    g_queue_clear(&watch->marked_turns);
+    g_hash_table_unref(watch->marked);
     g_free(watch->directory);
     g_free(watch->after);
     g_free(watch);
@@ -59,20 +64,64 @@ static void on_swept(uv_work_t *work, int status)
     if (watch->closing) data_watch_close(watch);
 }
 
-static void on_timer(uv_timer_t *timer)
+static bool may_get_files(const struct data_watch *watch, const Brood__ChildStatus *status)
 {
-    struct data_watch *watch = timer->data;
-    if (watch->batch != NULL) return; /* the disk is slow */
-    watch->batch = g_ptr_array_new_with_free_func(g_free);
+    return status != NULL && status->has_pid &&
+           !g_hash_table_contains(watch->with_files, status->name);
+}
+
+static bool has_unfilled_mark(const Brood__ChildStatus *status)
+{
+    const Brood__DataMark *mark =
+        data_marks_find(status->marks, status->n_marks, data_marks_hash_of_data_dir());
+    return mark != NULL && !mark->filled;
+}
+
+void data_watch_review(struct data_watch *watch, const Brood__ChildStatus *status)
+{
+    if (!may_get_files(watch, status) || !has_unfilled_mark(status) ||
+        g_hash_table_contains(watch->marked, status->name))
+        return;
+    char *name = g_strdup(status->name);
+    g_hash_table_add(watch->marked, name);
+    g_queue_push_head(&watch->marked_turns, name);
+}
+
+static void add_next_children(struct data_watch *watch)
+{
     EACH_LOCAL_CHILD_AFTER (view, watch->manager, watch->after) {
-        if (view->status != NULL && view->status->has_pid &&
-            !g_hash_table_contains(watch->with_files, view->name))
+        if (may_get_files(watch, view->status) && !g_hash_table_contains(watch->marked, view->name))
             g_ptr_array_add(watch->batch, g_strdup(view->name));
         if (watch->batch->len == SWEEP_CHILDREN) break;
     }
     g_clear_pointer(&watch->after, g_free);
     if (watch->batch->len == SWEEP_CHILDREN)
         watch->after = g_strdup(watch->batch->pdata[SWEEP_CHILDREN - 1]);
+}
+
+static void add_marked_children(struct data_watch *watch)
+{
+    guint added = 0;
+    for (guint left = watch->marked_turns.length; left > 0 && added < SWEEP_CHILDREN; left--) {
+        char *name = g_queue_pop_head(&watch->marked_turns);
+        const Brood__ChildStatus *status = manager_status(watch->manager, name);
+        if (!may_get_files(watch, status)) {
+            g_hash_table_remove(watch->marked, name);
+            continue;
+        }
+        g_ptr_array_add(watch->batch, g_strdup(name));
+        g_queue_push_tail(&watch->marked_turns, name);
+        added += 1;
+    }
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct data_watch *watch = timer->data;
+    if (watch->batch != NULL) return; /* the disk is slow */
+    watch->batch = g_ptr_array_new_with_free_func(g_free);
+    add_next_children(watch);
+    add_marked_children(watch);
     if (watch->batch->len == 0) g_clear_pointer(&watch->batch, g_ptr_array_unref);
     else uv_queue_work(timer->loop, &watch->work, sweep, on_swept);
 }
@@ -87,6 +136,7 @@ struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
     watch->found = found;
     watch->data = data;
     watch->with_files = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    watch->marked = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     uv_timer_init(loop, &watch->timer);
     watch->timer.data = watch->work.data = watch;
     uv_timer_start(&watch->timer, on_timer, SWEEP_MS, SWEEP_MS);

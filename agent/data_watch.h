@@ -20,6 +20,9 @@ void data_watch_close(struct data_watch *watch);
 /* Whether the child is known to have files. If the child has ended, this reads its directory,
  * because no later report will follow. */
 bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *status);
+/* Call it when the status has changed. While a running child's data mark does not say that there
+ * are files, their loss would go unnoticed, so such children have batches of their own. */
+void data_watch_review(struct data_watch *watch, const Brood__ChildStatus *status);
 /* The child has left the node. */
 void data_watch_forget(struct data_watch *watch, const char *name);
 

@@ -237,6 +237,7 @@ bool agent_recall(struct agent *agent, GError **error)
     if (!store_each(agent->store, recall_one, agent, error)) return false;
     EACH_LOCAL_CHILD (view, agent->manager) {
         agent_record_use(agent, view->name); /* the previous agent may just have granted a lease */
+        if (view->spec != NULL && view->spec->expose != NULL) agent_await_proxy(view->name, agent);
         if (view->status != NULL) launch_recall_ports(agent->launch, view->status);
     }
     g_message("records loaded children=%zu same_boot=%d", manager_count(agent->manager),

@@ -13,7 +13,6 @@
 /* The request that has woken a worker may take this long to reach it. Without this protection, two
  * keys could displace each other for ever. */
 #define FIRST_REQUEST_MS 2000
-#define LEASE_MS 1000
 /* Between two looks at the memory, which also lets stopped workers return theirs. */
 #define MEMORY_REVIEW_MS 250
 /* The memory is short below a tenth of the total, or below this on a large machine. */
@@ -23,7 +22,7 @@
 /* Of a worker that has had a request. */
 struct requests {
     uint64_t epoch;
-    uint64_t leased_until_ms;
+    uint64_t protected_until_ms;
 };
 
 struct eviction {
@@ -58,10 +57,11 @@ void eviction_record_request(struct eviction *eviction, const char *name)
     add_request(eviction, name);
 }
 
-void eviction_record_lease(struct eviction *eviction, const char *name)
+void eviction_protect(struct eviction *eviction, const char *name, uint64_t duration_ms)
 {
     struct requests *requests = add_request(eviction, name);
-    if (requests != NULL) requests->leased_until_ms = clock_boot_ms() + LEASE_MS;
+    if (requests == NULL) return;
+    requests->protected_until_ms = MAX(requests->protected_until_ms, clock_boot_ms() + duration_ms);
 }
 
 void eviction_forget(struct eviction *eviction, const char *name)
@@ -94,7 +94,7 @@ static bool examine(struct last_use *use, void *data)
     uint64_t now_ms = clock_boot_ms();
     const struct requests *requests = g_hash_table_lookup(eviction->requests, use->name);
     if (requests != NULL && requests->epoch == assignment->epoch)
-        return now_ms >= requests->leased_until_ms;
+        return now_ms >= requests->protected_until_ms;
     use->only_alarm = alarm == ALARM_HANDLED;
     return use->only_alarm || use->since_ms + FIRST_REQUEST_MS <= now_ms;
 }

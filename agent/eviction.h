@@ -26,8 +26,8 @@ void eviction_close(struct eviction *eviction);
 void eviction_track(struct eviction *eviction, const Brood__Assignment *assignment);
 /* A call or a visitor has reached the child. Like the next two, this ignores any but a worker. */
 void eviction_record_request(struct eviction *eviction, const char *name);
-/* A client has been given the child's address, and needs a moment to connect. */
-void eviction_record_lease(struct eviction *eviction, const char *name);
+/* The child may be in use for `duration_ms` in a way that the agent cannot see. */
+void eviction_protect(struct eviction *eviction, const char *name, uint64_t duration_ms);
 /* The child's assignment has ended. */
 void eviction_forget(struct eviction *eviction, const char *name);
 /* Compares the machine's available memory with its reserve soon, and then for as long as workers

@@ -16,8 +16,7 @@ struct exposed_ports {
     uv_loop_t *loop;
     const char *node;
     const struct manager *manager;
-    void (*used)(const char *name, void *data);
-    void *data;
+    struct exposure_hooks hooks;
     GPtrArray *links;    /* struct proxy_link, borrowed */
     GHashTable *changed; /* the names that `timer` will review */
     uint64_t search_ms;  /* when it will review all names; UINT64_MAX: never */
@@ -184,7 +183,7 @@ static void update_offer(struct proxy_link *link, const Brood__RouteMessage *mes
     if (message->kind != ROUTE_MESSAGE(WITHDRAWN)) {
         offer->is_busy = message->kind == ROUTE_MESSAGE(BUSY);
         if (offer->is_busy) offer->was_busy = true;
-        link->exposure->used(message->name, link->exposure->data);
+        link->exposure->hooks.used(message->name, link->exposure->hooks.data);
     } else if (offer->unconfirmed > 0) {
         offer->unconfirmed -= 1;
     }
@@ -251,10 +250,10 @@ void proxy_link_tick(struct proxy_link *link)
 void proxy_link_end(struct proxy_link *link)
 {
     if (link->link == NULL) return;
-    /* The proxy has `idle` to come back and report its streams again. */
+    const struct exposure_hooks *hooks = &link->exposure->hooks;
     EACH_HASH_KEY (const char, name, link->offers) {
         const struct offer *offer = g_hash_table_lookup(link->offers, name);
-        if (offer->is_busy) link->exposure->used(name, link->exposure->data);
+        if (offer->is_busy) hooks->may_have_streams(name, hooks->data);
     }
     g_ptr_array_remove_fast(link->exposure->links, link);
     call_link_close(g_steal_pointer(&link->link));
@@ -272,15 +271,11 @@ void proxy_link_free(struct proxy_link *link)
 
 struct exposed_ports *exposure_open(uv_loop_t *loop, const char *node,
                                     const struct manager *manager,
-                                    void (*used)(const char *name, void *data), void *data)
+                                    const struct exposure_hooks *hooks)
 {
     struct exposed_ports *exposure = g_new(struct exposed_ports, 1);
-    *exposure = (struct exposed_ports){.loop = loop,
-                                       .node = node,
-                                       .manager = manager,
-                                       .used = used,
-                                       .data = data,
-                                       .search_ms = UINT64_MAX};
+    *exposure = (struct exposed_ports){
+        .loop = loop, .node = node, .manager = manager, .hooks = *hooks, .search_ms = UINT64_MAX};
     exposure->links = g_ptr_array_new();
     exposure->changed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     deadline_open(&exposure->timer, loop, review_changes, exposure);

@@ -8,11 +8,19 @@
 #include <microhttpd.h>
 #include <uv.h>
 
+struct exposure_hooks {
+    void *data;
+    /* A proxy begins or ceases to use the child. */
+    void (*used)(const char *name, void *data);
+    /* The link of a proxy that was using the child has ended. */
+    void (*may_have_streams)(const char *name, void *data);
+};
+
 struct exposed_ports;
-/* Borrows `node` and `manager`. Calls `used` when a proxy begins or ceases to use a child. */
+/* Borrows `node` and `manager`. */
 struct exposed_ports *exposure_open(uv_loop_t *loop, const char *node,
                                     const struct manager *manager,
-                                    void (*used)(const char *name, void *data), void *data);
+                                    const struct exposure_hooks *hooks);
 /* After all links have ended. Freed by the loop. */
 void exposure_close(struct exposed_ports *exposure);
 

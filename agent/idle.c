@@ -3,6 +3,7 @@
 #include "agent/agent_internal.h"
 #include "agent/checks/port_listener.h"
 #include "lib/base/clock.h"
+#include "lib/httpd/route_message.h"
 
 /* Listing the node's connections is expensive, so workers that are due together share one list. */
 #define SILENCES_REUSE_MS 100
@@ -30,6 +31,13 @@ void agent_record_use(struct agent *agent, const char *name)
 {
     struct other_use *use = other_use_of(agent, name);
     if (use != NULL) use->used_ms = clock_boot_ms();
+}
+
+void agent_await_proxy(const char *name, void *data)
+{
+    struct agent *agent = data;
+    agent_record_use(agent, name);
+    eviction_protect(agent->eviction, name, ROUTE_SILENCE_MS);
 }
 
 bool agent_keep_awake(const char *name, uint64_t epoch, void *data)

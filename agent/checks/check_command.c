@@ -14,9 +14,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define KILLED_MS 1000           /* a killed process has ended by then, or hangs in the kernel */
-#define OWN_CGROUP "brood-check" /* below the child's */
-#define READS_MAX 16             /* enough to drain a pipe */
+#define KILLED_MS 1000 /* a killed process has ended by then, or hangs in the kernel */
+#define READS_MAX 16   /* enough to drain a pipe */
 
 enum stage { RUNNING, IN_GRACE, KILLED };
 
@@ -33,7 +32,7 @@ struct check_command {
     bool over;
     char *program, *cgroup; /* the command's own cgroup; NULL: no cgroups */
     struct error_line words;
-    void (*done)(bool good, const char *why, void *data);
+    probe_done done;
     void *data;
 };
 
@@ -89,13 +88,21 @@ static void on_output(uv_poll_t *poll, int failed, int events)
     read_output(poll->data);
 }
 
-static void finish(struct check_command *command, bool good, const char *how)
+static void finish(struct check_command *command, enum probe_result result, const char *how)
 {
     g_autofree char *words = error_line_text(&command->words);
     g_autofree char *why = g_strdup_printf("command '%.64s' %s%s%s", command->program, how,
                                            words != NULL ? ": " : "", words != NULL ? words : "");
     close_handles(command);
-    command->done(good, good ? "" : why, command->data);
+    command->done(result, result == PROBE_PASSED ? "" : why, command->data);
+}
+
+/* As in a shell, 126 and 127 mean that the program could not be executed. */
+static enum probe_result result_of(int status)
+{
+    if (!WIFEXITED(status)) return PROBE_FAILED;
+    if (WEXITSTATUS(status) == 126 || WEXITSTATUS(status) == 127) return PROBE_NOT_RUN;
+    return WEXITSTATUS(status) == 0 ? PROBE_PASSED : PROBE_FAILED;
 }
 
 static void report_exit(struct check_command *command, int status)
@@ -109,7 +116,7 @@ static void report_exit(struct check_command *command, int status)
         how =
             g_strdup(exit_text(WEXITSTATUS(status), signal, signal_to_name(signal)).after_subject);
     }
-    finish(command, !late && WIFEXITED(status) && WEXITSTATUS(status) == 0, how);
+    finish(command, late ? PROBE_TIMED_OUT : result_of(status), how);
 }
 
 static void on_ended(uv_poll_t *poll, int failed, int events)
@@ -161,7 +168,7 @@ static void on_not_run(uv_timer_t *timer)
     struct check_command *command = timer->data;
     g_autofree char *how =
         g_strconcat("could not be started: ", g_strerror(command->start_errno), NULL);
-    finish(command, false, how);
+    finish(command, PROBE_NOT_RUN, how);
 }
 
 /* Returns false with errno set. A negative `fd` leaves errno unchanged. */
@@ -205,13 +212,11 @@ static bool start(struct check_command *command, const struct launch_request *re
 
 struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_request *request,
                                           const char *program, const char *cgroup,
-                                          uint64_t limit_ms,
-                                          void (*done)(bool good, const char *why, void *data),
-                                          void *data)
+                                          uint64_t limit_ms, probe_done done, void *data)
 {
     struct check_command *command = g_new0(struct check_command, 1);
     command->program = g_strdup(program);
-    command->cgroup = cgroup != NULL ? g_build_filename(cgroup, OWN_CGROUP, NULL) : NULL;
+    command->cgroup = g_strdup(cgroup);
     command->limit_ms = limit_ms;
     command->done = done;
     command->data = data;

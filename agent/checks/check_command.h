@@ -3,6 +3,7 @@
 #ifndef BROOD_AGENT_CHECKS_CHECK_COMMAND_H
 #define BROOD_AGENT_CHECKS_CHECK_COMMAND_H
 
+#include "agent/checks/probe.h"
 #include "agent/warden_link.h"
 #include <stdbool.h>
 #include <stdint.h>
@@ -10,14 +11,13 @@
 
 struct check_command;
 /* `request` is borrowed for the call. `program` is the command's name in `why`. `cgroup` is the
- * directory of the child's cgroup; on a node without cgroups it is NULL, and `request` must start a
- * runner. `done` is called once, from the loop, at the latest shortly after `limit_ms`. `why` is ""
- * after exit code 0, and otherwise ends with the command's last line of output. */
+ * directory of a cgroup for this command alone, below the child's; on a node without cgroups it is
+ * NULL, and `request` must start a runner. `done` is called once, from the loop, at the latest
+ * shortly after `limit_ms`. `why` is "" after exit code 0, and otherwise ends with the command's
+ * last line of output. */
 struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_request *request,
                                           const char *program, const char *cgroup,
-                                          uint64_t limit_ms,
-                                          void (*done)(bool good, const char *why, void *data),
-                                          void *data);
+                                          uint64_t limit_ms, probe_done done, void *data);
 /* Kills it; `done` is not called any more. Accepts NULL. */
 void check_command_cancel(struct check_command *command);
 

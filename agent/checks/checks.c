@@ -217,20 +217,34 @@ static void mask_secrets(const struct subject *subject, char *text)
     if (assignment != NULL) secret_mask_text(assignment->spec, text);
 }
 
-static void on_probe_done(bool good, const char *why, void *data)
+/* A worker may be too busy to answer. This may free the subject. */
+static void feed_busy_result(struct subject *subject, enum probe_result result, const char *why)
+{
+    struct warden_identity identity = subject->identity;
+    if (result == PROBE_TIMED_OUT)
+        g_message("the busy check timed out, so the worker stays awake name=%s reason=%s",
+                  identity.name, why);
+    if (result == PROBE_NOT_RUN)
+        g_warning("cannot run the busy check, so the worker may sleep name=%s reason=%s",
+                  identity.name, why);
+    bool is_busy = result == PROBE_PASSED || result == PROBE_TIMED_OUT;
+    feed(subject->checks, &identity,
+         (struct manager_event){.kind = EVENT_BUSY_RESULT, .is_busy = is_busy});
+}
+
+static void on_probe_done(enum probe_result result, const char *why, void *data)
 {
     struct subject *subject = data;
     subject->probe = NULL;
     subject->command = NULL;
-    if (subject->is_busy_check) {
-        struct warden_identity identity = subject->identity;
-        feed(subject->checks, &identity,
-             (struct manager_event){.kind = EVENT_BUSY_RESULT, .is_busy = good});
-        return;
-    }
-    subject->owns_port = good;
     g_autofree char *shown = g_strdup(why);
     mask_secrets(subject, shown);
+    if (subject->is_busy_check) {
+        feed_busy_result(subject, result, shown);
+        return;
+    }
+    bool good = result == PROBE_PASSED;
+    subject->owns_port = good;
     struct check_decision decision =
         check_probe_done(&subject->policy, good, shown, clock_boot_ms());
     apply_decision(subject, &decision);
@@ -340,10 +354,13 @@ static void run_command(const struct launch_request *launch_request, const char 
     if (launch_request == NULL) {
         g_autofree char *why = g_strdup(failure);
         forget_request(subject); /* the next check tries again */
-        on_probe_done(false, why, subject);
+        on_probe_done(PROBE_NOT_RUN, why, subject);
         return;
     }
-    g_autofree char *cgroup = process_owner_cgroup(&subject->process_owner);
+    /* The end of a command kills its cgroup, so commands that run together cannot share one. */
+    const char *leaf = subject->is_busy_check ? "brood-check-busy" : "brood-check";
+    g_autofree char *parent = process_owner_cgroup(&subject->process_owner);
+    g_autofree char *cgroup = parent != NULL ? g_build_filename(parent, leaf, NULL) : NULL;
     struct launch_request tagged = *launch_request;
     tagged.tag = process_tag_get(subject->process_owner.pid);
     subject->command = check_command_begin(subject->checks->loop, &tagged,

@@ -35,7 +35,7 @@ struct probe {
     bool checks_owner;
     struct process_owner child;
     struct port_owners *owners;
-    void (*done)(bool good, const char *why, void *data);
+    probe_done done;
     void *data;
 };
 
@@ -64,7 +64,8 @@ void probe_cancel(struct probe *probe)
     close_handles(probe);
 }
 
-G_GNUC_PRINTF(3, 4) static void report(struct probe *probe, bool good, const char *format, ...)
+G_GNUC_PRINTF(3, 4)
+static void report(struct probe *probe, enum probe_result result, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -74,7 +75,7 @@ G_GNUC_PRINTF(3, 4) static void report(struct probe *probe, bool good, const cha
     if (probe->path != NULL) why = g_strdup_printf("GET :%u%s: %s", probe->port, probe->path, how);
     else why = g_strdup_printf("port %u: %s", probe->port, how);
     probe->reported = true;
-    probe->done(good, good ? "" : why, probe->data);
+    probe->done(result, result == PROBE_PASSED ? "" : why, probe->data);
 }
 
 static void on_limit(uv_timer_t *timer);
@@ -82,7 +83,7 @@ static void on_limit(uv_timer_t *timer);
 static void fail(struct probe *probe, const char *how)
 {
     close_handles(probe);
-    if (!probe->reported) report(probe, false, "%s", how);
+    if (!probe->reported) report(probe, PROBE_FAILED, "%s", how);
 }
 
 static bool has_good_status(const struct probe *probe)
@@ -108,7 +109,7 @@ static void report_status(struct probe *probe)
         g_string_append_printf(text, ": %s", words);
     }
     uv_timer_start(&probe->limit, on_limit, REST_MS, 0);
-    report(probe, has_good_status(probe), "%s", text->str);
+    report(probe, has_good_status(probe) ? PROBE_PASSED : PROBE_FAILED, "%s", text->str);
 }
 
 static void on_limit(uv_timer_t *timer)
@@ -124,11 +125,12 @@ static void on_limit(uv_timer_t *timer)
         uv_timer_start(timer, on_limit, more_ms, 0);
     } else if (probe->connected) {
         close_handles(probe);
-        report(probe, false, "no response within %" G_GUINT64_FORMAT " ms", probe->limit_ms);
+        report(probe, PROBE_TIMED_OUT, "no response within %" G_GUINT64_FORMAT " ms",
+               probe->limit_ms);
     } else {
         close_handles(probe);
-        report(probe, false, "no connection to %s within %" G_GUINT64_FORMAT " ms", probe->hosts[0],
-               probe->limit_ms);
+        report(probe, PROBE_TIMED_OUT, "no connection to %s within %" G_GUINT64_FORMAT " ms",
+               probe->hosts[0], probe->limit_ms);
     }
 }
 
@@ -239,7 +241,7 @@ static void on_connected(uv_connect_t *connect, int failed)
     }
     if (probe->is_published && probe->attempt > 0) {
         close_handles(probe);
-        report(probe, false,
+        report(probe, PROBE_NOT_RUN,
                "the child answers on loopback (%s), but not at its published address %s; "
                "listen on ${BROOD_ADDRESS}, or add the port to 'local_ports'",
                probe->hosts[probe->attempt], probe->address);
@@ -251,7 +253,7 @@ static void on_connected(uv_connect_t *connect, int failed)
         return;
     }
     close_handles(probe);
-    report(probe, true, "well");
+    report(probe, PROBE_PASSED, "well");
 }
 
 /* Sets `address` for the current attempt. Returns false if no address is left to try. */
@@ -270,11 +272,11 @@ static void report_no_connection(struct probe *probe)
 {
     close_handles(probe);
     if (probe->foreign == 0) {
-        report(probe, false, "%s", uv_strerror(probe->refusal));
+        report(probe, PROBE_NOT_RUN, "%s", uv_strerror(probe->refusal));
         return;
     }
     g_autofree char *who = port_owners_describe_socket(probe->owners, probe->foreign);
-    report(probe, false, "the port is in use by %s, not by this child", who);
+    report(probe, PROBE_NOT_RUN, "the port is in use by %s, not by this child", who);
 }
 
 static void attempt(struct probe *probe)
@@ -344,8 +346,8 @@ static void choose_hosts(struct probe *probe, const struct probe_options *option
     if (probe->address != NULL) add_host(probe, probe->address);
 }
 
-struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
-                          void (*done)(bool good, const char *why, void *data), void *data)
+struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options, probe_done done,
+                          void *data)
 {
     struct probe *probe = g_new0(struct probe, 1);
     probe->port = options->port;

@@ -34,11 +34,20 @@ struct probe_options {
     uint64_t limit_ms;
 };
 
+enum probe_result {
+    PROBE_PASSED,
+    PROBE_FAILED,
+    PROBE_TIMED_OUT,
+    PROBE_NOT_RUN, /* the connection was refused, or the command could not be started */
+};
+/* `why` is borrowed. */
+typedef void (*probe_done)(enum probe_result result, const char *why, void *data);
+
 struct probe;
 /* `options` is copied. `done` is called once, from the loop, within `limit_ms`; `why` is "" on
  * success. */
-struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
-                          void (*done)(bool good, const char *why, void *data), void *data);
+struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options, probe_done done,
+                          void *data);
 /* Prevents the call of `done`. Must not be used after `done` was called. Accepts NULL. */
 void probe_cancel(struct probe *probe);
 

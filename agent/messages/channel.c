@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/sockios.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -15,6 +16,9 @@
 #define WRITE_LINES 64          /* in one system call */
 #define ERROR_LINE_READS 8      /* of a process that has ended */
 #define IDS_PER_MS_BITS 12 /* ids start from the clock, so they never repeat an earlier agent's */
+
+/* An unread message counts as use for this long, so that a child that never reads can sleep. */
+#define UNREAD_MESSAGE_MS 30000
 
 #define OWN_CALLS_MAX 32 /* in progress from one child */
 #define RESULTS_MAX 1024 /* lines queued for a child, beyond which its calls get no result */
@@ -59,7 +63,8 @@ struct connection {
     struct channel_reader reader;
     uint64_t window_ms; /* start of the rate window; a pause lasts until its end */
     size_t window_bytes;
-    uint64_t active_ms; /* see channel_used_ms */
+    uint64_t active_ms;  /* see channel_used_ms */
+    uint64_t read_by_ms; /* until then, a message without reply may be waiting in the socket */
 };
 
 /* A line that waits for the socket. */
@@ -573,7 +578,10 @@ static struct channel_call *begin(struct channels *channels, const struct channe
 struct channel_call *channel_send(struct channels *channels, const struct channel_request *request,
                                   enum channel_outcome *refusal)
 {
-    return begin(channels, request, false, NULL, refusal);
+    struct channel_call *call = begin(channels, request, false, NULL, refusal);
+    if (call != NULL && !request->control)
+        call->connection->read_by_ms = clock_boot_ms() + UNREAD_MESSAGE_MS;
+    return call;
 }
 
 struct channel_call *channel_request(struct channels *channels,
@@ -681,10 +689,19 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
         channels->observer.attached(&origin, connection->mark, channels->observer.data);
 }
 
+static bool has_unread_message(const struct connection *connection)
+{
+    int unread = 0;
+    if (clock_boot_ms() >= connection->read_by_ms) return false;
+    return ioctl(connection->fd, SIOCOUTQ, &unread) == 0 && unread > 0;
+}
+
 bool channel_is_in_use(struct channels *channels, const char *name)
 {
     const struct connection *connection = g_hash_table_lookup(channels->connections, name);
-    return connection != NULL && (connection->calls.length > 0 || connection->own_calls > 0);
+    if (connection == NULL) return false;
+    return connection->calls.length > 0 || connection->own_calls > 0 ||
+           has_unread_message(connection);
 }
 
 uint64_t channel_used_ms(struct channels *channels, const char *name)

@@ -98,7 +98,7 @@ bool channel_is_open(struct channels *channels, const char *name, uint64_t epoch
 
 /* A server repeats a message that the gate has refused within this time. */
 #define CHANNEL_RETRY_WITHIN_MS 500
-/* Whether a call to or from the child is in progress. */
+/* Whether a call to or from the child is in progress, or it has yet to read a recent message. */
 bool channel_is_in_use(struct channels *channels, const char *name);
 /* When the child's channel was opened or last used (clock_boot_ms); 0 if it has none. A message
  * that the gate has refused counts as use until it is repeated. */

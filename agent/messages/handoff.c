@@ -36,6 +36,7 @@ struct handoff_request {
     Brood__HandoffResponse__Kind response; /* while its state is being committed */
     struct commit_wait commit;
     bool timed_out;
+    bool lacks_quorum;
     bool may_cancel; /* the stop is cancelled if the hand-off fails */
     Brood__PlannedStop__Cause cause;
     uint64_t within_ms;
@@ -128,7 +129,8 @@ static void feed_response(struct handoff_request *request, Brood__HandoffRespons
                                   .epoch = request->epoch,
                                   .incarnation = request->incarnation,
                                   .response = response,
-                                  .timed_out = request->timed_out};
+                                  .timed_out = request->timed_out,
+                                  .lacks_quorum = request->lacks_quorum};
     request->handoffs->feed(&event, request->handoffs->data);
     wake_again(request->handoffs);
 }
@@ -157,19 +159,21 @@ static void feed_no_response(struct handoff_request *request, enum channel_outco
 
 static void on_committed(enum write_outcome outcome, void *data)
 {
+    struct handoff_request *request = data;
+    request->lacks_quorum = outcome == WRITE_UNKNOWN || outcome == WRITE_NO_QUORUM;
     /* In these cases the state itself is not at fault. */
-    bool is_like_silence =
-        outcome == WRITE_UNKNOWN || outcome == WRITE_NO_QUORUM || outcome == WRITE_DISCARDED;
-    if (outcome == WRITE_COMMITTED) feed_answer(data, NULL);
-    else feed_failure(data, write_outcome_describe(outcome), is_like_silence);
+    bool is_like_silence = request->lacks_quorum || outcome == WRITE_DISCARDED;
+    if (outcome == WRITE_COMMITTED) feed_answer(request, NULL);
+    else feed_failure(request, write_outcome_describe(outcome), is_like_silence);
 }
 
 /* A stop that cannot be cancelled does not wait for a leader. The write is still repeated, and
- * reaches the servers before the failure does. */
+ * reaches the servers before the failure does. Nor does sleep wait: the worker serves again. */
 static void await_commit(struct handoff_request *request)
 {
-    request->commit = (struct commit_wait){
-        .done = on_committed, .data = request, .times_out = !request->may_cancel};
+    bool times_out = !request->may_cancel || request->cause == BROOD__PLANNED_STOP__CAUSE__IDLE;
+    request->commit =
+        (struct commit_wait){.done = on_committed, .data = request, .times_out = times_out};
     enum write_outcome outcome =
         states_await_commit(request->handoffs->states, request->name, &request->commit);
     if (outcome != WRITE_PENDING) on_committed(outcome, request);

@@ -4,6 +4,9 @@
 #include <fcntl.h>
 #include <string.h>
 
+/* For a client to connect to a worker's address, or a worker to act on a message without reply. */
+#define PROTECTION_MS 1000
+
 struct server_link {
     const struct server_links *links;
     struct MHD_Connection *connection;
@@ -108,6 +111,8 @@ static void send_to_child(struct message *message, const struct link_frame *fram
     else message->call = channel_call(links->channels, &request, &refusal);
     if (message->call != NULL) {
         eviction_record_request(links->eviction, frame->name);
+        if (frame->kind == FRAME_SEND)
+            eviction_protect(links->eviction, frame->name, PROTECTION_MS);
         if (receipt_id != NULL)
             states_begin_call(links->states, &request, message->call, receipt_id);
         return;
@@ -149,7 +154,7 @@ static void deliver(struct server_link *link, const struct link_frame *frame)
 static void grant_lease(struct server_link *link, const struct link_frame *frame)
 {
     bool is_granted = link->links->keep_awake(frame->name, frame->epoch, link->links->data);
-    if (is_granted) eviction_record_lease(link->links->eviction, frame->name);
+    if (is_granted) eviction_protect(link->links->eviction, frame->name, PROTECTION_MS);
     struct link_frame result = {.kind = is_granted ? FRAME_DONE : FRAME_NOT_READY, .id = frame->id};
     call_link_send(link->link, &result);
 }

@@ -1,5 +1,6 @@
 #include "agent/runner/runner.h"
 #include "agent/runner/descendants.h"
+#include "agent/runner/state_marks.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/signals.h"
@@ -203,6 +204,8 @@ bool runner_send_with_descriptor(const struct runner *runner, const Brood__Runne
 
 void runner_report(struct runner *runner)
 {
+    /* While the program runs, the agent fills marks too, and a report replaces them. */
+    if (runner->main.pid > 0) state_marks_refresh(&runner->context, &runner->report, false);
     runner->report_unsent = !runner_send(runner, &runner->report);
 }
 

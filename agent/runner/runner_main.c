@@ -373,7 +373,6 @@ static bool start(struct runner *runner)
         runner_wait(runner, RUNNER_FOREVER);
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), after_start), is_running))
         return false;
-    state_marks_refresh(&runner->context, &runner->report, false);
     enter(runner, BROOD__RUNNER_REPORT__STAGE__STARTED);
     return true;
 }
@@ -389,7 +388,6 @@ static void reload(struct runner *runner)
     g_free(runner->report.reload_error);
     runner->report.reload_error = why;
     MESSAGE_SET(&runner->report, reloaded, number);
-    state_marks_refresh(&runner->context, &runner->report, false); /* the agent may have done so */
     runner_report(runner);
 }
 

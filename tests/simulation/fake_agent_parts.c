@@ -95,6 +95,11 @@ bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *st
     return false;
 }
 
+void data_watch_review(struct data_watch *watch, const Brood__ChildStatus *status)
+{
+    (void)watch, (void)status;
+}
+
 void data_watch_forget(struct data_watch *watch, const char *name)
 {
     (void)watch, (void)name;

@@ -70,6 +70,7 @@ struct manager_event {
     int64_t limit_ms;
     const Brood__HandoffResponse *response;
     bool timed_out, is_busy;
+    bool lacks_quorum; /* no leader has committed the state of `response` in time */
     uint64_t conflict_index;
     const char *error_text; /* NULL: there was none */
 };

@@ -64,6 +64,8 @@ bool manager_step_conflict_delivered(struct manager *manager, const struct manag
 void manager_begin_serving(const struct manager *manager, struct child *child);
 /* Whether the child is a running worker that its assignment allows to sleep. */
 bool manager_permits_sleep(const struct child *child);
+/* Whether the lease is being renewed. Without a leader, nothing could wake a worker again. */
+bool manager_has_leader(const struct manager *manager, uint64_t now_ms);
 /* When manager_review_sleep is due, or NO_DEADLINE. */
 uint64_t manager_sleep_due_ms(const struct child *child);
 /* Sets sleep.is_wanted if the worker has been idle for long enough, or postpones the review. */

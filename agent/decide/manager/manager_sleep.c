@@ -59,8 +59,7 @@ bool manager_declines_sleep(const struct manager *manager, const struct child *c
     return idle_ms(child) == 0 || use.other_ms + idle_ms(child) > manager->now_ms;
 }
 
-/* Without a leader, nothing could wake a worker again. */
-static bool has_leader(const struct manager *manager, uint64_t now_ms)
+bool manager_has_leader(const struct manager *manager, uint64_t now_ms)
 {
     const struct lease *lease = &manager->lease;
     return lease->granted_ms != 0 && now_ms < lease->granted_ms + lease_overdue_ms(lease);
@@ -69,8 +68,8 @@ static bool has_leader(const struct manager *manager, uint64_t now_ms)
 static uint64_t unused_since_ms(const struct manager *manager, const struct child *child,
                                 uint64_t now_ms)
 {
-    if (!manager_permits_sleep(child) || child->sleep.is_wanted || !has_leader(manager, now_ms) ||
-        now_ms < child->sleep.paused_until_ms)
+    if (!manager_permits_sleep(child) || child->sleep.is_wanted ||
+        !manager_has_leader(manager, now_ms) || now_ms < child->sleep.paused_until_ms)
         return NO_DEADLINE;
     bool serves = child->status->state == BROOD__CHILD_STATE__RUNNING && child->reload == NULL &&
                   manager_admits_calls(manager, child->name);
@@ -90,7 +89,7 @@ void manager_review_sleep(struct manager *manager, struct child *child)
 {
     struct sleep_plan *sleep = &child->sleep;
     uint64_t now_ms = manager->now_ms;
-    if (!has_leader(manager, now_ms)) {
+    if (!manager_has_leader(manager, now_ms)) {
         sleep->review_ms = now_ms + OUTAGE_RETRY_MS;
         return;
     }

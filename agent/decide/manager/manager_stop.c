@@ -71,6 +71,12 @@ static bool is_idle_stop(const struct child *child)
            cause_of(child) == BROOD__PLANNED_STOP__CAUSE__IDLE;
 }
 
+/* An outage may begin while a worker is being checked, drained or asked. */
+static bool sleeps_into_outage(const struct manager *manager, const struct child *child)
+{
+    return child->stop.request == REQUEST_SLEEP && !manager_has_leader(manager, manager->now_ms);
+}
+
 static void switch_request(const struct manager *manager, struct child *child, uint64_t request)
 {
     enter(manager, child, STOP_NONE);
@@ -141,8 +147,8 @@ static void keep_result(const struct manager *manager, struct child *child,
     child->status->handoff = result;
 }
 
-/* Opens the gate again. Without a `response`, the worker is in use or busy, and the servers learn
- * of that only if they have made an offer. */
+/* Opens the gate again. Without a `response`, the worker is in use or busy, or there is no
+ * leader, and the servers learn of that only if they have made an offer. */
 static void cancel(struct manager *manager, struct child *child,
                    const Brood__HandoffResponse *response)
 {
@@ -221,7 +227,8 @@ static bool drain(struct manager *manager, struct child *child)
     struct child_calls calls = query_calls(manager, child);
     bool is_ordered = stop->request == REQUEST_ORDER;
     bool asks = is_ordered || spec_hands_off(child->assignment->spec);
-    if (is_idle_stop(child) && manager_is_used_after(manager, child, stop->began_ms)) {
+    bool is_used = is_idle_stop(child) && manager_is_used_after(manager, child, stop->began_ms);
+    if (is_used || sleeps_into_outage(manager, child)) {
         cancel(manager, child, NULL);
         return false;
     }
@@ -319,6 +326,9 @@ bool manager_step_handoff_response(struct manager *manager, const struct manager
         request != REQUEST_NONE && (request == child->stop.request || !has_failed(event->response));
     switch_request(manager, child, request);
     *signals = false;
-    if (is_answered) *signals = conclude(manager, child, event->response);
+    if (!is_answered) return true;
+    if (sleeps_into_outage(manager, child) || (is_idle_stop(child) && event->lacks_quorum))
+        cancel(manager, child, NULL);
+    else *signals = conclude(manager, child, event->response);
     return true;
 }

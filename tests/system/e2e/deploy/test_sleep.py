@@ -109,12 +109,14 @@ def test_a_worker_that_only_answers_calls_sleeps_in_two_entries_and_restarts(clu
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-@pytest.mark.parametrize("kind", ["command", "http"])
-def test_a_worker_stays_awake_while_its_busy_check_passes(cluster, kind):
+@pytest.mark.parametrize("kind", ["command", "http", "timeout"])
+def test_a_worker_stays_awake_while_its_busy_check_passes_or_times_out(cluster, kind):
     top = cluster.public_directory()
     (top / "busy").touch()
     server = ["/usr/bin/python3", "-m", "http.server", "-d", str(top), "${BROOD_PORT_TCP}"]
+    hang = f"test -e {top}/busy && sleep 60"
     checks = {
+        "timeout": {"command": ["/bin/sh", "-c", hang], "timeout_ms": 500},
         "command": {"command": ["/usr/bin/test", "-e", str(top / "busy")]},
         "http": {"port": "tcp", "path": "/busy"},
     }

@@ -66,6 +66,18 @@ def test_the_worker_that_has_been_unused_longest_on_any_node_gives_way(cluster):
     assert not cluster.problems()
 
 
+def test_a_worker_does_not_give_way_before_it_has_read_an_accepted_message(cluster):
+    release = cluster.public_directory() / "release"
+    release.parent.chmod(0o777)
+    release.touch()
+    command = ["/usr/bin/python3", "-Sc", "import time; time.sleep(1.5)" + WORKER]
+    limits = {"max_running": 1}
+    deploy(cluster, str(release), command=command, handoff_timeout_ms=0, on_demand=limits)
+    cluster.api("POST", path("a") + "/send", b'"hold"', status=202)
+    cluster.api("PUT", path("b"))
+    assert release.with_suffix(".a").exists()
+
+
 def test_a_burst_of_short_calls_beyond_the_limit_waits_and_succeeds(cluster):
     counters = Counters(cluster, 40, idle_ms=300_000, max_running=2)
     counters.release("v0")

@@ -311,6 +311,38 @@ START_TEST(sleep_does_not_wait_for_a_busy_check_that_has_been_removed)
 }
 END_TEST
 
+START_TEST(an_outage_cancels_a_sleep_that_has_begun)
+{
+    bool asks = _i == 1;
+    struct lease lease = {.end_ms = 60000, .granted_ms = 1, .lease_ms = 6000, .renew_ms = 500};
+    running(asks ? WORKER " handoff=5000" : WORKER " busy=web");
+    step(s, &(struct manager_event){.kind = EVENT_LEASE, .lease = lease});
+    at(s, 1000), timer(s), expect(s, asks ? "ask web" : "check web");
+    at(s, 2000);
+    ck_assert(asks ? responded(RESUME) : checked(false));
+    expect_nothing(s);
+    ck_assert(admits());
+}
+END_TEST
+
+START_TEST(a_worker_serves_again_if_no_leader_commits_its_state)
+{
+    calls.store_state = true;
+    running(WORKER " handoff=5000");
+    at(s, 1000), timer(s), expect(s, "ask web");
+    Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
+    response.unanswered = true;
+    step(s, &(struct manager_event){.kind = EVENT_HANDOFF_RESPONSE,
+                                    .name = "web",
+                                    .epoch = 1,
+                                    .incarnation = 1,
+                                    .lacks_quorum = true,
+                                    .response = &response});
+    expect_nothing(s), expect_wake(s, 2000);
+    ck_assert(admits());
+}
+END_TEST
+
 START_TEST(an_offer_of_sleep_is_declined_while_a_lease_lasts)
 {
     running(WORKER);
@@ -423,6 +455,8 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_worker_that_refuses_to_sleep_is_asked_again_later);
     tcase_add_test(tests, a_busy_worker_counts_as_used);
     tcase_add_test(tests, sleep_does_not_wait_for_a_busy_check_that_has_been_removed);
+    tcase_add_loop_test(tests, an_outage_cancels_a_sleep_that_has_begun, 0, 2);
+    tcase_add_test(tests, a_worker_serves_again_if_no_leader_commits_its_state);
     tcase_add_loop_test(tests, silence_cancels_an_offered_stop_unless_replies_store_the_state, 0,
                         2);
     tcase_add_loop_test(tests, an_offer_of_sleep_is_declined_while_a_lease_lasts, 0, 2);
