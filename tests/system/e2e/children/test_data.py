@@ -15,6 +15,17 @@ SCRIPT = (
     'echo start >>"$STATE_DIRECTORY/starts"; echo "$STATE_DIRECTORY" >"$0"; exec /bin/sleep 1000'
 )
 
+# On SIGUSR1, makes a new process the main one.
+HAND_OVER = """
+import os, signal, socket
+signal.signal(signal.SIGUSR1, lambda *_: None)
+signal.pause()
+if pid := os.fork():
+    out = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    out.sendto(b"MAINPID=%d" % pid, os.environ["NOTIFY_SOCKET"])
+signal.pause()
+"""
+
 
 def brood(cluster, *arguments, exits=0):
     done = cluster.run(*arguments)
@@ -144,6 +155,24 @@ def test_a_bound_child_waits_for_the_files_in_its_data_directory(cluster):
     brood(cluster, "start", "db", "--no-wait")
     waits_for_data(cluster, "has been emptied")
     brood(cluster, "move", "db", db["node"], "--rebind")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_new_main_process_does_not_hide_that_the_data_directory_had_files(cluster):
+    command = ["/usr/bin/python3", "-Sc", HAND_OVER]
+    spec = {"process": {"accept_main_pid": True}, "placement": {"bind_to_data": True}}
+    cluster.put({"name": "db", "command": command, **spec})
+    launcher = cluster.child("db")["pid"]
+    rows = pathlib.Path(cluster.agent_directory("n1"), "data", "db", "rows")
+    records = pathlib.Path(cluster.agent_directory("n1"), "children.records")
+    without_files = records.read_bytes()
+    rows.touch()
+    wait_until("the agent has recorded the files", lambda: records.read_bytes() != without_files)
+    os.kill(launcher, signal.SIGUSR1)
+    wait_until("it has a new main process", lambda: cluster.child("db")["pid"] != launcher)
+    rows.unlink()
+    os.kill(cluster.child("db")["pid"], signal.SIGKILL)
+    waits_for_data(cluster, "has been emptied")
 
 
 @pytest.mark.cluster(servers=1, agents=2)

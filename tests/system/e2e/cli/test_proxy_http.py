@@ -38,6 +38,14 @@ while True:
         if peer.recv(9999):
             peer.sendall(b"HTTP/1.0 200 OK\\r\\n\\r\\n" + os.environb[b"BROOD_KEY"])
 """
+STREAM = """
+import os, signal, socket
+server = socket.create_server(("", int(os.environ["BROOD_PORT_HTTP"])))
+while not (peer := server.accept()[0]).recv(9999):
+    pass
+peer.sendall(b"HTTP/1.1 101 OK\\r\\nConnection: Upgrade\\r\\nUpgrade: websocket\\r\\n\\r\\n")
+signal.pause()
+"""
 
 
 def head(*lines):
@@ -409,6 +417,23 @@ def test_the_proxy_reports_limits_and_failures_without_details(cluster):
     assert ask("alice.broken") == (503, unavailable + b"The program has failed to start.\n")
     assert cluster.run("stop", "notes").returncode == 0
     assert ask("alice.notes") == (503, unavailable + b"The service is stopped.\n")
+
+
+@pytest.mark.parametrize("lost", ["proxy", "agent"])
+def test_a_worker_that_may_have_a_stream_does_not_give_way_when_a_link_ends(cluster, lost):
+    command = sys.executable, "-Sc", STREAM
+    deploy(cluster, "notes", "on_demand", *command, on_demand={"max_running": 1})
+    proxy = start_proxy(cluster)
+    client = visit(request(*UPGRADE, host="alice.notes.localhost"))
+    assert client.read_status() == 101
+    [alice] = cluster.children("service=notes")
+    if lost == "proxy":
+        proxy.end()
+    else:
+        proxy.freeze()
+        cluster.kill(f"agent-{alice['node']}")
+    cluster.api("PUT", "/v1/services/notes/workers/bob", status=429)
+    proxy.thaw()
 
 
 def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_api(cluster):

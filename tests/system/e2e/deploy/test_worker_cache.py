@@ -67,15 +67,17 @@ def test_the_worker_that_has_been_unused_longest_on_any_node_gives_way(cluster):
 
 
 def test_a_worker_does_not_give_way_before_it_has_read_an_accepted_message(cluster):
-    release = cluster.public_directory() / "release"
-    release.parent.chmod(0o777)
-    release.touch()
-    command = ["/usr/bin/python3", "-Sc", "import time; time.sleep(1.5)" + WORKER]
+    top = cluster.public_directory()
+    top.chmod(0o777)
+    script = f"until test -e {top}/booted; do sleep 0.05; done; exec cat <&3 >>{top}/read"
     limits = {"max_running": 1}
-    deploy(cluster, str(release), command=command, handoff_timeout_ms=0, on_demand=limits)
-    cluster.api("POST", path("a") + "/send", b'"hold"', status=202)
-    cluster.api("PUT", path("b"))
-    assert release.with_suffix(".a").exists()
+    deploy(cluster, command=["/bin/sh", "-c", script], handoff_timeout_ms=0, on_demand=limits)
+    cluster.api("PUT", path("a"))
+    cluster.api("POST", "/v1/names/room%2Fa/messages", b'"accepted"', 202)
+    cluster.api("PUT", path("b"), status=429)
+    (top / "booted").touch()
+    wait_until("b is awake", lambda: cluster.run("start", "room/b").returncode == 0)
+    assert "accepted" in (top / "read").read_text()
 
 
 def test_a_burst_of_short_calls_beyond_the_limit_waits_and_succeeds(cluster):
