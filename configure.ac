@@ -164,6 +164,19 @@ AS_IF([test "x$enable_sanitizers" = xno], [
 ])
 AC_SUBST([STATIC_LDFLAGS])
 
+# brood-runner precedes every start of many children, and loading two libraries is half of its time. libc stays shared for the sake of NSS.
+RUNNER_LIBS="$PROTOBUF_C_LIBS $GLIB_LIBS"
+AS_IF([test -n "$STATIC_LDFLAGS"], [
+    AC_MSG_CHECKING([whether GLib and protobuf-c can be linked statically])
+    static_libs=`$PKG_CONFIG --static --libs libprotobuf-c glib-2.0 | sed 's/-lprotobuf-c/-l:libprotobuf-c.a/; s/-lglib-2.0/-l:libglib-2.0.a/'`
+    saved_LIBS=$LIBS
+    LIBS="$static_libs $LIBS"
+    AC_LINK_IFELSE([AC_LANG_PROGRAM([char g_main_depth(void), protobuf_c_version(void);], [return g_main_depth() + protobuf_c_version();])],
+        [RUNNER_LIBS=$static_libs; AC_MSG_RESULT([yes])], [AC_MSG_RESULT([no])])
+    LIBS=$saved_LIBS
+])
+AC_SUBST([RUNNER_LIBS])
+
 # Smaller programs (docs/design/structure.md#memory). Linker and loader must agree on packed relocations, so a program is run.
 COMPACT_LDFLAGS=
 AS_IF([test "x$enable_sanitizers" = xno], [

@@ -14,4 +14,4 @@ brood_runner_SOURCES = \
 	agent/runner/runner.c agent/runner/runner.h \
 	agent/runner/sandbox.c agent/runner/mount_calls.h \
 	agent/runner/exec_context.c agent/runner/exec_context.h
-brood_runner_LDADD = agent/libagent.a lib/model/libmodel.a $(BASE_LIBS)
+brood_runner_LDADD = agent/libagent.a lib/model/libmodel.a lib/base/libbase.a $(RUNNER_LIBS)

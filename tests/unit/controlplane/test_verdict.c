@@ -212,8 +212,8 @@ END_TEST
 START_TEST(a_stop_of_a_service_reports_the_lost_state_of_a_worker_that_now_sleeps)
 {
     g_autofree char *name = worker_name("room", "a");
-    DO(apply_manifest(
-        "{'children':[{'name':'room','count':'on_demand','channel':true,'command':['1']}]}"));
+    DO(apply_manifest("{'children':[{'name':'room','count':'on_demand','channel':true,'handoff_"
+                      "timeout_ms':5000,'command':['1']}]}"));
     Brood__Command *wake = worker_request("a", false);
     g_free(wake->worker_request->service);
     wake->worker_request->service = g_strdup("room");
