@@ -2,9 +2,12 @@
 #include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/worker_places.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/key_checks.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
@@ -13,7 +16,9 @@
 
 #define SERVICE "counter"
 #define CHILD SERVICE "-child"
-#define COUNTERS 3
+#define COUNTERS 5 /* the child, and then the workers */
+#define UNCROWDED_COUNTERS 3
+#define CROWDED_MAX_RUNNING 2
 #define CALLERS 5
 #define ALARM_WITHIN_MS 8000
 
@@ -41,10 +46,11 @@ struct attempt {
 
 static struct {
     moment until;
+    bool is_crowded;
     struct counter counters[COUNTERS];
     GPtrArray *operations, *attempts; /* owned; an attempt's number is its index */
     unsigned unfinished;              /* operations */
-    unsigned releases;
+    unsigned releases, parameter_changes;
 } callers;
 
 void callers_open(void)
@@ -175,14 +181,20 @@ static void on_woken(void *data, enum fault_code fault)
     counter->is_being_woken = false;
 }
 
-static void wake(struct counter *counter)
+static Brood__Command *wake_command(const struct counter *counter)
 {
-    if (counter->key == NULL || counter->is_being_woken) return;
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_WORKER_REQUEST;
     command->worker_request = message_new(&brood__worker_request__descriptor);
     command->worker_request->service = g_strdup(SERVICE);
     command->worker_request->key = g_strdup(counter->key);
+    return command;
+}
+
+static void wake(struct counter *counter)
+{
+    if (counter->key == NULL || counter->is_being_woken) return;
+    Brood__Command *command = wake_command(counter);
     command->idempotency_key =
         g_strdup_printf("wake %s for call %u", counter->key, callers.attempts->len);
     counter->is_being_woken = true;
@@ -226,14 +238,21 @@ static void begin_attempt(void *data)
     }
 }
 
+static struct counter *draw_counter(void)
+{
+    if (callers.is_crowded) return &callers.counters[draw(COUNTERS)];
+    /* The last counter is called so rarely that it sleeps. */
+    unsigned last = UNCROWDED_COUNTERS - 1;
+    return &callers.counters[draw(12) == 0 ? last : draw(last)];
+}
+
 static void begin_operation(void *data)
 {
     (void)data;
     if (world_now() >= callers.until) return;
     struct retried_call *operation = g_new0(struct retried_call, 1);
     g_ptr_array_add(callers.operations, operation);
-    /* The last counter is called so rarely that it sleeps. */
-    operation->counter = &callers.counters[draw(12) == 0 ? COUNTERS - 1 : draw(COUNTERS - 1)];
+    operation->counter = draw_counter();
     operation->checked.name = operation->counter->name;
     operation->checked.adds = draw(2) == 0;
     if (operation->checked.adds) {
@@ -248,14 +267,23 @@ static void begin_operation(void *data)
 
 /* ---- the operator */
 
+static char *on_demand_json(void)
+{
+    if (!callers.is_crowded) return g_strdup("{'idle_ms':1500}");
+    return g_strdup_printf(
+        "{'idle_ms':3600000,'max_running':%d,'parameters':[{'name':'%s','default':'0'}]}",
+        CROWDED_MAX_RUNNING, KEY_PARAMETER);
+}
+
 static void release(const char *program, void (*on_result)(void *data, enum fault_code fault))
 {
     callers.releases++;
+    g_autofree char *on_demand = on_demand_json();
     g_autofree char *manifest = g_strdup_printf(
         "{'supervisor':'default','update':{'stable_ms':500},'children':[{'name':'" SERVICE "',"
-        "'count':'on_demand','on_demand':{'idle_ms':1500},'channel':true,'shutdown_ms':1000,"
+        "'count':'on_demand','on_demand':%s,'channel':true,'shutdown_ms':1000,"
         "'handoff_timeout_ms':1000,'command':['%s','%u']}],'message':'%u'}",
-        program, callers.releases, callers.releases);
+        on_demand, program, callers.releases, callers.releases);
     Brood__Command *command = rollouts_apply_command(manifest);
     command->idempotency_key =
         g_strdup_printf("release %u of the counters: %s", callers.releases, program);
@@ -294,16 +322,56 @@ static void operate(void *data)
     }
 }
 
-void callers_begin(moment until)
+/* It does not wait for the result, so that changes of one key may overtake each other. */
+static void change_parameter(void *data)
+{
+    if (world_now() >= callers.until) return;
+    const struct counter *counter = &callers.counters[1 + draw(COUNTERS - 1)];
+    g_autofree char *value = g_strdup_printf("%u", ++callers.parameter_changes);
+    Brood__StringEntry entry = BROOD__STRING_ENTRY__INIT, *entries[] = {&entry};
+    entry.key = (char *)KEY_PARAMETER;
+    entry.value = value;
+    Brood__Command *command = wake_command(counter);
+    PARAMETERS_SET(command->worker_request, ((struct parameters){entries, 1}));
+    command->idempotency_key = g_strdup_printf("give %s the parameter %s", counter->key, value);
+    workload_submit(command, NULL, NULL);
+    world_in(draw(8 * SECOND), NULL, change_parameter, NULL, data);
+}
+
+void callers_begin(moment until, bool is_crowded)
 {
     const char *spec = "{\"command\":[\"/bin/work\"],\"channel\":true,\"shutdown_ms\":1000,"
                        "\"handoff_timeout_ms\":1000}";
     callers.until = until;
+    callers.is_crowded = is_crowded;
     synchronize_clocks();
     workload_submit(workload_put(CHILD, spec, true), NULL, NULL);
     release_good(NULL);
     for (unsigned i = 0; i < CALLERS; i++)
         world_in(3 * SECOND, NULL, begin_operation, NULL, NULL);
+    if (!is_crowded) return;
+    for (unsigned i = 1; i < COUNTERS; i++)
+        key_checks_watch(callers.counters[i].name, CROWDED_MAX_RUNNING);
+    world_in(5 * SECOND, NULL, change_parameter, NULL, NULL);
+}
+
+/* A program may decline to sleep for ever, and one that is silent is not asked again for ten
+ * minutes: docs/guides/on-demand.md#sleep. Nothing is done while another worker could give way. */
+void callers_assist(const struct state *state)
+{
+    if (!callers.is_crowded || state_service(state, SERVICE) == NULL ||
+        service_place_shortage(state, SERVICE) == 0)
+        return;
+    const char *name = NULL;
+    for (unsigned i = 1; i < COUNTERS; i++) {
+        const struct child_record *worker = state_child(state, callers.counters[i].name);
+        if (worker == NULL || !worker_holds_place(worker)) continue;
+        if (!child_serves(worker) || worker->rare->handoff_error == NULL) return;
+        name = worker->name;
+    }
+    if (name != NULL)
+        workload_submit(workload_child(name, BROOD__CHILD_REQUEST__KIND__RESTART, NULL), NULL,
+                        NULL);
 }
 
 /* Simulated agents do not learn the servers' date. So one whose clock has fallen behind lets a

@@ -2,6 +2,9 @@
  * service. They add and read through any server, and repeat each call with its Idempotency-Key
  * until it succeeds. Meanwhile an operator moves the child and releases the service.
  *
+ * In a crowded world the service has more keys than max_running, and its workers sleep only when
+ * they give way. The operator then also changes their parameters.
+ *
  * A call reaches the agent's real server_link.c, at the node and epoch that the server knows. */
 #ifndef BROOD_SIMULATION_CALLERS_H
 #define BROOD_SIMULATION_CALLERS_H
@@ -14,7 +17,7 @@
 void callers_open(void);
 void callers_close(void);
 /* Creates the counters, and begins new operations until that moment. */
-void callers_begin(moment until);
+void callers_begin(moment until, bool is_crowded);
 
 /* Whether the child of this name is one of the counters. */
 bool callers_use(const char *name);
@@ -22,6 +25,8 @@ bool callers_use(const char *name);
 struct counter_attempt *callers_attempt(uint64_t number);
 /* The node's agent has sent the result of a call. */
 void callers_take_result(const struct agent_node *node, const struct link_frame *result);
+/* After the last fault: restarts workers whose failed hand-offs keep others from a place. */
+void callers_assist(const struct state *state);
 /* After the last fault: describes a call or an alarm that is outstanding (for g_free), or NULL. */
 char *callers_unsettled(void);
 

@@ -10,6 +10,7 @@
 #include "raft_fsm/store/state_internal.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/key_checks.h"
 #include "tests/simulation/lease_checks.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
@@ -58,6 +59,7 @@ void checks_open(const struct checks_options *options)
     rollout_checks_open();
     lease_checks_open();
     state_checks_open();
+    key_checks_open();
     scheduled_jobs_open();
     checks.live = g_ptr_array_new();
     checks.histories = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
@@ -78,6 +80,7 @@ void checks_close(void)
     rollout_checks_close();
     lease_checks_close();
     state_checks_close();
+    key_checks_close();
     scheduled_jobs_close();
 }
 
@@ -403,6 +406,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
         brood__command__unpack(NULL, (size_t)header.size, bytes + ENTRY_HEADER_SIZE);
     lease_checks_applied(state, command, result);
     state_checks_applied(state, command, result);
+    key_checks_applied(state, command);
     rollout_checks_applied(state, command);
     scheduled_jobs_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN ||
@@ -711,5 +715,6 @@ char *checks_unsettled(bool *waits)
         if (!visit_child(child, &settling)) break;
     *waits = settling.waits;
     if (settling.why == NULL) settling.why = callers_unsettled();
+    if (settling.why == NULL) settling.why = key_checks_unsettled();
     return settling.why != NULL ? settling.why : find_orphans(settling.state);
 }

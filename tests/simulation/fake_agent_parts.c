@@ -5,6 +5,7 @@
 #include "agent/warden/kernel/node_memory.h"
 #include "lib/base/error.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/key_checks.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/programs.h"
 #include "tests/simulation/scheduled_jobs.h"
@@ -453,6 +454,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_request *re
     g_autoptr(GByteArray) bytes = g_byte_array_new();
     struct warden_start message = request->message;
     scheduled_jobs_launched(request->variables);
+    key_checks_launched(&message.identity, request->variables);
     if (message.channel) programs_add(node_of_link(link), &message.identity);
     message.channel = message.notify = 0; /* the simulated kernel has no sockets */
     char *directory[] = {(char[]){""}, NULL};

@@ -1,9 +1,10 @@
 /* fake_link.c — the agent's HTTP port. It has a single link (lib/httpd/call_link.h), which connects
- * the real agent/messages/server_link.c to callers.h. */
+ * the real agent/messages/server_link.c to callers.h and fake_agent_links.h. */
 #include "agent/messages/server_link.h"
 #include "lib/httpd/call_link.h"
 #include "lib/httpd/connections.h"
 #include "tests/simulation/callers.h"
+#include "tests/simulation/fake_agent_links.h"
 
 struct link {
     const struct agent_node *node;
@@ -13,6 +14,7 @@ struct link {
 struct agent_http {
     struct server_links links;
     struct server_link *link;
+    char address[24];
 };
 
 static struct link links[NODES_MAX + 1]; /* by the number of the node */
@@ -36,7 +38,9 @@ void fake_link_receive(const struct agent_node *node, const struct link_frame *f
 
 void call_link_send(struct link *link, const struct link_frame *frame)
 {
-    if (link->node->agent.alive) callers_take_result(link->node, frame);
+    if (!link->node->agent.alive) return;
+    if (frame->id >= EVICTOR_FIRST_ID) fake_agent_links_take_result(frame);
+    else callers_take_result(link->node, frame);
 }
 
 bool call_link_is_congested(const struct link *link)
@@ -114,6 +118,8 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
                                         .keep_awake = hooks->keep_awake,
                                         .wake = wake};
     http->link = server_link_open(&http->links, NULL);
+    g_snprintf(http->address, sizeof http->address, AGENT_ADDRESS_PREFIX "%u:4800",
+               node_of_process(loop_process(loop))->number);
     return http;
 }
 
@@ -133,8 +139,7 @@ const char *agent_http_key(const struct agent_http *http)
 
 const char *agent_http_address(const struct agent_http *http)
 {
-    (void)http;
-    return "10.0.1.1:4800";
+    return http->address;
 }
 
 bool agent_http_drain(struct agent_http *http, bool refuse)

@@ -20,9 +20,12 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/fake_agent_parts.c tests/simulation/fake_link.c tests/simulation/fake_client.c tests/simulation/fake_raft_io.c \
 	tests/simulation/fake_store.c tests/simulation/fake_system.c tests/simulation/fake_uv.c tests/simulation/loop.h \
 	tests/simulation/fake_witness_socket.c lib/httpd/route_message.c \
+	tests/simulation/fake_agent_links.c tests/simulation/fake_agent_links.h \
+	tests/simulation/fake_http_thread.c tests/simulation/fake_http_thread.h http/evictor.c \
 	tests/simulation/http.c tests/simulation/http.h \
 	tests/simulation/kernel.c tests/simulation/kernel.h tests/simulation/kernel_internal.h \
 	tests/simulation/kernel_messages.c tests/simulation/kernel_tasks.c \
+	tests/simulation/key_checks.c tests/simulation/key_checks.h \
 	tests/simulation/lease_checks.c tests/simulation/lease_checks.h \
 	tests/simulation/network.c tests/simulation/network.h \
 	tests/simulation/node.c tests/simulation/node.h \

@@ -566,6 +566,16 @@ static void check_replica(const Brood__Rollout *head, const struct service_recor
     }
 }
 
+/* A worker on a lost node does not hold up the others. It is replaced if the node returns. Nor does
+ * a rollout wait for the stop of one that has lost its place, even if it has got another since: see
+ * worker_step_is_futile. */
+static bool is_not_awaited(const struct state *state, const struct child_record *worker)
+{
+    bool has_queued = worker->rare->woken_index > worker->epoch;
+    bool was_displaced = worker->rare->worker_failure != NULL;
+    return is_on_lost_node(state, worker) || has_queued || was_displaced;
+}
+
 /* `release` is 0 if it is not known. */
 static void check_target(const struct state *state, const Brood__Rollout *head,
                          const struct change *change, unsigned release)
@@ -586,9 +596,7 @@ static void check_target(const struct state *state, const Brood__Rollout *head,
         world_fail("%s has ended well, and %s has %u replicas instead of %d", head->id,
                    service->name, replicas->len, service->count);
     EACH_POINTER (const struct child_record, replica, replicas) {
-        /* A worker on a lost node does not hold up the others. It is replaced if the node returns.
-         */
-        bool is_excused = replica->is_worker && is_on_lost_node(state, replica) &&
+        bool is_excused = replica->is_worker && is_not_awaited(state, replica) &&
                           replica->want_down && is_same_spec(replica->spec, service->spec);
         if (!is_excused) check_replica(head, service, replica);
     }

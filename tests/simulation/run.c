@@ -3,6 +3,7 @@
 #include "raft_fsm/store/rollouts.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/checks.h"
+#include "tests/simulation/fake_agent_links.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
@@ -72,6 +73,7 @@ static void open_world(const struct setting *setting, const char *scratch)
     checks_open(&setting->checks);
     programs_open();
     callers_open();
+    fake_agent_links_open();
     servers_open(&setting->servers);
     nodes_open(setting->nodes, setting->servers.count, setting->servers.count, scratch);
     struct workload_options workload = setting->workload;
@@ -96,6 +98,7 @@ static void close_world(void)
     nodes_close();
     servers_close();
     world_close();
+    fake_agent_links_close();
     callers_close();
     programs_close();
     checks_close();
@@ -148,6 +151,7 @@ static void assist_all(void)
     if (leader == NULL) return;
     recovery_assist(server_state(leader));
     rollouts_assist(server_state(leader));
+    callers_assist(server_state(leader));
     EACH_NODE (node, server_state(leader), NULL)
         assist_node(node);
 }
@@ -255,9 +259,10 @@ struct run_result run_seed(const struct run_options *options)
     faults_begin(faults, options->skipped);
     if (options->seed % 7 == 3 && !setting.faults.gentle) delay_other_nodes(&setting);
     workload_begin();
+    bool is_crowded = options->seed % 15 == 0 || options->seed % 15 == 9;
     /* A recovery loses states, and in a gentle world no crash of an agent may restart a process. */
     if (options->seed % 3 == 0 && !setting.faults.recoveries && !setting.faults.gentle)
-        callers_begin(setting.faults.until);
+        callers_begin(setting.faults.until, is_crowded);
     run_until(setting.faults.until);
     while (world_failure() == NULL && faults_active() > 0)
         run_until(world_now() + POLL_INTERVAL);

@@ -29,8 +29,9 @@ struct server {
     uv_loop_t *loop;
     struct controlplane *plane;
     struct raft_node *node;
-    GPtrArray *parked; /* struct parked *: requests that wait, see server_requests.c */
-    bool probe_fails;  /* the one under way */
+    GPtrArray *parked;        /* struct parked *: requests that wait, see server_requests.c */
+    struct http_thread *http; /* see fake_http_thread.h; may be NULL */
+    bool probe_fails;         /* the one under way */
 };
 
 void servers_open(const struct servers_options *options);

@@ -5,8 +5,10 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/worker_places.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/fake_http_thread.h"
 #include "tests/simulation/server.h"
 #include <string.h>
 
@@ -278,9 +280,19 @@ static void check_parked(struct server *server)
     }
 }
 
+/* The evictor begins only when a service is crowded, so that other worlds do not pay for it. */
+static void notify_evictor(struct server *server)
+{
+    const struct state *state = server_state(server);
+    if (state == NULL || !state_has_crowded_service(state)) return;
+    if (server->http == NULL) server->http = fake_http_thread_new(server->plane, &server->process);
+    fake_http_thread_notify(server->http);
+}
+
 static void on_changed(void *data)
 {
     check_parked(data);
+    notify_evictor(data);
 }
 
 static void on_late(void *data)
@@ -317,6 +329,7 @@ void server_requests_open(struct server *server)
 
 void server_requests_close(struct server *server)
 {
+    g_clear_pointer(&server->http, fake_http_thread_free);
     g_ptr_array_unref(server->parked);
     server->parked = NULL;
 }
