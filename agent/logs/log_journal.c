@@ -3,6 +3,7 @@
 #include "lib/base/decimal.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/threads/background.h"
+#include "lib/model/manifest/replica.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -84,6 +85,7 @@ static bool send_entry(const struct journal_source *source, enum log_line_stream
 {
     static const char *const priorities[] = {
         [LOG_STDOUT] = "6", [LOG_STDERR] = "3", [LOG_BROOD] = "4"};
+    const char *key = worker_name_key(source->child);
     const GLogField fields[] = {
         {"MESSAGE", text, (gssize)size},
         {"PRIORITY", priorities[stream], -1},
@@ -92,9 +94,12 @@ static bool send_entry(const struct journal_source *source, enum log_line_stream
         {"BROOD_STREAM", log_line_stream_name(stream), -1},
         {"BROOD_EPOCH", source->epoch, -1},
         {"BROOD_INCARNATION", source->incarnation, -1},
-        {"BROOD_SERVICE", source->service, -1}, /* last, so that it can be left out */
+        {"BROOD_SERVICE", source->service, -1}, /* these are last, so that they can be left out */
+        {"BROOD_KEY", key, -1},
     };
-    size_t count = G_N_ELEMENTS(fields) - (source->service == NULL);
+    size_t count = G_N_ELEMENTS(fields);
+    if (source->service == NULL) count -= 2;
+    else if (key == NULL) count -= 1;
     return source->journal->writer(G_LOG_LEVEL_INFO, fields, count, NULL) == G_LOG_WRITER_HANDLED;
 }
 

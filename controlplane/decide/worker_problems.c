@@ -1,6 +1,7 @@
 #include "controlplane/decide/worker_problems.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/wake.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/worker_places.h"
@@ -18,6 +19,7 @@ static char *explain_delay(const struct state *state, const struct service_recor
         return g_strdup(fault.detail);
     const struct child_record *worker = state_child(state, name);
     const struct key_record *sleeper = state_sleeper(state, name);
+    if (child_serves(worker)) return g_strdup("the worker has not replied to it");
     if (worker != NULL && !worker->rare->awaits_place) return g_strdup(worker_failure_text(worker));
     if (sleeper != NULL && key_failure(sleeper) != NULL) return g_strdup(key_failure(sleeper));
     if (worker == NULL && service_has_free_place(state, service->name))

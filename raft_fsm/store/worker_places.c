@@ -1,5 +1,6 @@
 #include "raft_fsm/store/worker_places.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/planned_stop.h"
@@ -19,12 +20,27 @@ static int compare_arrivals(const void *a, const void *b)
     return strcmp(left->name, right->name);
 }
 
+/* 0 if it has no alarm. */
+static uint64_t alarm_date(const struct child_record *worker)
+{
+    if (worker->stored == NULL || worker->stored->alarm_at_ms == 0) return 0;
+    return worker->stored->alarm_at_ms + (child_serves(worker) ? ALARM_HANDLING_MS : 0);
+}
+
+static int compare_alarms(const void *a, const void *b)
+{
+    const struct child_record *left = a, *right = b;
+    if (alarm_date(left) != alarm_date(right)) return alarm_date(left) < alarm_date(right) ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
 void worker_places_init(struct worker_places *places)
 {
     *places = (struct worker_places){.requested = g_tree_new(compare_arrivals),
                                      .alarms = g_tree_new(compare_arrivals),
                                      .failing = g_tree_new(compare_arrivals),
-                                     .unplaced = g_tree_new(compare_arrivals)};
+                                     .unplaced = g_tree_new(compare_arrivals),
+                                     .with_alarm = g_tree_new(compare_alarms)};
 }
 
 void worker_places_clear(struct worker_places *places)
@@ -33,6 +49,7 @@ void worker_places_clear(struct worker_places *places)
     g_tree_unref(places->alarms);
     g_tree_unref(places->failing);
     g_tree_unref(places->unplaced);
+    g_tree_unref(places->with_alarm);
 }
 
 bool worker_is_leaving(const struct child_record *worker)
@@ -58,6 +75,7 @@ void worker_places_count(struct worker_places *places, const struct child_record
 {
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     bool is_alarm = worker->rare->woken_for_alarm;
+    if (alarm_date(worker) != 0) index_worker(places->with_alarm, worker, one_more);
     if (worker->rare->awaits_place) {
         index_worker(is_alarm ? places->alarms : places->requested, worker, one_more);
         if (is_alarm) places->starting_alarms += step;
@@ -189,10 +207,8 @@ struct pending_alarm service_first_alarm(const struct state *state, const char *
 {
     const struct key_table *table = state_key_table(state, service);
     struct pending_alarm first = {0};
-    const struct child_record *waiting = worker_places_first(table->places.alarms);
-    if (waiting != NULL) keep_earlier(&first, waiting->name, waiting->stored);
-    EACH_TREE_KEY (const struct child_record, worker, table->places.failing)
-        keep_earlier(&first, worker->name, worker->stored);
+    const struct child_record *awake = worker_places_first(table->places.with_alarm);
+    if (awake != NULL) first = (struct pending_alarm){awake->name, alarm_date(awake)};
     const struct key_record *sleepers[] = {key_table_first(table, KEYS_WITH_ALARM),
                                            key_table_first(table, KEYS_WITH_POSTPONED_ALARM)};
     for (size_t i = 0; i < G_N_ELEMENTS(sleepers); i++)

@@ -18,6 +18,7 @@ struct worker_places {
     GTree *requested, *alarms; /* the two queues */
     GTree *failing;            /* holders that are failing, or were so when they were stored */
     GTree *unplaced;           /* holders with a memory limit, for which no node fits */
+    GTree *with_alarm;         /* all that have an alarm, in the order of pending_alarm.at_ms */
     uint32_t holders;
     uint32_t leavers;         /* leaving, in contact, and not waiting for a new place */
     uint32_t starting_alarms; /* woken only for an alarm, and not serving yet */
@@ -50,10 +51,12 @@ bool service_check_saturation(const struct state *state, const char *service, st
 
 struct pending_alarm {
     const char *worker; /* its name; NULL: there is no such alarm */
-    uint64_t at_ms;     /* the date for which it was set, however often it has been retried */
+    /* The date for which it was set, however often it has been retried. A worker that serves has
+     * got the alarm, so ALARM_HANDLING_MS is added. */
+    uint64_t at_ms;
 };
-/* The earliest alarm whose worker is asleep, is first in the queue of alarms, or is failing. Cost:
- * O(failing workers that are awake). */
+#define ALARM_HANDLING_MS 50000
+/* The earliest alarm of an on-demand service. Cost: O(log keys). */
 struct pending_alarm service_first_alarm(const struct state *state, const char *service);
 
 /* The names of the services that have a queue, exceed max_running, or have a worker in `unplaced`.

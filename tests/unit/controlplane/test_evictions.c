@@ -257,6 +257,7 @@ START_TEST(an_alarm_keeps_its_date_while_its_worker_fails)
     uint64_t due_ms = state_steady_ms(state) + 1;
     wait_ms(1);
     bring_up(name_of('t'));
+    ck_assert_uint_eq(service_first_alarm(state, "web").at_ms, due_ms + ALARM_HANDLING_MS);
     DO(report(state, name_of('t'), BROOD__CHILD_STATE__FAILED, true));
     ck_assert_uint_eq(service_first_alarm(state, "web").at_ms, due_ms);
     DO(request('a'));

@@ -120,6 +120,7 @@ RULES = {
     "worker_places.failing": TREE_INDEX,
     "worker_places.requested": TREE_INDEX,
     "worker_places.unplaced": TREE_INDEX,
+    "worker_places.with_alarm": TREE_INDEX,
     "spec.packed": "BYTES($, it->size);",
     "state.child_events": each(
         "EACH_TREE_VALUE (const GPtrArray, kept, $) EACH_POINTER (const void, item, kept)", "event"
