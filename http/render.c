@@ -14,6 +14,7 @@
 #include "raft_fsm/store/release_views.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/stranded_keys.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -346,6 +347,8 @@ char *render_worker(const struct state *state, const struct child_record *child)
     message.asleep = child_is_asleep(child);
     message.state = child->state;
     const char *reason = message.asleep ? child->rare->worker_failure : child->reason;
+    g_autofree char *obstacle = message.asleep ? sleeper_obstacle(state, child) : NULL;
+    if (obstacle != NULL) reason = obstacle;
     if (reason == NULL) reason = child->rare->incident;
     if (reason != NULL) message.reason = (char *)reason;
     message.node = (char *)(child->node != NULL ? child->node : child->previous_node);

@@ -465,6 +465,7 @@ void wait_for_worker(struct request *request, const struct wait_renewal *renewal
     }
     wait.expected.since = request_state_index(request);
     wait.expected.has_parameters = renewal->has_parameters;
+    if (renewal->has_parameters) wait.expected.stable_ms = STABLE_DEFAULT_MS;
     wait.renewal = *renewal;
     start(request, &wait);
 }

@@ -150,6 +150,21 @@ static void evaluate_sleepers(const struct service_record *service, struct probl
     }
 }
 
+/* Returns "" or ", like N other keys", for g_free. */
+static char *describe_other_failures(const struct problem_search *search,
+                                     const struct key_record *named, const char *service)
+{
+    unsigned examined = 0, others = 0;
+    EACH_KEY (key, walk_failing_sleepers(search->state, service)) {
+        if (examined == SLEEPERS_MAX) break;
+        examined += 1;
+        others += key != named && key_failure(key) != NULL;
+    }
+    if (others == 0) return g_strdup("");
+    return g_strdup_printf(", like %s%u other key%s", examined == SLEEPERS_MAX ? "at least " : "",
+                           others, others == 1 ? "" : "s");
+}
+
 /* A failing worker is a problem of its own only while it is awake. */
 static void evaluate_failed_keys(const struct service_record *service,
                                  struct problem_search *search)
@@ -168,8 +183,9 @@ static void evaluate_failed_keys(const struct service_record *service,
     }
     key = service_recent_failure(search->state, service->name, search->now_ms);
     if (key != NULL) {
+        g_autofree char *others = describe_other_failures(search, key, service->name);
         problem_raise(search->list, PROBLEM_WORKERS_FAILED, service->name,
-                      "%s is asleep after a failure: %s", key->name, key_failure(key));
+                      "%s is asleep after a failure%s: %s", key->name, others, key_failure(key));
         return;
     }
     key = service_recent_crashes(search->state, service->name, search->now_ms);

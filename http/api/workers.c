@@ -190,16 +190,25 @@ static void async_put_done(struct request *request, struct apply_result *result)
     response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
 }
 
+/* Whether the write has given the worker its first parameters, or other ones. */
+static bool has_new_parameters(struct request *request, const struct apply_result *result,
+                               const char *name)
+{
+    if (!result->changed) return false;
+    const struct child_record *worker = state_child(request_read_lock(request), name);
+    bool has_new = worker != NULL && worker->rare->n_parameters > 0 &&
+                   (result->created || worker->rare->parameters_index >= result->index);
+    request_read_unlock(request);
+    return has_new;
+}
+
 static void put_done(struct request *request, struct apply_result *result)
 {
-    (void)result;
     struct waking *waking = waking_new(request, request->arguments[0], request->arguments[1]);
+    struct wait_renewal renewal = {renew, find_delay, waking, waking_free,
+                                   has_new_parameters(request, result, waking->name)};
     name_worker(request);
-    message_autofree Brood__WorkerPut *body =
-        request_decode(request, &brood__worker_put__descriptor);
-    g_assert(body != NULL); /* submit has decoded it too */
-    wait_for_worker(request, &(struct wait_renewal){renew, find_delay, waking, waking_free,
-                                                    .has_parameters = body->n_parameters > 0});
+    wait_for_worker(request, &renewal);
 }
 
 static void delete_done(struct request *request, struct apply_result *result)

@@ -211,7 +211,10 @@ void worker_apply_exit(struct state *state, const struct child_record *old,
     bool is_early = was_never_ready || status->ran_ms < AT_ONCE_MS;
     const struct step *step = state_step(state, old->name);
     bool is_usual = usually_exits_at_once(state, old);
-    if (is_early && is_watched(step) && step->disrupts && !is_usual) {
+    bool has_untried_parameters =
+        old->rare->parameters_index != 0 && old->rare->worked_revision == 0;
+    bool is_tried = (is_watched(step) && step->disrupts) || has_untried_parameters;
+    if (is_early && is_tried && !is_usual) {
         child_give_up(state, next, "it exited successfully, but is expected to keep running");
         return;
     }

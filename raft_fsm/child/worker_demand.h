@@ -27,7 +27,7 @@ void worker_delay_retry(const struct state *state, struct child_record *next, ui
 void worker_track(const struct state *state, const struct child_record *old,
                   struct child_record *next);
 /* Handles the successful exit that `status` reports for the stored worker `old`. It falls asleep,
- * unless a release has made it exit at once; that is a failure. */
+ * unless a release or new parameters have made it exit at once; that is a failure. */
 void worker_apply_exit(struct state *state, const struct child_record *old,
                        struct child_record *next, const Brood__ChildStatus *status);
 

@@ -128,7 +128,7 @@ void worker_change_parameters(struct state *state, const char *name, const Brood
     /* The failures of one build say nothing about the next. */
     string_set(&next->rare->worker_failure, NULL);
     next->rare->worker_retries = 0;
-    next->rare->exits_at_once = next->has_run = false;
+    next->has_run = false;
     child_reset_restarts(state, next);
     if (worker->node != NULL)
         child_plan_stop(state, next, STOP_FOR(RELEASE), "its parameters were changed");
@@ -141,6 +141,10 @@ void worker_update_record(struct state *state, struct child_record *next)
     if (child_is_asleep(next)) next->since_ms = state->steady_ms; /* becomes the key's used_ms */
     const struct child_record *old = state_child(state, next->name);
     worker_queue_track(state, old, next);
+    /* A rebind repairs what has kept a sleeper from starting. */
+    if (child_is_asleep(next) && next->rare->data != NULL && next->rare->data->rebind &&
+        old != NULL && child_is_asleep(old))
+        string_set(&next->rare->worker_failure, NULL);
     bool is_watched = worker_is_watched(state, next);
     if (next->assigned->stays_awake != is_watched && !next->want_down && next->node != NULL)
         next->wanted_index = state->index;

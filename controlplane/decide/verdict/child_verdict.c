@@ -89,7 +89,7 @@ static bool evaluate_worker_start(struct evaluation *evaluation, const struct ch
 static bool is_started_worker(const struct evaluation *evaluation, const struct child_record *child,
                               enum goal goal)
 {
-    return goal == GOAL_RUNNING && child->is_worker &&
+    return (goal == GOAL_RUNNING || evaluation->expected->has_parameters) && child->is_worker &&
            g_strcmp0(evaluation->expected->name, child->name) == 0;
 }
 
@@ -167,16 +167,15 @@ static void evaluate_running(struct evaluation *evaluation, const struct child_r
 {
     bool is_started = is_started_worker(evaluation, child, goal);
     uint64_t since = evaluation->expected->since;
-    if ((is_started || evaluation->expected->has_parameters) &&
-        child->rare->parameters_index > since) {
+    if (is_started && child->rare->parameters_index > since) {
         evaluation_find(evaluation, OUTCOME(SUPERSEDED), 0,
                         "another request changed the parameters of %s while this one was waiting",
                         child->name);
     } else if (child_is_asleep(child)) {
         bool has_failed = child->rare->worker_failure != NULL;
         bool has_run = child->has_run && child->epoch >= child->rare->parameters_index;
-        if (goal == GOAL_READY ||
-            (is_started && (has_failed || !has_run) && child->modify_index > since))
+        bool has_not_worked = (has_failed || !has_run) && child->modify_index > since;
+        if (is_started ? has_not_worked : goal == GOAL_READY)
             find(evaluation, child, has_failed ? OUTCOME(FAILED) : OUTCOME(CONFLICT));
     } else if (stays_down(child) && goal == GOAL_MOVED && child_binding(child) != NULL) {
         evaluate_stopped(evaluation,
@@ -286,7 +285,8 @@ void evaluate_child(struct evaluation *evaluation, const struct child_record *ch
     else if (goal == GOAL_REMOVED) find(evaluation, child, OUTCOME(PENDING));
     else if (!goal_is_of_rollout(goal) || !(stays_down(child) || spec_is_job(child->spec)))
         evaluate_running(evaluation, child, goal);
-    if (reports_kills(goal)) evaluate_last_stop(evaluation, child);
+    if (reports_kills(goal) || evaluation->expected->has_parameters)
+        evaluate_last_stop(evaluation, child);
     const Brood__PendingStop *stop = child_stop(child);
     if (goal == GOAL_MOVED && stop->phase == STOP_PHASE(DECLINED) &&
         stop->cause == STOP_FOR(MOVE) && stop->index > evaluation->expected->since)

@@ -53,7 +53,9 @@ void evaluate_stop_events(struct evaluation *evaluation)
         if (!was_killed && !has_lost_state && !g_str_equal(event->type, "stop_failed")) continue;
         if (!is_about_request(evaluation, event)) continue;
         if (!access_event(evaluation->state, expected->token, event)) continue;
-        if (was_killed || has_lost_state)
+        if (has_lost_state && evaluation->verdict->outcome == OUTCOME(STATE_LOST))
+            evaluation_note(evaluation, "%s: %s", event->name, event->reason);
+        else if (was_killed || has_lost_state)
             evaluation_find(evaluation, was_killed ? OUTCOME(KILLED) : OUTCOME(STATE_LOST), 0,
                             "%s: %s", event->name, event->reason);
         else evaluation_warn(evaluation, STOP_FAILURE_FORMAT, event->name, event->reason);

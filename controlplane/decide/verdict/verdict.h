@@ -20,7 +20,7 @@ struct expectation {
     uint64_t run;          /* that the write began or joined; 0: the newest */
     uint64_t stable_ms;    /* how long a process without a readiness check must have run */
     uint64_t server;       /* the id of the server that joins or leaves */
-    bool has_parameters;   /* the write gave them to a worker */
+    bool has_parameters;   /* the write gave new ones to a worker */
     bool server_votes;     /* now, in Raft's configuration, which is not part of the state */
     bool server_has_blobs; /* on its disk, which is not part of the state either */
     const Brood__Token *token; /* the verdict mentions only what this token may read */

@@ -104,6 +104,7 @@ def test_a_drain_a_removal_and_the_status_report_a_sleeper_that_cannot_wake(clus
     assert f"{name} cannot wake" in brood(cluster, "node", "drain", "n2", exits=5)
     assert name in cluster.problems("error")["data_unavailable"]
     brood(cluster, "status", name, exits=1)
+    assert "its data is on 'n2'" in brood(cluster, "ps", SERVICE)
     assert cluster.api("GET", f"/v1/services/{SERVICE}")["state"] == "degraded"
     brood(cluster, "node", "uncordon", "n2")
     assert cluster.problems("error") == {}

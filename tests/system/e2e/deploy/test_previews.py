@@ -77,6 +77,21 @@ def test_a_build_that_crashes_fails_at_once_and_the_next_one_repairs_it(cluster,
         cluster.run("exec", NAME, "--no-stdin", "--", "sh", "-c", "rm $BROOD_DATA_DIR/ready")
 
 
+def test_a_put_of_new_parameters_reports_a_broken_build_and_a_lost_state(cluster):
+    def put(script):
+        body = {"parameters": {"build": push(cluster, script)}}
+        return cluster.request("PUT", KEY, body, timeout=60).json["outcome"]
+
+    deploy(cluster)
+    for broken in ("sleep 0.2; exit 1", "exit 0"):
+        assert put("exec sleep 1000") == "succeeded"
+        assert put(broken) == "failed", broken
+    cluster.api("DELETE", KEY + "?wait", status=(200, 204))
+    deploy(cluster, handoff_timeout="100ms")
+    assert put("exec sleep 1000") == "succeeded"
+    assert put("exec sleep 2000") == "state_lost"
+
+
 def test_a_start_outlasts_the_idle_time_and_is_superseded_by_another_build(cluster):
     deploy(cluster, idle="1s", ready=READY)
     output(cluster, f"start {NAME} --param build={build(cluster, 1, delay=6)}")
