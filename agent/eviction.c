@@ -13,6 +13,9 @@
 /* The request that has woken a worker may take this long to reach it. Without this protection, two
  * keys could displace each other for ever. */
 #define FIRST_REQUEST_MS 2000
+/* A worker is asked to give way at most this often. The leader repeats its request for as long, and
+ * must learn from a repetition that the worker has declined. */
+#define ASK_AGAIN_MS 1000
 /* Between two looks at the memory, which also lets stopped workers return theirs. */
 #define MEMORY_REVIEW_MS 250
 /* The memory is short below a tenth of the total, or below this on a large machine. */
@@ -48,7 +51,7 @@ static struct requests *add_request(struct eviction *eviction, const char *name)
         requests = g_new0(struct requests, 1);
         g_hash_table_insert(eviction->requests, g_strdup(name), requests);
     }
-    requests->epoch = assignment->epoch;
+    if (requests->epoch != assignment->epoch) *requests = (struct requests){assignment->epoch, 0};
     return requests;
 }
 
@@ -149,8 +152,9 @@ bool eviction_evict(struct eviction *eviction, const char *name, uint64_t epoch)
     const Brood__Assignment *assignment = manager_assignment(eviction->manager, name);
     if (assignment == NULL || assignment->epoch != epoch) return false;
     if (manager_falls_asleep(eviction->manager, name)) return true;
-    return examine(&(struct last_use){.name = name}, eviction) &&
-           eviction->hooks.begin_sleep(name, eviction->hooks.data);
+    if (!examine(&(struct last_use){.name = name}, eviction)) return false;
+    eviction_protect(eviction, name, ASK_AGAIN_MS);
+    return eviction->hooks.begin_sleep(name, eviction->hooks.data);
 }
 
 /* ------------------------------------------------------------------ memory */

@@ -38,7 +38,7 @@ void eviction_review_memory(struct eviction *eviction);
  * empty list. For the cost, see use_order_find. */
 char *eviction_list_unused(struct eviction *eviction, struct json_text query);
 /* Begins to put this epoch of a worker to sleep, unless that has begun. Returns false if it cannot
- * give way now. */
+ * give way now, or has just declined to. */
 bool eviction_evict(struct eviction *eviction, const char *name, uint64_t epoch);
 
 #endif

@@ -74,9 +74,12 @@ static void on_stop_result(struct agent_message *message, const struct link_fram
 {
     struct evictor *evictor = ((struct exchange *)message)->evictor;
     (void)error;
-    if (result->kind == FRAME_DONE)
+    if (result->kind == FRAME_DONE) {
         evictions_record_consent(evictor->evictions, message->frame.name);
-    else evictions_record_refusal(evictor->evictions, message->frame.name);
+    } else {
+        evictions_record_refusal(evictor->evictions, message->frame.name);
+        if (evictor->phase == EVICTOR_PAUSING) begin_pause(evictor, true);
+    }
     g_hash_table_remove(evictor->stops, message);
 }
 

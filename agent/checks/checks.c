@@ -224,12 +224,13 @@ static void feed_busy_result(struct subject *subject, enum probe_result result, 
     if (result == PROBE_TIMED_OUT)
         g_message("the busy check timed out, so the worker stays awake name=%s reason=%s",
                   identity.name, why);
-    if (result == PROBE_NOT_RUN)
-        g_warning("cannot run the busy check, so the worker may sleep name=%s reason=%s",
-                  identity.name, why);
+    const char *error = result == PROBE_NOT_RUN ? why : NULL;
+    if (error != NULL)
+        g_warning("cannot run the busy check name=%s reason=%s", identity.name, error);
     bool is_busy = result == PROBE_PASSED || result == PROBE_TIMED_OUT;
-    feed(subject->checks, &identity,
-         (struct manager_event){.kind = EVENT_BUSY_RESULT, .is_busy = is_busy});
+    feed(
+        subject->checks, &identity,
+        (struct manager_event){.kind = EVENT_BUSY_RESULT, .is_busy = is_busy, .error_text = error});
 }
 
 static void on_probe_done(enum probe_result result, const char *why, void *data)

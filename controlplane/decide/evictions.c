@@ -7,7 +7,7 @@
 
 /* Nodes list more workers than are needed, because they do not know which ones a rollout keeps. */
 #define SPARE_CANDIDATES 16
-#define REPEAT_MS 250       /* between two requests for the stop of one worker */
+#define REPEAT_MS 10        /* between two requests for the stop of one worker */
 #define UNPLACED_AT_ONCE 64 /* the workers of one service for which a round frees memory */
 
 struct candidate {
@@ -22,9 +22,16 @@ struct request {
     bool has_consent;  /* since then */
 };
 
+/* The attempts to free a place for the first request in a service's queue. */
+struct search {
+    uint64_t woken_index; /* of the worker that it has requested */
+    uint64_t began_ms;
+};
+
 struct evictions {
-    GArray *candidates; /* of the present round */
-    GHashTable *asked;  /* name of a worker → struct request */
+    GArray *candidates;   /* of the present round */
+    GHashTable *asked;    /* name of a worker → struct request */
+    GHashTable *searches; /* name of a service → struct search */
 };
 
 static void candidate_clear(void *data)
@@ -40,6 +47,7 @@ struct evictions *evictions_new(void)
     evictions->candidates = g_array_new(FALSE, FALSE, sizeof(struct candidate));
     g_array_set_clear_func(evictions->candidates, candidate_clear);
     evictions->asked = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    evictions->searches = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     return evictions;
 }
 
@@ -47,6 +55,7 @@ void evictions_free(struct evictions *evictions)
 {
     g_array_unref(evictions->candidates);
     g_hash_table_unref(evictions->asked);
+    g_hash_table_unref(evictions->searches);
     g_free(evictions);
 }
 
@@ -95,15 +104,65 @@ void evictions_record_refusal(struct evictions *evictions, const char *name)
     g_hash_table_remove(evictions->asked, name);
 }
 
+static uint32_t count_asked(const struct evictions *evictions, const struct state *state,
+                            const char *service)
+{
+    uint32_t count = 0;
+    EACH_HASH_KEY (const char, name, evictions->asked)
+        if (strcmp(state_child(state, name)->spec->service, service) == 0) count += 1;
+    return count;
+}
+
+/* ----------------------------------------------------------------- searches */
+
+/* Forgets the searches whose request is no longer the first. */
+static void prune_searches(struct evictions *evictions, const struct state *state)
+{
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, evictions->searches);
+    for (void *service, *value; g_hash_table_iter_next(&each, &service, &value);) {
+        const struct search *search = value;
+        const struct child_record *first = service_first_requested(state, service);
+        if (first == NULL || first->rare->woken_index != search->woken_index)
+            g_hash_table_iter_remove(&each);
+    }
+}
+
+/* A search lasts only while there are workers to ask. Otherwise a long wait for workers in use
+ * would end with the eviction of many. */
+static void update_search(struct evictions *evictions, const struct state *state,
+                          const char *service, uint64_t now_ms)
+{
+    const struct child_record *first = service_first_requested(state, service);
+    if (first == NULL || count_asked(evictions, state, service) == 0) {
+        g_hash_table_remove(evictions->searches, service);
+    } else if (!g_hash_table_contains(evictions->searches, service)) {
+        struct search search = {first->rare->woken_index, now_ms};
+        g_hash_table_insert(evictions->searches, g_strdup(service),
+                            g_memdup2(&search, sizeof search));
+    }
+}
+
+/* How many workers are asked beyond the need. One after another, many that decline or hang would
+ * use up WORKER_STALL_MS. The number grows late, because all of them may consent. */
+static uint32_t count_extra(const struct evictions *evictions, const char *service, uint64_t now_ms)
+{
+    static const uint32_t steps[] = {0, 0, 0, 1, 4, 16, 64, 64};
+    const struct search *search = g_hash_table_lookup(evictions->searches, service);
+    if (search == NULL) return 0;
+    uint64_t elapsed_ms = (now_ms - search->began_ms) % WORKER_STALL_MS;
+    return steps[elapsed_ms * G_N_ELEMENTS(steps) / WORKER_STALL_MS];
+}
+
 /* How many more workers of the service have to be asked. */
 static uint32_t count_missing(const struct evictions *evictions, const struct state *state,
-                              const char *service)
+                              const char *service, uint64_t now_ms)
 {
-    uint32_t missing = service_place_shortage(state, service);
-    EACH_HASH_KEY (const char, name, evictions->asked)
-        if (missing > 0 && strcmp(state_child(state, name)->spec->service, service) == 0)
-            missing -= 1;
-    return missing;
+    uint32_t wanted = service_place_shortage(state, service);
+    if (wanted == 0) return 0;
+    wanted += count_extra(evictions, service, now_ms);
+    uint32_t asked = count_asked(evictions, state, service);
+    return wanted - MIN(wanted, asked);
 }
 
 /* ---------------------------------------------------------------- questions */
@@ -159,9 +218,10 @@ GArray *evictions_begin(struct evictions *evictions, const struct state *state, 
     GArray *queries = g_array_new(FALSE, FALSE, sizeof(struct unused_query));
     g_array_set_size(evictions->candidates, 0);
     prune_requests(evictions, state, now_ms);
+    prune_searches(evictions, state);
     g_autoptr(GPtrArray) services = state_crowded_services(state);
     EACH_POINTER (const char, service, services) {
-        uint32_t missing = count_missing(evictions, state, service);
+        uint32_t missing = count_missing(evictions, state, service, now_ms);
         if (missing > 0) ask_for_places(state, service, missing, queries);
     }
     g_autoptr(GPtrArray) unplaced = collect_unplaced(state, services);
@@ -235,13 +295,14 @@ static void choose(struct round *round, const struct child_record *worker)
 
 static void free_places(struct round *round, const char *service)
 {
-    uint32_t missing = count_missing(round->evictions, round->state, service);
+    uint32_t missing = count_missing(round->evictions, round->state, service, round->now_ms);
     EACH_POINTER (const struct child_record, worker, round->unused) {
-        if (missing == 0) return;
+        if (missing == 0) break;
         if (strcmp(worker->spec->service, service) != 0 || is_asked(round, worker)) continue;
         choose(round, worker);
         missing -= 1;
     }
+    update_search(round->evictions, round->state, service, round->now_ms);
 }
 
 /* The node's load without the workers that are about to be gone. */
@@ -304,6 +365,7 @@ GPtrArray *evictions_choose(struct evictions *evictions, const struct state *sta
     g_autoptr(GHashTable) loads = node_loads_new();
     struct round round = {evictions, state, now_ms, unused, g_ptr_array_new(), loads};
     prune_requests(evictions, state, now_ms);
+    prune_searches(evictions, state);
     rank_candidates(&round);
     g_array_set_size(evictions->candidates, 0);
     g_autoptr(GPtrArray) services = state_crowded_services(state);

@@ -12,9 +12,8 @@
 
 /* An agent has this long to confirm that it is stopping a worker. */
 #define EVICTION_PATIENCE_MS 500
-/* After this time another worker gives way too, so that one hand-off that hangs does not make the
- * service refuse requests (WORKER_STALL_MS). */
-#define EVICTION_LIMIT_MS 3500
+/* After this time another worker gives way too, because a busy check or a hand-off may hang. */
+#define EVICTION_LIMIT_MS 1000
 
 struct evictions;
 struct evictions *evictions_new(void);

@@ -40,6 +40,20 @@ static void find_overdue_alarm(struct problem_list *list, const struct state *st
                   alarm.worker, cause);
 }
 
+/* `near` describes the other limits that are nearly reached, and may be empty. */
+static void report_saturation(struct problem_list *list, const struct state *state,
+                              const struct service_record *service, const char *near)
+{
+    g_autofree char *cause = service_explain_saturation(state, service->name);
+    Brood__ClusterProblem *problem =
+        problem_raise(list, PROBLEM_WORKERS_REFUSED, service->name, "requests were refused: %s%s%s",
+                      cause, near[0] != '\0' ? "; also, " : "", near);
+    problem_advise(problem, "%s",
+                   worker_limits(service).idle_ms == 0
+                       ? "raise the limit, stop workers, or set on_demand.idle above 0"
+                       : SATURATION_ADVICE);
+}
+
 void worker_problems_find(struct problem_list *list, const struct state *state,
                           const struct service_record *service, struct worker_refusals refusals,
                           uint64_t now_ms)
@@ -63,14 +77,14 @@ void worker_problems_find(struct problem_list *list, const struct state *state,
         g_string_append_printf(near, "%" PRIu64 " of %" PRIu64 " %s (on_demand.%s)", uses[i].used,
                                uses[i].limit, uses[i].what, uses[i].field);
     }
-    bool is_saturated = service_is_saturated(state, service->name);
-    if (is_saturated)
-        g_string_append_printf(near, "%sall %u workers are in use (on_demand.max_running)",
-                               near->len > 0 ? ", and " : "", limits.max_running);
+    if (service_is_saturated(state, service->name)) {
+        report_saturation(list, state, service, near->str);
+        return;
+    }
     if (near->len == 0 && is_recent && refusals.is_write)
         g_string_append(near, "a state would have exceeded on_demand.max_state_bytes");
     if (near->len == 0) return;
-    if (is_recent || is_saturated)
+    if (is_recent)
         problem_raise(list, PROBLEM_WORKERS_REFUSED, service->name, "requests were refused: %s",
                       near->str);
     else problem_raise(list, PROBLEM_WORKER_LIMIT_NEAR, service->name, "%s", near->str);

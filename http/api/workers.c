@@ -14,6 +14,7 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/child/worker_queue.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/keys.h"
 
@@ -91,6 +92,16 @@ static bool needs_renewal(const struct request *request, const struct child_reco
            worker_needs_request(worker, shared_state_steady_ms(request->thread->plane->state));
 }
 
+/* The same for the worker of this name, which may also have to claim its place. */
+static bool is_renewal_due(const struct request *request, const struct state *state,
+                           const char *name)
+{
+    const struct child_record *worker = state_child(state, name);
+    if (worker == NULL || !worker->is_worker) return false;
+    uint64_t now_ms = shared_state_steady_ms(request->thread->plane->state);
+    return needs_renewal(request, worker) || worker_needs_claim(state, worker, now_ms);
+}
+
 /* Whether the PUT found the worker running, but it fell asleep before the lease reached it. The PUT
  * then wakes it, but only once, because a program may always exit immediately. */
 static bool has_unavailable_worker(const struct state *state, const struct waking *waking)
@@ -105,7 +116,7 @@ static void renew(struct request *request, void *data)
     struct waking *waking = data;
     const struct state *state = shared_state_read(request->thread->plane->state);
     waking->is_leased = false; /* the wait continues, and the lease may run out */
-    bool is_due = needs_renewal(request, state_child(state, waking->name));
+    bool is_due = is_renewal_due(request, state, waking->name);
     bool is_asleep = has_unavailable_worker(state, waking);
     shared_state_done(request->thread->plane->state);
     if (is_due || is_asleep) send_wake(waking, is_asleep);
@@ -242,8 +253,7 @@ static void submit(struct request *request, bool removes, write_done done)
     state_try(state, command, &tried);
     /* The dry run knows only the time of the last command. */
     g_autofree char *name = worker_name(worker.service, worker.key);
-    bool renews =
-        tried.fault.code == FAULT_NONE && needs_renewal(request, state_child(state, name));
+    bool renews = tried.fault.code == FAULT_NONE && is_renewal_due(request, state, name);
     request_read_unlock(request);
     if (tried.changed || renews || removes) request_write(request, command, done);
     else if (tried.fault.code != FAULT_NONE) response_refusal(request, &tried);

@@ -93,6 +93,12 @@ static void apply_cancellation(struct state *state, struct child_record *next,
             g_strconcat("it could not sleep, because its hand-off failed: ", failure, NULL);
         child_record_incident(state, next, text);
     }
+    /* Only a busy check gives a reason before the child is asked. */
+    if (response->kind == RESPONSE(UNUSED) && response->reason != NULL) {
+        g_autofree char *text = g_strconcat(
+            "it could not sleep, because its busy check cannot be run: ", response->reason, NULL);
+        child_record_incident(state, next, text);
+    }
     string_set(&next->rare->handoff_error, failure);
     if (answers_offer) {
         child_stop_enter(state, next, STOP_PHASE(DECLINED), child_stop(next)->cause);

@@ -44,17 +44,28 @@ static uint64_t demand_ms(const struct child_record *worker)
 }
 
 /* The additional third covers the requests that follow, which then need no write. */
+static uint64_t extension_ms(const struct child_record *worker)
+{
+    uint64_t duration_ms = demand_ms(worker);
+    return duration_ms + duration_ms / 3;
+}
+
 static void extend_demand(const struct state *state, struct child_record *next)
 {
-    uint64_t duration_ms = demand_ms(next);
-    uint64_t until_ms = state->steady_ms + duration_ms + duration_ms / 3;
+    uint64_t until_ms = state->steady_ms + extension_ms(next);
     next->rare->wanted_until_ms = MAX(next->rare->wanted_until_ms, until_ms);
+}
+
+uint64_t worker_awaited_until_ms(const struct child_record *worker)
+{
+    uint64_t until_ms = worker->rare->wanted_until_ms, extension = extension_ms(worker);
+    return until_ms - MIN(until_ms, extension);
 }
 
 void worker_await_start(const struct state *state, struct child_record *next)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    uint64_t until_ms = state->steady_ms + demand_ms(next);
+    uint64_t until_ms = state->steady_ms + extension_ms(next);
     if (next->spec->has_readiness) until_ms += (uint64_t)spec_ready_timeout_ms(spec);
     next->rare->wanted_until_ms = MAX(next->rare->wanted_until_ms, until_ms);
 }
@@ -181,6 +192,9 @@ void worker_track(const struct state *state, const struct child_record *old,
     if (old != NULL && !old->removing && old->generation != next->generation &&
         worker_is_failing(old, state->steady_ms) && !is_rescued(state, old))
         string_set(&next->rare->worker_failure, worker_failure_text(old));
+    /* The queue has a period of its own, which must not change worker_awaited_until_ms. */
+    if (old != NULL && old->rare->awaits_place != next->rare->awaits_place)
+        next->rare->wanted_until_ms = worker_awaited_until_ms(old) + extension_ms(next);
     if (child_is_asleep(next)) {
         next->rare->wanted_until_ms = 0;
         next->rare->woken_for_trial = false;

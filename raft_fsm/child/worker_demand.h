@@ -9,7 +9,8 @@
 
 #include "raft_fsm/store/worker_health.h"
 
-/* A request that waits for a worker must check worker_needs_request at least this often. */
+/* A request that waits for a worker must check worker_needs_request and worker_needs_claim at
+ * least this often. */
 #define WORKER_RENEWAL_MS 500
 
 /* Whether a request for this awake worker would change its record, and so has to be committed. That
@@ -20,6 +21,8 @@ void worker_record_request(struct state *state, struct child_record *next);
 /* Keeps the worker wanted for as long as its start may take. An operator's request needs this,
  * because it is not renewed while the operator waits. */
 void worker_await_start(const struct state *state, struct child_record *next);
+/* The time of the last request that was recorded, or the end of worker_await_start's period. */
+uint64_t worker_awaited_until_ms(const struct child_record *worker);
 /* If the last attempt of a pending worker failed, makes it wait for up to four seconds from
  * `failed_ms`, so that requests cannot restart it in a tight loop. */
 void worker_delay_retry(const struct state *state, struct child_record *next, uint64_t failed_ms);
@@ -40,7 +43,7 @@ bool worker_is_kept_by_rollout(const struct state *state, const struct child_rec
  * Invalidates `worker`. */
 void worker_retire(struct state *state, const struct child_record *worker);
 
-/* Whether a failing worker may be retired early, because its place is needed. */
+/* Whether a failing or unready worker may be retired early, because its place is needed. */
 bool worker_may_be_displaced(const struct state *state, const struct child_record *worker);
 /* Whether the worker is being stopped after a failure. */
 bool worker_has_given_way(const struct child_record *worker);

@@ -7,6 +7,12 @@
 
 /* The requests that wait for a worker need this long to learn of its failure. */
 #define FAILURE_SHOWN_MS 500
+/* While others wait for a place, the requests for an unready worker are recorded this often. */
+#define CLAIM_MS 1000
+/* They get this long to notice the queue. */
+#define CLAIM_NOTICE_MS 2000
+/* Nobody waits for a worker that has had no such request for this long. */
+#define ABANDONED_MS 3000
 
 /* ---------------------------------------------------------- failing workers */
 
@@ -34,11 +40,43 @@ static const struct child_record *find_failing(const struct state *state,
     return found;
 }
 
-static bool displace_failing(struct state *state, const struct key_table *table)
+/* ---------------------------------------------------------- unready workers */
+
+bool worker_needs_claim(const struct state *state, const struct child_record *worker,
+                        uint64_t now_ms)
 {
-    const struct child_record *failing = find_failing(state, table, state->steady_ms);
-    if (failing != NULL) worker_retire(state, failing);
-    return failing != NULL;
+    const char *service = worker->spec->service;
+    return service_first_requested(state, service) != NULL &&
+           g_tree_lookup_node(service_places(state, service)->unready, worker) != NULL &&
+           worker_awaited_until_ms(worker) + CLAIM_MS <= now_ms;
+}
+
+/* The unready worker that is to give way because nobody waits for it, or NULL. */
+static const struct child_record *find_abandoned(const struct state *state,
+                                                 const struct key_table *table, uint64_t now_ms)
+{
+    const struct child_record *first = worker_places_first(table->places.requested);
+    if (first == NULL || first->since_ms + CLAIM_NOTICE_MS > now_ms) return NULL;
+    EACH_TREE_KEY (const struct child_record, worker, table->places.unready)
+        if (worker_unwanted_at_ms(worker) != 0 && !worker_is_kept_by_rollout(state, worker) &&
+            worker_may_be_displaced(state, worker) &&
+            worker_awaited_until_ms(worker) + ABANDONED_MS <= now_ms)
+            return worker;
+    return NULL;
+}
+
+static const struct child_record *find_dispensable(const struct state *state,
+                                                   const struct key_table *table, uint64_t now_ms)
+{
+    const struct child_record *failing = find_failing(state, table, now_ms);
+    return failing != NULL ? failing : find_abandoned(state, table, now_ms);
+}
+
+static bool displace_one(struct state *state, const struct key_table *table)
+{
+    const struct child_record *worker = find_dispensable(state, table, state->steady_ms);
+    if (worker != NULL) worker_retire(state, worker);
+    return worker != NULL;
 }
 
 /* ----------------------------------------------------------------- arrivals */
@@ -85,7 +123,7 @@ bool worker_queue_must_wait(struct state *state, const char *service, enum wake_
 {
     const struct key_table *table = state_key_table(state, service);
     if (is_next_in_turn(state, table, cause)) return false;
-    if (table->places.holders >= table->max_running) displace_failing(state, table);
+    if (table->places.holders >= table->max_running) displace_one(state, table);
     return !is_next_in_turn(state, table, cause);
 }
 
@@ -151,13 +189,14 @@ bool worker_queue_is_due(const struct state *state, const char *service, uint64_
 {
     const struct key_table *table = state_key_table(state, service);
     if (has_stalled(state, table, now_ms)) return true;
-    return service_place_shortage(state, service) > 0 && find_failing(state, table, now_ms) != NULL;
+    return service_place_shortage(state, service) > 0 &&
+           find_dispensable(state, table, now_ms) != NULL;
 }
 
 bool worker_queue_run_timer(struct state *state, const char *service)
 {
     struct key_table *table = state_key_table(state, service);
-    if (service_place_shortage(state, service) > 0 && displace_failing(state, table)) return true;
+    if (service_place_shortage(state, service) > 0 && displace_one(state, table)) return true;
     if (!has_stalled(state, table, state->steady_ms)) return false;
     table->head->stalled_index = state->index;
     return true;

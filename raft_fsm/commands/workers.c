@@ -75,6 +75,7 @@ static bool check_wake(const struct state *state, const Brood__WorkerRequest *co
     result->changed = child == NULL || child_falls_asleep(child) ||
                       child->desired == BROOD__DESIRED__DESIRED_STOPPED ||
                       worker_needs_request(child, state->steady_ms) ||
+                      worker_needs_claim(state, child, state->steady_ms) ||
                       worker_parameters_differ(state, name, PARAMETERS_OF(command));
     return true;
 }

@@ -1,5 +1,8 @@
 #include "raft_fsm/store/worker_places.h"
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/parameters.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -39,6 +42,7 @@ void worker_places_init(struct worker_places *places)
     *places = (struct worker_places){.requested = g_tree_new(compare_arrivals),
                                      .alarms = g_tree_new(compare_arrivals),
                                      .failing = g_tree_new(compare_arrivals),
+                                     .unready = g_tree_new(compare_arrivals),
                                      .unplaced = g_tree_new(compare_arrivals),
                                      .with_alarm = g_tree_new(compare_alarms)};
 }
@@ -48,6 +52,7 @@ void worker_places_clear(struct worker_places *places)
     g_tree_unref(places->requested);
     g_tree_unref(places->alarms);
     g_tree_unref(places->failing);
+    g_tree_unref(places->unready);
     g_tree_unref(places->unplaced);
     g_tree_unref(places->with_alarm);
 }
@@ -91,6 +96,9 @@ void worker_places_count(struct worker_places *places, const struct child_record
     bool is_failing = worker_is_failing(worker, 0);
     if (is_failing) index_worker(places->failing, worker, one_more);
     else if (is_alarm && !child_serves(worker)) places->starting_alarms += step;
+    if (worker->state == BROOD__CHILD_STATE__STARTING ||
+        worker->state == BROOD__CHILD_STATE__BACKOFF)
+        index_worker(places->unready, worker, one_more);
     if (worker->no_node_fits && worker->spec->memory_bytes > 0)
         index_worker(places->unplaced, worker, one_more);
 }
@@ -170,27 +178,48 @@ const struct child_record *worker_places_first(GTree *index)
     return first != NULL ? g_tree_node_key(first) : NULL;
 }
 
-bool service_is_saturated(const struct state *state, const char *service)
+const struct child_record *service_first_requested(const struct state *state, const char *service)
 {
     const struct key_table *table = state_key_table(state, service);
-    const struct child_record *first =
-        table != NULL ? worker_places_first(table->places.requested) : NULL;
-    return first != NULL && first->rare->woken_index <= table->head->stalled_index;
+    return table != NULL ? worker_places_first(table->places.requested) : NULL;
+}
+
+bool service_is_saturated(const struct state *state, const char *service)
+{
+    const struct child_record *first = service_first_requested(state, service);
+    return first != NULL &&
+           first->rare->woken_index <= state_key_table(state, service)->head->stalled_index;
+}
+
+/* Only agents know the cause for each worker, so this names those that the spec allows. */
+static const char *explain_staying(const struct service_record *service)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    const Brood__OnDemand *policy = spec_on_demand(spec);
+    if (policy->idle_ms == 0) return "no worker gives way, because on_demand.idle is 0";
+    if (policy->busy != NULL && spec_hands_off(spec))
+        return "every worker is in use, is kept by its busy check or does not complete a hand-off";
+    if (policy->busy != NULL) return "every worker is in use or is kept by its busy check";
+    if (spec_hands_off(spec)) return "every worker is in use or does not complete a hand-off";
+    return "every worker is in use";
+}
+
+char *service_explain_saturation(const struct state *state, const char *service)
+{
+    const struct key_table *table = state_key_table(state, service);
+    const struct service_record *record = state_service(state, service);
+    if (table->places.holders < table->max_running && supervisor_room(state, service) == 0)
+        return g_strdup_printf("the supervisor '%s' has reached its limit on children, and %s",
+                               record->spec->supervisor, explain_staying(record));
+    return g_strdup_printf("the service '%s' has reached its on_demand.max_running of %u, and %s",
+                           service, table->max_running, explain_staying(record));
 }
 
 bool service_check_saturation(const struct state *state, const char *service, struct fault *fault)
 {
     if (!service_is_saturated(state, service)) return true;
-    const struct key_table *table = state_key_table(state, service);
-    if (table->places.holders < table->max_running && supervisor_room(state, service) == 0)
-        return fault_set(fault, FAULT_THROTTLED, "",
-                         "the supervisor '%s' has reached its limit on children, and every worker "
-                         "of the service '%s' is in use",
-                         state_service(state, service)->spec->supervisor, service);
-    return fault_set(fault, FAULT_THROTTLED, "",
-                     "the service '%s' has reached its on_demand.max_running of %u, and every "
-                     "worker is in use; raise the limit, or use fewer keys at once",
-                     service, table->max_running);
+    g_autofree char *cause = service_explain_saturation(state, service);
+    return fault_set(fault, FAULT_THROTTLED, "", "%s; " SATURATION_ADVICE, cause);
 }
 
 /* ------------------------------------------------------------------- alarms */

@@ -17,6 +17,7 @@
 struct worker_places {
     GTree *requested, *alarms; /* the two queues */
     GTree *failing;            /* holders that are failing, or were so when they were stored */
+    GTree *unready;            /* holders that are starting, or waiting to start again */
     GTree *unplaced;           /* holders with a memory limit, for which no node fits */
     GTree *with_alarm;         /* all that have an alarm, in the order of pending_alarm.at_ms */
     uint32_t holders;
@@ -34,6 +35,10 @@ uint32_t worker_places_waiting(const struct worker_places *places);
 /* The worker that was woken first in one of the trees, or NULL. */
 const struct child_record *worker_places_first(GTree *index);
 
+/* The worker that has waited longest for a place because of a request, or NULL. Accepts any name.
+ */
+const struct child_record *service_first_requested(const struct state *state, const char *service);
+
 /* Whether the worker is being stopped for good, and that cannot be cancelled. */
 bool worker_is_leaving(const struct child_record *worker);
 /* Whether the worker counts for max_running. One that is leaving or out of contact does not. */
@@ -46,7 +51,10 @@ bool service_has_free_place(const struct state *state, const char *service);
 uint32_t service_place_shortage(const struct state *state, const char *service);
 /* Whether requests wait for a place, and none has become free for WORKER_STALL_MS. */
 bool service_is_saturated(const struct state *state, const char *service);
-/* Returns false with FAULT_THROTTLED in that case. */
+/* Which limit a saturated service has reached, and why no worker gives way. For g_free. */
+char *service_explain_saturation(const struct state *state, const char *service);
+#define SATURATION_ADVICE "raise the limit, or use fewer keys at once"
+/* Returns false with FAULT_THROTTLED if the service is saturated. */
 bool service_check_saturation(const struct state *state, const char *service, struct fault *fault);
 
 struct pending_alarm {

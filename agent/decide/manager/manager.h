@@ -42,7 +42,7 @@ enum manager_event_kind {
     EVENT_LISTED, /* the warden's list is complete: what was not in it has ended */
     EVENT_HANDOFF_RESPONSE,   /* `response` to EFFECT_HANDOFF_REQUEST; `timed_out` */
     EVENT_SLEEP,              /* put this worker to sleep now, if it is unused */
-    EVENT_BUSY_RESULT,        /* `is_busy`, for EFFECT_BUSY_CHECK */
+    EVENT_BUSY_RESULT,        /* `is_busy` or `error_text`, for EFFECT_BUSY_CHECK */
     EVENT_CONFLICT,           /* another epoch has taken the place of (name, epoch) */
     EVENT_CONFLICT_RESPONSE,  /* `response` to EFFECT_CONFLICT_REQUEST */
     EVENT_CONFLICT_DELIVERED, /* the state `conflict_index` was sent to it */

@@ -33,6 +33,8 @@ struct stop_progress {
 /* Of a worker's process: see manager_sleep.c. */
 struct sleep_plan {
     bool is_wanted;           /* it is unused, and should be stopped */
+    bool is_evicted;          /* it is wanted because another worker needs its place */
+    bool has_broken_check;    /* its last busy check could not be run */
     uint64_t used_ms;         /* its last use was no earlier than this */
     uint64_t review_ms;       /* its use is not examined before then */
     uint64_t paused_until_ms; /* it has left a hand-off unanswered */

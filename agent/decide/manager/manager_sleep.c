@@ -103,6 +103,6 @@ bool manager_step_sleep(struct manager *manager, const struct manager_event *eve
     struct child *child = g_tree_lookup(manager->children, event->name);
     if (child == NULL || unused_since_ms(manager, child, manager->now_ms) == NO_DEADLINE)
         return manager_stale(error, event->name, "it cannot sleep now");
-    child->sleep.is_wanted = true;
+    child->sleep.is_wanted = child->sleep.is_evicted = true;
     return true;
 }

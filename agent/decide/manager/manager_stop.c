@@ -82,6 +82,7 @@ static void switch_request(const struct manager *manager, struct child *child, u
     enter(manager, child, STOP_NONE);
     child->stop.request = request;
     child->sleep.is_wanted = request == REQUEST_SLEEP;
+    if (!child->sleep.is_wanted) child->sleep.is_evicted = false;
     if (request == REQUEST_NONE && child_wants_up(child)) child->delay_began_ms = 0;
 }
 
@@ -300,14 +301,30 @@ static struct child *find_in_phase(struct manager *manager, const struct manager
     return matches ? child : NULL;
 }
 
+/* A mistake in the check must neither stop background work nor block the service. The worker
+ * therefore stays awake, but gives way to another once the failure has been reported. */
+static void handle_broken_check(struct manager *manager, struct child *child, const char *why)
+{
+    if (child->sleep.is_evicted && child->sleep.has_broken_check) {
+        enter(manager, child, STOP_DRAINING);
+        return;
+    }
+    Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
+    response.kind = RESPONSE(UNUSED);
+    response.reason = (char *)why;
+    cancel(manager, child, &response);
+}
+
 bool manager_step_busy_result(struct manager *manager, const struct manager_event *event,
                               GError **error)
 {
     struct child *child = find_in_phase(manager, event, STOP_CHECKING);
     if (child == NULL || child->live_incarnation != event->incarnation)
         return manager_stale(error, event->name, "unexpected result of a busy check");
-    if (event->is_busy) cancel(manager, child, NULL);
+    if (event->error_text != NULL) handle_broken_check(manager, child, event->error_text);
+    else if (event->is_busy) cancel(manager, child, NULL);
     else enter(manager, child, STOP_DRAINING);
+    child->sleep.has_broken_check = event->error_text != NULL;
     return true;
 }
 

@@ -8,6 +8,7 @@
 #include "raft_fsm/store/worker_places.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 #include <stdlib.h>
+#include <string.h>
 
 #define GIB (UINT64_C(1) << 30)
 #define WITH_PLACES(count)                                                                         \
@@ -267,6 +268,63 @@ START_TEST(an_alarm_keeps_its_date_while_its_worker_fails)
 }
 END_TEST
 
+static void start_on_n1(char key)
+{
+    DO(request(key));
+    DO(assign(state, name_of(key), "n1"));
+}
+
+START_TEST(an_unready_worker_gives_way_only_if_nobody_waits_for_it)
+{
+    deploy(web_with(1, WITH_PLACES(2)));
+    start_on_n1('a');
+    start_on_n1('b');
+    wait_ms(10000);
+    DO(request('x'));
+    DO(request('y'));
+    for (int i = 0; i < 3; i++) {
+        ck_assert_str_eq(waiting(), i < 2 ? "xy" : "y");
+        DO(request('a'));
+        wait_ms(1000);
+    }
+    ck_assert(worker_holds_place(worker('a')) && !worker_holds_place(worker('b')));
+    wait_ms(2000);
+    ck_assert(!worker_holds_place(worker('a')));
+}
+END_TEST
+
+START_TEST(a_short_idle_does_not_prolong_the_claim_of_a_worker_that_has_queued)
+{
+    deploy(web_with(1, "'count':'on_demand','on_demand':{'max_running':1,'idle_ms':9000}"));
+    run_on('a', "n1");
+    DO(request('b'));
+    complete(name_of('a'));
+    DO(assign(state, name_of('b'), "n1"));
+    DO(request('x'));
+    wait_ms(3000);
+    ck_assert_str_eq(waiting(), "");
+}
+END_TEST
+
+START_TEST(a_refusal_says_why_no_worker_gives_way)
+{
+    static const char *const cases[][2] = {
+        {"'on_demand':{'max_running':1,'idle_ms':0}", "because on_demand.idle is 0;"},
+        {"'on_demand':{'max_running':1,'busy':{'command':['/bin/true']}}", "its busy check;"},
+        {"'on_demand':{'max_running':1},'channel':true,'handoff_timeout_ms':1000", "a hand-off;"},
+        {"'on_demand':{'max_running':1}", "every worker is in use;"},
+    };
+    g_autofree char *fields = g_strconcat("'count':'on_demand',", cases[_i][0], NULL);
+    deploy(web_with(1, fields));
+    run_on('a', "n1");
+    DO(request('b'));
+    wait_ms(WORKER_STALL_MS);
+    struct fault fault;
+    ck_assert(!service_check_saturation(state, "web", &fault));
+    ck_assert_msg(strstr(fault.detail, cases[_i][1]) != NULL, "%s", fault.detail);
+}
+END_TEST
+
 static Brood__Command *put_sibling(const char *name)
 {
     Brood__Command *command = put_child(name, "/bin/true");
@@ -351,6 +409,26 @@ START_TEST(no_other_worker_gives_way_while_the_agent_confirms_a_slow_stop)
 }
 END_TEST
 
+#define MANY_KEYS "abcdefghijklmnopqrstuvw"
+
+START_TEST(more_workers_are_asked_at_once_while_none_gives_way)
+{
+    deploy(web_with(1, WITH_PLACES(23)));
+    for (const char *key = MANY_KEYS; *key != '\0'; key++)
+        run_on(*key, "n1");
+    DO(request('x'));
+    DO(request('y'));
+    ck_assert_str_eq(choose_among(MANY_KEYS, 0), "ab");
+    ck_assert_str_eq(choose_among(&MANY_KEYS[2], 1000), "cd");
+    ck_assert_str_eq(choose_among(&MANY_KEYS[4], 2000), "efghij");
+    complete(name_of('j'));
+    ck_assert_str_eq(choose_among(&MANY_KEYS[10], 2500), "k");
+    /* The time in which all workers are in use does not count. */
+    ck_assert_str_eq(choose_among("", 3000), "");
+    ck_assert_str_eq(choose_among(&MANY_KEYS[11], 5500), "l");
+}
+END_TEST
+
 START_TEST(a_lower_limit_makes_workers_give_way)
 {
     deploy(web_with(1, WITH_PLACES(2)));
@@ -429,6 +507,10 @@ int main(void)
     tcase_add_test(tests, workers_give_way_under_a_full_supervisor);
     tcase_add_test(tests, workers_that_are_out_of_contact_do_not_keep_others_from_giving_way);
     tcase_add_test(tests, no_other_worker_gives_way_while_the_agent_confirms_a_slow_stop);
+    tcase_add_test(tests, more_workers_are_asked_at_once_while_none_gives_way);
+    tcase_add_test(tests, an_unready_worker_gives_way_only_if_nobody_waits_for_it);
+    tcase_add_test(tests, a_short_idle_does_not_prolong_the_claim_of_a_worker_that_has_queued);
+    tcase_add_loop_test(tests, a_refusal_says_why_no_worker_gives_way, 0, 4);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

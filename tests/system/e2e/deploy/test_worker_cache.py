@@ -81,6 +81,42 @@ def test_a_worker_does_not_give_way_before_it_has_read_an_accepted_message(clust
     assert "accepted" in (top / "read").read_text()
 
 
+@pytest.mark.parametrize("verdict", ["exit 0", "sleep 60"])
+def test_an_unused_worker_gives_way_although_many_older_ones_are_busy(cluster, verdict):
+    check = ["/bin/sh", "-c", f"case $BROOD_KEY in busy*) {verdict};; *) exit 1;; esac"]
+    deploy_workers(cluster, on_demand={"max_running": 12, "busy": {"command": check}})
+    busy = [f"busy{number}" for number in range(8)]
+    for key in [*busy, *"abcd", "new"]:
+        call(cluster, key)
+    assert "".join(busy) in awake_keys(cluster)
+
+
+def test_a_busy_check_that_cannot_run_is_reported_and_prevents_only_idle_sleep(cluster):
+    limits = {"max_running": 1, "idle_ms": 200, "busy": {"command": ["/no/such/check"]}}
+    deploy_workers(cluster, on_demand=limits)
+    call(cluster, "a")
+    wait_until("status reports it", lambda: "child_incident" in cluster.problems())
+    assert "busy check" in cluster.problems()["child_incident"]
+    assert awake_keys(cluster) == "a"
+    call(cluster, "b")
+    expect_awake(cluster, "b")
+
+
+def test_a_slow_start_keeps_its_place_only_while_a_request_waits_for_it(cluster):
+    ready = {"type": "exec", "command": ["/bin/sh", "-c", 'test "$BROOD_KEY" = b -o -e "$V"']}
+    release = deploy_workers(cluster, ready=ready, on_demand={"max_running": 2})
+    with ThreadPoolExecutor() as pool:
+        slow = pool.submit(call, cluster, "slow")
+        try:
+            wait_until("it is starting", lambda: cluster.children("service=room"))
+            assert cluster.run("call", "room/left", "1", "-t", "1s").returncode != 0
+            call(cluster, "b")
+        finally:
+            release.touch()
+        assert slow.result() == "done"
+    expect_awake(cluster, "bslow")
+
+
 def test_a_burst_of_short_calls_beyond_the_limit_waits_and_succeeds(cluster):
     counters = Counters(cluster, 40, idle_ms=300_000, max_running=2)
     counters.release("v0")
