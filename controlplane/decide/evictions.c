@@ -1,5 +1,6 @@
 #include "controlplane/decide/evictions.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/worker_places.h"
@@ -8,6 +9,7 @@
 /* Nodes list more workers than are needed, because they do not know which ones a rollout keeps. */
 #define SPARE_CANDIDATES 16
 #define REPEAT_MS 10        /* between two requests for the stop of one worker */
+#define EXTRA_MAX 64        /* the workers of one service that are asked beyond the need */
 #define UNPLACED_AT_ONCE 64 /* the workers of one service for which a round frees memory */
 
 struct candidate {
@@ -26,6 +28,7 @@ struct request {
 struct search {
     uint64_t woken_index; /* of the worker that it has requested */
     uint64_t began_ms;
+    uint32_t refusals;
 };
 
 struct evictions {
@@ -101,7 +104,10 @@ void evictions_record_consent(struct evictions *evictions, const char *name)
 
 void evictions_record_refusal(struct evictions *evictions, const char *name)
 {
-    g_hash_table_remove(evictions->asked, name);
+    if (!g_hash_table_remove(evictions->asked, name)) return;
+    g_autofree char *service = worker_name_service(name);
+    struct search *search = g_hash_table_lookup(evictions->searches, service);
+    if (search != NULL) search->refusals += 1;
 }
 
 static uint32_t count_asked(const struct evictions *evictions, const struct state *state,
@@ -137,21 +143,23 @@ static void update_search(struct evictions *evictions, const struct state *state
     if (first == NULL || count_asked(evictions, state, service) == 0) {
         g_hash_table_remove(evictions->searches, service);
     } else if (!g_hash_table_contains(evictions->searches, service)) {
-        struct search search = {first->rare->woken_index, now_ms};
+        struct search search = {first->rare->woken_index, .began_ms = now_ms};
         g_hash_table_insert(evictions->searches, g_strdup(service),
                             g_memdup2(&search, sizeof search));
     }
 }
 
 /* How many workers are asked beyond the need. One after another, many that decline or hang would
- * use up WORKER_STALL_MS. The number grows late, because all of them may consent. */
+ * use up WORKER_STALL_MS. With time alone the number grows late, because a slow worker may still
+ * consent, and so may all the others. */
 static uint32_t count_extra(const struct evictions *evictions, const char *service, uint64_t now_ms)
 {
-    static const uint32_t steps[] = {0, 0, 0, 1, 4, 16, 64, 64};
+    static const uint32_t steps[] = {0, 0, 0, 1, 4, 16, EXTRA_MAX, EXTRA_MAX};
     const struct search *search = g_hash_table_lookup(evictions->searches, service);
     if (search == NULL) return 0;
     uint64_t elapsed_ms = (now_ms - search->began_ms) % WORKER_STALL_MS;
-    return steps[elapsed_ms * G_N_ELEMENTS(steps) / WORKER_STALL_MS];
+    uint32_t for_time = steps[elapsed_ms * G_N_ELEMENTS(steps) / WORKER_STALL_MS];
+    return MAX(for_time, MIN(search->refusals / 2, EXTRA_MAX));
 }
 
 /* How many more workers of the service have to be asked. */

@@ -84,22 +84,15 @@ static void send_wake(struct waking *waking, bool is_asleep)
     wake_retry_record_sent(&waking->retry, is_asleep, now_ms);
 }
 
-/* Whether `worker`, which may be NULL, is awake and has to be requested again. */
-static bool needs_renewal(const struct request *request, const struct child_record *worker)
-{
-    return worker != NULL && worker->is_worker &&
-           worker->desired == BROOD__DESIRED__DESIRED_RUNNING &&
-           worker_needs_request(worker, shared_state_steady_ms(request->thread->plane->state));
-}
-
-/* The same for the worker of this name, which may also have to claim its place. */
-static bool is_renewal_due(const struct request *request, const struct state *state,
-                           const char *name)
+/* Whether the worker of this name is awake and has to be requested again. */
+static bool needs_renewal(const struct request *request, const struct state *state,
+                          const char *name)
 {
     const struct child_record *worker = state_child(state, name);
-    if (worker == NULL || !worker->is_worker) return false;
     uint64_t now_ms = shared_state_steady_ms(request->thread->plane->state);
-    return needs_renewal(request, worker) || worker_needs_claim(state, worker, now_ms);
+    return worker != NULL && worker->is_worker &&
+           worker->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           (worker_needs_request(worker, now_ms) || worker_needs_claim(state, worker, now_ms));
 }
 
 /* Whether the PUT found the worker running, but it fell asleep before the lease reached it. The PUT
@@ -116,7 +109,7 @@ static void renew(struct request *request, void *data)
     struct waking *waking = data;
     const struct state *state = shared_state_read(request->thread->plane->state);
     waking->is_leased = false; /* the wait continues, and the lease may run out */
-    bool is_due = is_renewal_due(request, state, waking->name);
+    bool is_due = needs_renewal(request, state, waking->name);
     bool is_asleep = has_unavailable_worker(state, waking);
     shared_state_done(request->thread->plane->state);
     if (is_due || is_asleep) send_wake(waking, is_asleep);
@@ -253,7 +246,7 @@ static void submit(struct request *request, bool removes, write_done done)
     state_try(state, command, &tried);
     /* The dry run knows only the time of the last command. */
     g_autofree char *name = worker_name(worker.service, worker.key);
-    bool renews = tried.fault.code == FAULT_NONE && is_renewal_due(request, state, name);
+    bool renews = tried.fault.code == FAULT_NONE && needs_renewal(request, state, name);
     request_read_unlock(request);
     if (tried.changed || renews || removes) request_write(request, command, done);
     else if (tried.fault.code != FAULT_NONE) response_refusal(request, &tried);
@@ -299,7 +292,12 @@ static bool wake(struct request *request, const struct child_record *child, void
                  struct fault *fault)
 {
     struct waking *waking = data;
-    if (child != NULL && !needs_renewal(request, child)) return true;
+    if (child != NULL) {
+        const struct state *state = shared_state_read(request->thread->plane->state);
+        bool is_due = needs_renewal(request, state, waking->name);
+        shared_state_done(request->thread->plane->state);
+        if (!is_due) return true;
+    }
     if (waking->refusal.code != FAULT_NONE) {
         *fault = waking->refusal;
         return false;

@@ -429,6 +429,22 @@ START_TEST(more_workers_are_asked_at_once_while_none_gives_way)
 }
 END_TEST
 
+START_TEST(more_workers_are_asked_at_once_after_several_have_declined)
+{
+    deploy(web_with(1, WITH_PLACES(7)));
+    const char *keys = "abcdefg";
+    for (const char *key = keys; *key != '\0'; key++)
+        run_on(*key, "n1");
+    DO(request('x'));
+    static const char *const rounds[] = {"a", "b", "cd", "efg"};
+    for (size_t i = 0; i < G_N_ELEMENTS(rounds); i++) {
+        ck_assert_str_eq(choose_among(keys, i), rounds[i]);
+        for (size_t j = 0; j < strlen(rounds[i]); j++)
+            evictions_record_refusal(evictions, name_of(*keys++));
+    }
+}
+END_TEST
+
 START_TEST(a_lower_limit_makes_workers_give_way)
 {
     deploy(web_with(1, WITH_PLACES(2)));
@@ -511,6 +527,7 @@ int main(void)
     tcase_add_test(tests, an_unready_worker_gives_way_only_if_nobody_waits_for_it);
     tcase_add_test(tests, a_short_idle_does_not_prolong_the_claim_of_a_worker_that_has_queued);
     tcase_add_loop_test(tests, a_refusal_says_why_no_worker_gives_way, 0, 4);
+    tcase_add_test(tests, more_workers_are_asked_at_once_after_several_have_declined);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -121,6 +121,7 @@ RULES = {
     "worker_places.requested": TREE_INDEX,
     "worker_places.unplaced": TREE_INDEX,
     "worker_places.with_alarm": TREE_INDEX,
+    "worker_places.unready": TREE_INDEX,
     "spec.packed": "BYTES($, it->size);",
     "state.child_events": each(
         "EACH_TREE_VALUE (const GPtrArray, kept, $) EACH_POINTER (const void, item, kept)", "event"

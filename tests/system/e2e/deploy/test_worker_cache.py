@@ -103,7 +103,7 @@ def test_a_busy_check_that_cannot_run_is_reported_and_prevents_only_idle_sleep(c
 
 
 def test_a_slow_start_keeps_its_place_only_while_a_request_waits_for_it(cluster):
-    ready = {"type": "exec", "command": ["/bin/sh", "-c", 'test "$BROOD_KEY" = b -o -e "$V"']}
+    ready = {"type": "command", "command": ["/bin/sh", "-c", 'test "$BROOD_KEY" = b -o -e "$V"']}
     release = deploy_workers(cluster, ready=ready, on_demand={"max_running": 2})
     with ThreadPoolExecutor() as pool:
         slow = pool.submit(call, cluster, "slow")

@@ -303,6 +303,17 @@ START_TEST(a_busy_worker_counts_as_used)
 }
 END_TEST
 
+START_TEST(a_worker_whose_busy_check_cannot_run_sleeps_only_to_give_way)
+{
+    struct manager_event failure = {
+        .kind = EVENT_BUSY_RESULT, .name = "web", .epoch = 1, .incarnation = 1, .error_text = "no"};
+    running(WORKER " busy=web");
+    at(s, 10), evicted(), step(s, &failure), expect(s, "check web; report web running declined");
+    at(s, 1010), timer(s), step(s, &failure), expect(s, "check web; report web running declined");
+    at(s, 1020), evicted(), step(s, &failure), expect(s, "check web; " SIGNALLED);
+}
+END_TEST
+
 START_TEST(sleep_does_not_wait_for_a_busy_check_that_has_been_removed)
 {
     running(WORKER " busy=web");
@@ -454,6 +465,7 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_worker_does_not_sleep_in_an_outage_or_while_it_is_watched);
     tcase_add_test(tests, a_worker_that_refuses_to_sleep_is_asked_again_later);
     tcase_add_test(tests, a_busy_worker_counts_as_used);
+    tcase_add_test(tests, a_worker_whose_busy_check_cannot_run_sleeps_only_to_give_way);
     tcase_add_test(tests, sleep_does_not_wait_for_a_busy_check_that_has_been_removed);
     tcase_add_loop_test(tests, an_outage_cancels_a_sleep_that_has_begun, 0, 2);
     tcase_add_test(tests, a_worker_serves_again_if_no_leader_commits_its_state);
