@@ -116,10 +116,11 @@ def isolate_mounts():
 
 
 def process_alive(pid):
-    """A zombie does not count as alive."""
+    """A zombie does not count as alive, once its other threads have ended and closed its files."""
     try:
         with open(f"/proc/{pid}/stat", encoding="latin-1") as file:
-            return file.read().rpartition(")")[2].split()[0] not in "ZX"
+            state, *fields = file.read().rpartition(")")[2].split()
+            return state not in "ZX" or int(fields[16]) > 1
     except OSError:
         return False
 

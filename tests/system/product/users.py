@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import http.client
 import itertools
+import pathlib
 import random
 import re
 import threading
@@ -223,7 +224,15 @@ class Users:
         return (process := self.process(target)) and process.node
 
     def is_awake(self, target):
-        return (process := self.process(target)) and process_alive(process.pid)
+        """A key may sleep for so long that its last pid is used again."""
+        process = self.process(target)
+        if not (process and process_alive(process.pid)):
+            return False
+        try:
+            variables = pathlib.Path(f"/proc/{process.pid}/environ").read_bytes().split(b"\0")
+        except OSError:
+            return False
+        return f"BROOD_NAME={target.service}/{target.key}".encode() in variables
 
     def excuse(self, model, target):
         return model.excuse(target, self.home(target))

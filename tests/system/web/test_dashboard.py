@@ -223,7 +223,7 @@ def test_an_on_demand_service_is_one_line_that_leads_to_its_workers(view):
     view.go("#/children")
     view.api.ask("PUT", path, {"count": "on_demand", "command": ["/bin/sleep", "1000"]})
     awake, asleep = (view.api.ask("PUT", f"{path}/workers/{key}")["name"] for key in "ab")
-    view.api.ask("POST", f"/v1/children/{asleep}/stop")
+    view.api.ask("POST", f"/v1/children/{asleep.replace('/', '%2F')}/stop")
     view.wait_text(card, "1 asleep")
     view.click(f"{card} > a")
     view.wait_text(".replicas", awake)
