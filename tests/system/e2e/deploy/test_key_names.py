@@ -10,6 +10,7 @@ import pytest
 from tests.lib.cluster import child_path
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
+from tests.system.e2e.agents.test_reload import expect_new_session
 from tests.system.e2e.children.test_data import brood
 
 SERVICE = "s" * 46  # the longest name
@@ -57,7 +58,7 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster):
     assert len(homes) == len(KEYS) and len({home.parent for home in homes}) == 1
     assert {each["name"] for each in cluster.children()} == set(names.values())
 
-    cluster.kill("agent-n1")
+    expect_new_session(cluster, lambda: cluster.kill("agent-n1"))
     for key, name in names.items():
         assert call(cluster, key) == first[key], "it has outlived its agent"
         assert first[key]["BROOD_NAME"] == name and first[key]["starts"] == 1
