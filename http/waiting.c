@@ -262,6 +262,8 @@ static void respond(struct request *request, const struct state *state, struct w
     struct awaited awaited = render_awaited(request, state, wait);
     request_read_unlock(request);
     if (!outcome_is_reached(verdict->outcome)) respond_failure(request, verdict, awaited);
+    else if (wait->renewal.action != NULL)
+        response_action(request, MHD_HTTP_ACCEPTED, wait->renewal.action);
     else respond_success(request, wait, wait->body != NULL ? wait->body : awaited.json, NULL);
     g_free(awaited.json);
 }

@@ -37,6 +37,7 @@ struct wait_renewal {
                               void *data);
     void *data;
     void (*free_data)(void *data);
+    const char *action;  /* static; if not NULL, a success is a 202 with this action */
     bool has_parameters; /* the request gave new ones, so it is judged like a start */
 };
 /* The same as wait_for_name for a worker that has been requested, except that its failure is a 503.

@@ -164,7 +164,7 @@ static void free_lease(struct agent_message *lease, const struct link_frame *res
     g_free(lease);
 }
 
-/* For ?async, which returns no address and so needs no acknowledgement. */
+/* For the proxy and for calls, which repeat their request until they reach the worker. */
 static void send_lease_and_forget(struct request *request, const char *name)
 {
     const struct state *state = request_read_lock(request);
@@ -186,11 +186,30 @@ static void name_worker(struct request *request)
     request_set_name(request, name);
 }
 
-/* Responds without waiting for the worker. */
+static bool is_served(struct request *request, const char *name)
+{
+    bool serves = child_serves(state_child(request_read_lock(request), name));
+    request_read_unlock(request);
+    return serves;
+}
+
+/* Responds without waiting for a start. The agent of a worker that seems to run may already be
+ * putting it to sleep, so a client that asks only once needs the agent's confirmation. */
 static void async_put_done(struct request *request, struct apply_result *result)
 {
+    g_autofree char *name = worker_name(request->arguments[0], request->arguments[1]);
+    bool is_visitor = false;
+    if (!request_flag(request, "visitor", &is_visitor)) return;
+    if (!request->dry_run && !is_visitor && is_served(request, name)) {
+        struct waking *waking = waking_new(request, request->arguments[0], request->arguments[1]);
+        name_worker(request);
+        wait_for_worker(request,
+                        &(struct wait_renewal){renew, find_delay, waking, waking_free,
+                                               .action = result->changed ? "update" : "none"});
+        return;
+    }
     name_worker(request);
-    if (!request->dry_run) send_lease_and_forget(request, request->arguments[0]);
+    if (!request->dry_run) send_lease_and_forget(request, name);
     response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
 }
 
@@ -210,7 +229,8 @@ static void put_done(struct request *request, struct apply_result *result)
 {
     struct waking *waking = waking_new(request, request->arguments[0], request->arguments[1]);
     struct wait_renewal renewal = {renew, find_delay, waking, waking_free,
-                                   has_new_parameters(request, result, waking->name)};
+                                   .has_parameters =
+                                       has_new_parameters(request, result, waking->name)};
     name_worker(request);
     wait_for_worker(request, &renewal);
 }

@@ -1,5 +1,6 @@
 """What a wake-up costs, and how it ends if it is slow or cannot succeed."""
 
+import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -85,3 +86,16 @@ def test_a_key_on_a_drained_node_is_refused_until_the_node_is_back(cluster):
     wait_until("the proxy sees the start", lambda: visit(cluster, site, "a") == refusal)
     cluster.api("POST", "/v1/nodes/n1/uncordon")
     assert visit(cluster, site, "a")[0] == 200
+
+
+def test_an_asynchronous_request_for_a_running_worker_needs_its_agent(cluster):
+    """Only the agent knows whether the worker has just begun to fall asleep."""
+    deploy(cluster)
+    cluster.api("PUT", path("a"))
+    assert cluster.api("PUT", path("a") + "?async", status=202)["action"] == "none"
+    cluster.kill("agent-n1", signal.SIGSTOP)
+    try:
+        unconfirmed = cluster.request("PUT", path("a") + "?async&timeout_ms=200")
+    finally:
+        cluster.kill("agent-n1", signal.SIGCONT)
+    assert unconfirmed.status >= 400, unconfirmed
