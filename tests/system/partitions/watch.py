@@ -8,8 +8,9 @@ import re
 import threading
 import time
 
-
-START = re.compile(r"(?:fenced@)?(.+)\.\d+\.\d+$")  # a start's cgroup: name, epoch, incarnation
+# A start's cgroup: name, epoch, incarnation. No start has epoch 0, which each warden uses for a
+# moment to test its cgroups.
+START = re.compile(r"(?:fenced@)?(.+)\.[1-9]\d*\.\d+$")
 Start = collections.namedtuple("Start", "ns fence pid node")
 
 
