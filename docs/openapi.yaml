@@ -735,8 +735,8 @@ paths:
           schema: {"type": "string"}
         - name: state
           in: query
-          description: "Only children in this state"
-          schema: {"$ref": "#/components/schemas/ChildState"}
+          description: "Only children in this state. `asleep` needs `service`."
+          schema: {"type": "string", "enum": ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown", "scheduled", "asleep"]}
         - name: prefix
           in: query
           description: "Only children whose name has this prefix"
@@ -5899,7 +5899,7 @@ components:
       description: "A summary of the spec, or the whole spec if the request has `specs`."
       required: ["name", "supervisor", "restart"]
       properties:
-        name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
+        name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
         supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
         description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
@@ -6916,8 +6916,8 @@ components:
       required: ["url", "sha256", "blob", "text", "unpack", "to"]
       properties:
         url: {"type": "string", "nullable": true, "description": "An `http` or `https` URL without a password."}
-        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The checksum, required with `url`."}
-        blob: {"type": "string", "pattern": "^([0-9a-f]{64}|[$][{]BROOD_PARAM_[A-Z0-9_]+[}])$", "nullable": true, "description": "The checksum of an uploaded file, or `${BROOD_PARAM_<NAME>}`."}
+        sha256: {"type": "string", "nullable": true, "description": "The checksum, required with `url`."}
+        blob: {"type": "string", "nullable": true, "description": "The checksum of an uploaded file, or `${BROOD_PARAM_<NAME>}`."}
         text: {"type": "string", "maxLength": 65536, "nullable": true, "description": "The file's content. Requires `to`."}
         unpack: {"type": "boolean", "description": "Unpacks a zip or tar archive (plain, gzip, xz or zstd)."}
         to: {"type": "string", "nullable": true, "description": "The relative path to write or unpack to. A file's default is the URL's last part."}
@@ -6946,7 +6946,7 @@ components:
       description: "How to run a child. `name` is required, unless it is in the path."
       required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "dynamic_user", "dynamic_user_of", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
-        name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
+        name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
         supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
         description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
@@ -7166,7 +7166,7 @@ components:
       required: ["right", "scope", "users"]
       properties:
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`."}
-        scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
+        scope: {"type": "string"}
         users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `root` allows any spec."}
     StoredSandbox:
       type: "object"

@@ -180,6 +180,9 @@ class Components:
             schema["nullable"] = True
             if "enum" in schema:
                 schema["enum"] = [*schema["enum"], None]
+        if self.is_stored(field.parent, form):
+            # A pattern restricts requests. The server also makes names of its own: SERVICE/KEY.
+            schema.pop("pattern", None)
         return schema | present(
             {
                 "readOnly": field.options.read_only,

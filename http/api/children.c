@@ -87,6 +87,12 @@ bool children_parse_state(struct request *request, int *state)
         "query parameter 'state' must be a child state such as 'running', not '%s'", name);
 }
 
+/* "asleep" is how clients show a worker that is stopped until its next request. */
+static bool asks_for_sleepers(struct request *request)
+{
+    return g_strcmp0(request_parameter(request, "state"), "asleep") == 0;
+}
+
 bool children_interest(struct request *request, struct waiter_interest *interest)
 {
     *interest = (struct waiter_interest){
@@ -97,7 +103,9 @@ bool children_interest(struct request *request, struct waiter_interest *interest
         .node = request_parameter(request, "node"),
         .group = request_parameter(request, "group"),
     };
-    return children_parse_state(request, &interest->state);
+    if (!asks_for_sleepers(request)) return children_parse_state(request, &interest->state);
+    interest->state = BROOD__CHILD_STATE__STOPPED;
+    return true;
 }
 
 /* An empty list for a misspelt supervisor would pass any check that all children are running. */
@@ -146,7 +154,7 @@ static GPtrArray *read_batch(const struct state *state, const struct request *re
 struct listing {
     struct list list;
     struct waiter_interest filter;
-    bool failed_run, with_sleepers, with_specs;
+    bool failed_run, with_sleepers, only_sleepers, with_specs;
     GArray *found;  /* struct child_view: the matches in the last batch */
     guint rendered; /* of these */
     bool is_last_batch;
@@ -179,6 +187,7 @@ static void find_next_batch(struct request *request, struct listing *listing)
         }
         if (passes_filter(filter, child) && selection_has_child(request->about, child) &&
             (!listing->failed_run || child->rare->failed_run != 0) &&
+            (!listing->only_sleepers || child_is_asleep(child)) &&
             access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) {
             struct child_view view = child_view_acquire_listed(state, child);
             g_array_append_val(listing->found, view);
@@ -237,6 +246,13 @@ void children_list(struct request *request)
     if (!list_open(&listing->list, request)) return;
     listing->with_sleepers =
         selects_all_sleepers(filter) && request->about == NULL && !listing->failed_run;
+    listing->only_sleepers = asks_for_sleepers(request);
+    if (listing->only_sleepers && !listing->with_sleepers) {
+        response_problem(request, FAULT_INVALID, "/state",
+                         "the state 'asleep' needs the name of an on-demand service in 'service', "
+                         "and can be combined only with 'prefix'");
+        return;
+    }
     if (request->about != NULL && request->about->kind == SELECTS(SERVICE) &&
         filter->service == NULL)
         filter->service = request->about->name; /* uses the index */

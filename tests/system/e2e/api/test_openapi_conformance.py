@@ -131,6 +131,8 @@ def exercise(api, operation_id, status, body=None, **given):
             values = [api(operation.id, 200, limit=1).json["next_cursor"]]
         for value in [] if name in dry_run or name in operation.usual else values:
             extra = {"index": {"wait_ms": 0}, "wait": {"timeout_ms": 0}}.get(name, {})
+            if (name, value) == ("state", "asleep"):
+                extra = {"service": "room"}
             api(
                 operation.id,
                 307 if name == "redirect" else SUCCESS,

@@ -142,6 +142,10 @@ def test_pages_list_each_key_once_and_wake_none(cluster):
         f"room/{key}" for key in listed if key.startswith("k20")
     ]
     assert [cluster.api("GET", path(key))["asleep"] for key in ("k7", "k8")] == [False, True]
+    assert output(cluster, "ps room --state asleep -o name").split() == [
+        f"room/{key}" for key in listed if key != "k7"
+    ]
+    assert "'service'" in cluster.api("GET", "/v1/children?state=asleep", status=400)["detail"]
     cluster.api("GET", path("unknown"), status=404)
     assert cluster.api("GET", "/v1/services/room")["sleeping"] == 209
 
