@@ -8,6 +8,7 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
+#include <inttypes.h>
 #include <string.h>
 
 void rollback_clear(struct rollback *rollback)
@@ -45,10 +46,16 @@ bool removal_has_states(const struct state *state, const char *workload, uint64_
     return kept != NULL && name_set_count(kept->keys) > 0;
 }
 
-/* The rollout that has removed the workload's states after `goal`, or 0. If anything but a rollback
- * has created the name again, that is another workload, and the two never share their states. */
-static uint64_t find_removal(const struct state *state, const struct application *application,
-                             const struct release_entry *goal, bool exists)
+struct removal {
+    uint64_t rollout; /* that has removed the workload's states; 0: none */
+    /* Something other than a rollback has created the name again. That is another workload, and the
+     * two never share their states. */
+    bool is_name_reused;
+};
+
+/* What has happened to the workload's states after `goal`. */
+static struct removal find_removal(const struct state *state, const struct application *application,
+                                   const struct release_entry *goal)
 {
     uint64_t found = 0;
     bool is_removed = false;
@@ -58,11 +65,11 @@ static uint64_t find_removal(const struct state *state, const struct application
         if (entry->release <= goal->release || entry->undone_by != 0) continue;
         const Brood__ReleaseRecord *release = application_release(application, entry->release);
         bool is_rollback = release != NULL && release->kind == RELEASE_KIND(ROLLBACK);
-        if (is_removed && entry->spec != NULL && !is_rollback) return exists ? 0 : found;
+        if (is_removed && entry->spec != NULL && !is_rollback) return (struct removal){found, true};
         is_removed = entry->spec == NULL;
         if (is_removed && !removal_has_states(state, goal->name, found)) found = entry->rollout;
     }
-    return found;
+    return (struct removal){found, false};
 }
 
 /* Whether the workload and all of its children have the change's target, and will keep it. */
@@ -112,7 +119,8 @@ static struct change change_towards(const struct state *state, const struct roll
         /* The present policy knows best how many replicas can be spared. */
         if (!exists && goal->rule != NULL) change.update = goal->rule->update;
         change.count = choose_count(part, goal, change.count_before);
-        change.restores = find_removal(state, part->application, goal, exists);
+        struct removal removal = find_removal(state, part->application, goal);
+        change.restores = exists && removal.is_name_reused ? 0 : removal.rollout;
     }
     change.was_stopped = exists ? now.stopped : latest->was_stopped || change_is_job(&change);
     change.returns_to = part->to != NULL ? part->to->number : 0;
@@ -178,6 +186,24 @@ static bool check_target(const struct state *state, const struct change *change,
     if (change->target->blobs == NULL) return true;
     message_autofree Brood__ChildSpec *spec = spec_unpack(change->target);
     return check_blobs_exist(state, spec, "", fault);
+}
+
+/* The new workload would keep its own states, and the removed ones would expire unnoticed. */
+static bool check_states_can_return(const struct state *state, const struct rollback_part *part,
+                                    const struct change *change, const struct release_entry *goal,
+                                    struct fault *fault)
+{
+    if (change->before == NULL || change->target == NULL) return true;
+    struct removal removal = find_removal(state, part->application, goal);
+    if (!removal.is_name_reused || !removal_has_states(state, change->name, removal.rollout))
+        return true;
+    fault_set(fault, FAULT_CONFLICT, "",
+              "'%s' has been created again, so its removed states cannot be restored",
+              change->name);
+    g_autofree char *how = part->to != NULL
+                               ? g_strdup_printf("to release %" PRIu64, part->to->number)
+                               : g_strdup("again");
+    return fault_advise(fault, ADVICE_ROLL_BACK_AFTER_REMOVAL, change->name, how);
 }
 
 /* Whether the change would run or remove a one-off job. */
@@ -256,6 +282,7 @@ static bool add_workload(const struct state *state, struct rollback *rollback,
         return fault_set(fault, FAULT_CONFLICT, "",
                          "cannot restore '%s': another workload has taken its name", name);
     if (!check_target(state, &change, fault)) return false;
+    if (!check_states_can_return(state, part, &change, goal, fault)) return false;
     struct change *added = rollout_add_change(rollback->draft, &change);
     change_set_policy_before(state, added);
     /* `initial_state` applied to the workload's first creation. */

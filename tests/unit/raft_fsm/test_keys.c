@@ -399,11 +399,17 @@ END_TEST
 START_TEST(a_removal_is_not_undone_while_another_workload_has_the_name)
 {
     const char *name = create_with_state(_i, "7");
+    uint64_t release = application_newest(state_application(state, "shop"))->number;
     deploy(WEB("'remove'"));
     uint64_t removal = current;
     create_with_state(_i, "8");
     REFUSED(rollout_request(removal, REQUEST(ROLLBACK)), CONFLICT);
+    REFUSED(rollback_request("shop", release), CONFLICT);
     ck_assert_str_eq(state_of(name), "8");
+
+    deploy(WEB("'remove'")); /* as the refusal advises */
+    deploy(rollback_request("shop", release));
+    ck_assert_str_eq(state_of(name), "7");
 }
 END_TEST
 

@@ -33,6 +33,21 @@ def test_one_rollback_restores_a_removed_application_with_its_states(cluster):
         assert cluster.api("GET", state) == {"visits": 7}
 
 
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_a_rollback_that_cannot_return_removed_states_is_refused_with_advice(cluster):
+    room = web(1, "on_demand", name="room", channel=True)
+    state = "/v1/services/room/workers/lobby/state"
+    apply(cluster, DONE, room)
+    cluster.api("PUT", state, {"visits": 7})
+    check(cluster, DONE, "rm", "room")
+    apply(cluster, DONE, room)
+    advice = "'brood rm room', and then roll back to release 1"
+    says(cluster, CONFLICT, advice, "rollback", "shop", "--to", "1")
+    check(cluster, DONE, "rm", "room")
+    check(cluster, DONE, "rollback", "shop", "--to", "1")
+    assert cluster.api("GET", state) == {"visits": 7}
+
+
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_command_that_would_abort_a_release_says_so_first(cluster):
     apply(cluster, DONE, *shop(1))
