@@ -43,7 +43,10 @@ static int32_t choose_count(const struct rollback_part *part, const struct relea
 bool removal_has_states(const struct state *state, const char *workload, uint64_t rollout)
 {
     const struct key_table *kept = rollout != 0 ? removed_states(state, workload, rollout) : NULL;
-    return kept != NULL && name_set_count(kept->keys) > 0;
+    if (kept == NULL) return false;
+    /* A key may have files or parameters. Any other record may be for a hand-off without a state.
+     */
+    return kept->head->on_demand ? name_set_count(kept->keys) > 0 : kept->with_state > 0;
 }
 
 struct removal {

@@ -34,6 +34,7 @@ struct key_table {
     GTree *by_home;       /* a name_set for each node and agent id to which keys are bound */
     GHashTable *blobs;    /* see blobs_count_parameters */
     uint64_t state_bytes; /* of the keys */
+    uint32_t with_state;  /* how many of them have a stored state */
 
     /* Only while its service exists: */
     struct key_totals children; /* of the workers that have child records */

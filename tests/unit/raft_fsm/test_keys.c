@@ -413,6 +413,17 @@ START_TEST(a_removal_is_not_undone_while_another_workload_has_the_name)
 }
 END_TEST
 
+START_TEST(a_removed_child_that_has_handed_off_nothing_blocks_no_rollback)
+{
+    const char *fields = "'channel':true,'handoff_timeout_ms':1000";
+    deploy(web_with(1, fields));
+    uint64_t release = application_newest(state_application(state, "shop"))->number;
+    deploy(WEB("'remove'"));
+    deploy(web_with(2, fields));
+    deploy(rollback_request("shop", release));
+}
+END_TEST
+
 static bool snapshot_has(const char *text)
 {
     g_autoptr(GByteArray) bytes = bytes_of(state);
@@ -676,6 +687,7 @@ Suite *suite_keys(void)
                         2 * SHAPES);
     tcase_add_loop_test(tests, returning_to_a_release_from_before_a_removal_restores_the_state, 0,
                         2 * SHAPES);
+    tcase_add_test(tests, a_removed_child_that_has_handed_off_nothing_blocks_no_rollback);
     tcase_add_loop_test(tests, a_removal_is_not_undone_while_another_workload_has_the_name, 0,
                         SHAPES);
     tcase_add_loop_test(tests, a_purge_and_the_end_of_the_undo_period_delete_the_state, 0,
