@@ -4,6 +4,14 @@ import os
 
 import pytest
 
+from tests.lib.pool import CPUS
+
+
+def pytest_itemcollected(item):
+    """A browser can keep two processors busy, but starts only after its cluster. The pool sees that
+    load too late, and would run all of these tests at once."""
+    item.add_marker(pytest.mark.busy(group="browser", most=max(1, len(CPUS) // 2)))
+
 
 @pytest.fixture
 def network():

@@ -1,8 +1,10 @@
 """A small WebDriver client over chromedriver's HTTP interface; the standard library alone."""
 
 import base64
+import contextlib
 import json
 import os
+import pathlib
 import shutil
 import signal
 import subprocess
@@ -29,12 +31,20 @@ CHROMIUM_FLAGS = [
     "--force-prefers-reduced-motion",
     "--window-size=1440,900",
 ]
+NICE = -5  # the same as a server's
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 KEYS = {"Enter": "\ue007", "Escape": "\ue00c", "Tab": "\ue004", "ArrowDown": "\ue015"}
 
 
 class WebDriverError(Exception):
     pass
+
+
+def raise_priority(session):
+    """The kernel may share the processors between sessions first. All processes of a browser would
+    then get as much time as one of the dozens of daemons and children that other tests run."""
+    with contextlib.suppress(FileNotFoundError, PermissionError):
+        pathlib.Path(f"/proc/{session}/autogroup").write_text(str(NICE), encoding="ascii")
 
 
 class Browser:
@@ -70,6 +80,7 @@ class Browser:
             text=True,
             start_new_session=True,
         )
+        raise_priority(self.driver.pid)
         for line in self.driver.stdout:
             if "started successfully on port" in line:
                 self.url = "http://127.0.0.1:" + line.rsplit(" ", 1)[1].strip().rstrip(".")
@@ -83,6 +94,7 @@ class Browser:
                 "capabilities": {
                     "alwaysMatch": {
                         "browserName": "chrome",
+                        "timeouts": {"script": DEADLINE_S * 1000},  # the default is 30 s
                         "goog:loggingPrefs": {"browser": "ALL"},
                         "goog:chromeOptions": {
                             "args": [
