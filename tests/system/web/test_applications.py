@@ -58,8 +58,8 @@ def test_the_running_commit_is_found_and_the_application_is_rolled_back(cluster,
         browser.press("Enter")
         card = '#application-list [data-key="shop"]'
         page.wait_text(f'{card} [data-name="shop-worker"]', f"release 2 {SECOND}")
-        listed = browser.texts(f"{card} .workload-row > a")
-        assert listed == ["shop-report", "shop-web", "shop-worker", "shop-migrate"]
+        listed = ["shop-report", "shop-web", "shop-worker", "shop-migrate"]
+        page.wait_texts(f"{card} .workload-row > a", listed)
         page.shot("applications")
 
         page.click(f"{card} .card-name")

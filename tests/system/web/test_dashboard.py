@@ -105,6 +105,15 @@ class View:
             what=f"'{part}' stands in {selector}",
         )
 
+    def wait_texts(self, selector, wanted):
+        """The parts of a page come from separate requests, so a test waits for each part."""
+
+        def are_shown():
+            assert self.browser.texts(selector) == wanted
+            return True
+
+        wait_until(f"{selector} shows {wanted}", are_shown, every=0.1)
+
     def rows(self):
         return self.browser.texts("#children-body tr[data-name] .column-name")
 
@@ -755,8 +764,7 @@ def test_canaries_that_have_passed_are_a_note_whose_button_promotes_them(view):
     rollout, card = roll_out(view, "echo 3", stable_ms=0, canary=1)
     problem = f'#problem-list [data-key="rollout/{rollout}/promotion_awaited"]'
     view.wait_text(problem, "awaits promotion")
-    buttons = view.browser.texts(f"{card} button")
-    assert buttons == ["Promote", "Abort…", "Roll back…"], f"offered: {buttons}"
+    view.wait_texts(f"{card} button", ["Promote", "Abort…", "Roll back…"])
     view.browser.find(f"{SERVICE} .release-links a + a")
     view.shot("service-canary")
     view.click(f"{problem} button")
@@ -767,8 +775,7 @@ def test_canaries_that_have_passed_are_a_note_whose_button_promotes_them(view):
 def test_a_replica_leads_to_its_service_and_cannot_be_removed(view):
     view.go("#/child/dash-web-0")
     view.wait_text("#drawer-panel", "Replica of")
-    buttons = view.browser.texts("#drawer .drawer-buttons button")
-    assert buttons == ["Stop", "Restart", "Move"], f"offered: {buttons}"
+    view.wait_texts("#drawer .drawer-buttons button", ["Stop", "Restart", "Move"])
     view.click('#drawer-panel a[href="#/workload/dash-web"]')
     view.wait_text(".replicas", "dash-web-2")
     shown = sorted(view.browser.texts(".replicas td:first-child a"))
