@@ -4,10 +4,12 @@
 #include "lib/base/files/folder.h"
 #include "tests/lib/stepped_clock.h"
 #include <check.h>
+#include <errno.h>
 #include <glib.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 uv_loop_t loop;
@@ -100,6 +102,15 @@ void checks_rig_set_up(void)
     response = expected_host = NULL;
 }
 
+/* A cancelled command has only been signalled, and may write to the directory until its runner
+ * has exited. */
+static void wait_for_runners(void)
+{
+    while (wait(NULL) > 0)
+        continue;
+    ck_assert_int_eq(errno, ECHILD);
+}
+
 void checks_rig_tear_down(void)
 {
     stepped_clock_end();
@@ -109,6 +120,7 @@ void checks_rig_tear_down(void)
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     launch_free(launch);
+    wait_for_runners();
     ck_assert(folder_remove(directory, NULL));
     g_free(directory);
 }

@@ -99,7 +99,7 @@ static pid_t read_pid(const char *path)
 START_TEST(subprocesses_of_a_check_command_are_killed_with_it)
 {
     g_autofree char *path = g_build_filename(directory, "helper", NULL);
-    /* Only the first check starts a helper: a later one would write while the folder is removed. */
+    /* Only the first check starts a helper, so that the file keeps its pid. */
     g_autofree char *text = g_strdup_printf(
         "test -e %s || setsid sh -c 'echo $$ >%s.new; mv %s.new %s; exec sleep 600' & "
         "until test -e %s; do sleep 0.01; done; %s",
