@@ -130,6 +130,8 @@ AC_CHECK_LIB([wslay], [wslay_event_context_server_init], [AC_SUBST([WSLAY_LIBS],
     [AC_MSG_ERROR([wslay was not found])])
 PKG_CHECK_MODULES([CJSON], [libcjson >= 1.7.15])
 PKG_CHECK_MODULES([ARCHIVE], [libarchive >= 3.6])
+PKG_CHECK_MODULES([ZSTD], [libzstd >= 1.5])
+PKG_CHECK_MODULES([XXHASH], [libxxhash >= 0.8])
 PKG_CHECK_MODULES([PROTOBUF_C], [libprotobuf-c >= 1.4.0])
 PKG_CHECK_MODULES([GLIB], [glib-2.0 >= 2.70])
 PKG_CHECK_MODULES([CURL], [libcurl >= 7.88])

@@ -9,6 +9,7 @@
 #include "lib/base/message.h"
 #include "lib/model/file_name.h"
 #include "lib/model/manifest/key_files.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include "lib/model/spec/spec.h"
 #include <fcntl.h>
 #include <stdio.h>

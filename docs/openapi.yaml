@@ -4988,14 +4988,16 @@ components:
         order_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With `ordered`: siblings start in the order of this index, then of `order_place`, then of their names."}
         order_place: {"type": "integer", "format": "int64", "nullable": true}
         forbids_root: {"type": "boolean", "nullable": true, "description": "A spec without `user` may come from a token that lacks the root right, so the node must not run it as root."}
+        files: {"$ref": "#/components/schemas/FilesAssignment"}
     Assignments:
       type: "object"
-      required: ["index", "session", "assignments", "states"]
+      required: ["index", "session", "assignments", "states", "sweep_index"]
       properties:
         index: {"type": "integer", "format": "int64", "description": "Pass this as the index of the next request."}
         session: {"type": "integer", "format": "int64"}
         assignments: {"type": "array", "items": {"$ref": "#/components/schemas/Assignment"}}
         states: {"type": "array", "items": {"$ref": "#/components/schemas/StateResponse"}, "description": "The stored states for new assignments, up to a total size. The agent requests the others in a report."}
+        sweep_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Increases when copies on the node may have to be erased, which the agent finds out by a sweep."}
     Backoff:
       type: "object"
       additionalProperties: false
@@ -5047,7 +5049,7 @@ components:
         csr: {"type": "string", "description": "A PKCS #10 request in PEM format. Only its public key is used."}
     Child:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         revision: {"type": "integer", "format": "int64", "description": "Counts the specs of its workload, up to the child's. It is not a release number."}
@@ -5117,12 +5119,21 @@ components:
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica's node is silent."}
         binding:
           type: "object"
-          description: "null if the child is not bound to its data, or has not been placed yet."
           required: ["node", "waits", "rebind"]
           properties:
             node: {"type": "string", "description": "The node that has its data."}
             waits: {"type": "boolean", "description": "The child should run, but that node or a state directory is unavailable; see reason."}
             rebind: {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement."}
+          nullable: true
+          description: "null if the child is not bound to its data, or has not been placed yet."
+        files:
+          type: "object"
+          description: "null unless the child's files are saved, or it has versions."
+          required: ["versions", "error", "unsaved_on"]
+          properties:
+            versions: {"type": "array", "items": {"$ref": "#/components/schemas/StoredFilesVersion"}, "description": "Newest first. Lists have only the newest one."}
+            error: {"type": "string", "nullable": true, "description": "Why the last save has failed; null if it has not."}
+            unsaved_on: {"type": "string", "nullable": true, "description": "The node that has the only copy of changes that could not be saved."}
           nullable: true
         run: {"$ref": "#/components/schemas/RunOrNull"}
         failed_run: {"$ref": "#/components/schemas/RunOrNull"}
@@ -5189,6 +5200,8 @@ components:
         retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. A manifest entry without `initial_state` ignores this field. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
         schedule: {"$ref": "#/components/schemas/Schedule"}
         on_demand: {"$ref": "#/components/schemas/OnDemand"}
+        files: {"type": "string", "enum": ["disposable", "local", "saved", null], "nullable": true, "description": "What happens to the child's files. `saved` files follow it to any node, `local` ones bind it to their node, and `disposable` ones are left behind. The default is `local` with a `state` directory that is not `shared`, otherwise `saved` for an on-demand service, and otherwise `disposable`."}
+        saves: {"$ref": "#/components/schemas/Saves"}
         placement: {"$ref": "#/components/schemas/Placement"}
         partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "x-default": "auto", "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data, has a shared directory or is on the only node, and fences others."}
         may_run_twice: {"type": "boolean", "x-default": false, "description": "Allows a command whose work brood cannot stop, such as `docker run`, and gives up the promise of at most one instance. The partition policy `auto` then means `hold`, and `fence` is refused."}
@@ -5315,6 +5328,13 @@ components:
               mounted: {"type": "boolean", "nullable": true}
               remote: {"type": "boolean", "nullable": true}
         keeps_files: {"type": "boolean"}
+        saves:
+          type: "object"
+          description: "What a node knows about the saves of a child."
+          properties:
+            error: {"type": "string", "description": "Why the last save has failed. Absent after a success."}
+            complete: {"type": "boolean", "description": "With `ended`: the node's copy is the same as the newest version, or is empty if there is none."}
+            set_aside: {"type": "string", "description": "Before the start, the agent has set aside a copy with unsaved changes. This is its name on the node."}
         awaits_dependents: {"type": "boolean", "description": "Its stop is waiting until the children that depend on it have stopped."}
     ChildUsage:
       type: "object"
@@ -5337,7 +5357,7 @@ components:
     Cluster:
       type: "object"
       description: "The response to GET /v1/cluster."
-      required: ["cluster_id", "name", "era", "era_id", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "key_rotation", "certificate_version", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "snapshot_dir", "snapshot_every_ms", "snapshot_keep", "backup_at", "api_names", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
+      required: ["cluster_id", "name", "era", "era_id", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "key_rotation", "certificate_version", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "snapshot_dir", "snapshot_every_ms", "snapshot_keep", "backup_at", "api_names", "files_store", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
         name: {"type": "string", "nullable": true, "description": "The name that its operator has given the cluster, or null."}
@@ -5395,6 +5415,7 @@ components:
         snapshot_keep: {"type": "integer", "format": "int64", "description": "The number of automatic backups to keep."}
         backup_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the newest complete automatic backup was taken; null if there has been none."}
         api_names: {"type": "array", "items": {"type": "string"}, "description": "The other names by which clients reach the API."}
+        files_store: {"$ref": "#/components/schemas/StoredFilesStore"}
         maintenance:
           type: "object"
           required: ["duration_ms", "ends_at"]
@@ -5465,6 +5486,7 @@ components:
         snapshot_every_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 604800000, "description": "The interval between automatic backups."}
         snapshot_keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "description": "The number of automatic backups to keep."}
         api_names: {"type": "array", "maxItems": 8, "items": {"type": "string", "maxLength": 200}, "description": "Replaces the other names by which clients reach the API: `HOST`, `HOST:PORT` or `*.DOMAIN`. Servers accept them in the `Host` header. A cluster with its own CA also adds them to the servers' certificates and to new join tokens."}
+        files_store: {"$ref": "#/components/schemas/FilesStore"}
     ClusterProblem:
       type: "object"
       description: "Something that an operator should know now. `Problem` is an error response."
@@ -5578,6 +5600,58 @@ components:
       properties:
         current: {"type": "boolean"}
         fence: {"type": "integer", "format": "int64", "description": "The newest fencing token."}
+    FilesAssignment:
+      type: "object"
+      nullable: true
+      description: "Which files a child starts with (docs/design/files.md)."
+      required: ["files_id", "copy_epoch"]
+      properties:
+        files_id: {"type": "integer", "format": "int64", "description": "Distinguishes the child's files from those of a removed child of the same name."}
+        copy_epoch: {"type": "integer", "format": "int64", "description": "The fencing token of saves. The node's copy is valid only if it was made under this token."}
+        version: {"$ref": "#/components/schemas/FilesVersion"}
+        unsaved: {"type": "boolean", "nullable": true, "description": "The node has files that no version has. The child must not start without them."}
+        adopts_directory: {"type": "boolean", "nullable": true, "description": "A directory from before the child's files were saved becomes the node's copy."}
+    FilesCopy:
+      type: "object"
+      description: "A node's copy of a child's saved files, while the child is not assigned there."
+      required: ["name", "files_id", "copy_epoch"]
+      properties:
+        name: {"type": "string"}
+        files_id: {"type": "integer", "format": "int64"}
+        copy_epoch: {"type": "integer", "format": "int64"}
+        epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "The last epoch that has used it."}
+        unsaved: {"type": "boolean", "nullable": true, "description": "It may have changes that no version has."}
+        version: {"$ref": "#/components/schemas/FilesVersion"}
+        error: {"type": "string", "nullable": true, "description": "Why its last save has failed."}
+        set_aside: {"type": "boolean", "nullable": true, "description": "It was set aside, and is never used again."}
+        parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "What a recovered cluster needs to adopt a key, as in LiveChild."}
+        key_number: {"type": "integer", "format": "int64", "nullable": true}
+        verdict: {"type": "string", "enum": ["keep", "current", "stale", "erase", null], "nullable": true, "description": "Only in a response."}
+        max_size_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "With CURRENT: the child's saves.max_size_bytes."}
+    FilesStore:
+      type: "object"
+      description: "Where the versions of saved files are stored."
+      additionalProperties: false
+      properties:
+        url: {"type": "string", "maxLength": 4096, "description": "`http[s]://HOST[:PORT]/BUCKET[/PREFIX]` of an S3-compatible server. An empty string selects the servers' disks.", "example": "https://s3.example.com/brood"}
+        region: {"type": "string", "maxLength": 1024, "x-default": "us-east-1"}
+        access_key_id: {"type": "string", "maxLength": 1024, "nullable": true}
+        secret_access_key: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Responses never contain it."}
+        migrating: {"type": "boolean", "nullable": true, "readOnly": true, "description": "Versions are still being moved here from the previous store."}
+    FilesVersion:
+      type: "object"
+      nullable: true
+      description: "One saved state of a child's BROOD_DATA_DIR."
+      required: ["number", "saved_at", "size_bytes", "revision", "origin", "retained"]
+      properties:
+        number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
+        saved_at: {"type": "string", "format": "date-time"}
+        size_bytes: {"type": "integer", "format": "int64", "description": "The total size of its files."}
+        revision: {"type": "integer", "format": "int64", "description": "The revision of the workload that wrote it."}
+        origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"], "x-default": "save"}
+        retained: {"type": "boolean", "x-default": false, "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
+        base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}
+        difference_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object with the changes since that archive, if there are any. The API does not show it."}
     Group:
       type: "object"
       required: ["name", "members", "running"]
@@ -5778,7 +5852,7 @@ components:
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
     ListedChild:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/ListedSpec"}
         revision: {"type": "integer", "format": "int64", "description": "Counts the specs of its workload, up to the child's. It is not a release number."}
@@ -5848,12 +5922,21 @@ components:
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica's node is silent."}
         binding:
           type: "object"
-          description: "null if the child is not bound to its data, or has not been placed yet."
           required: ["node", "waits", "rebind"]
           properties:
             node: {"type": "string", "description": "The node that has its data."}
             waits: {"type": "boolean", "description": "The child should run, but that node or a state directory is unavailable; see reason."}
             rebind: {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement."}
+          nullable: true
+          description: "null if the child is not bound to its data, or has not been placed yet."
+        files:
+          type: "object"
+          description: "null unless the child's files are saved, or it has versions."
+          required: ["versions", "error", "unsaved_on"]
+          properties:
+            versions: {"type": "array", "items": {"$ref": "#/components/schemas/StoredFilesVersion"}, "description": "Newest first. Lists have only the newest one."}
+            error: {"type": "string", "nullable": true, "description": "Why the last save has failed; null if it has not."}
+            unsaved_on: {"type": "string", "nullable": true, "description": "The node that has the only copy of changes that could not be saved."}
           nullable: true
         run: {"$ref": "#/components/schemas/RunOrNull"}
         failed_run: {"$ref": "#/components/schemas/RunOrNull"}
@@ -5940,6 +6023,8 @@ components:
         retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. A manifest entry without `initial_state` ignores this field. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
         schedule: {"$ref": "#/components/schemas/StoredSchedule"}
         on_demand: {"$ref": "#/components/schemas/StoredOnDemand"}
+        files: {"type": "string", "enum": ["disposable", "local", "saved", null], "nullable": true, "description": "What happens to the child's files. `saved` files follow it to any node, `local` ones bind it to their node, and `disposable` ones are left behind. The default is `local` with a `state` directory that is not `shared`, otherwise `saved` for an on-demand service, and otherwise `disposable`."}
+        saves: {"$ref": "#/components/schemas/StoredSaves"}
         placement: {"$ref": "#/components/schemas/StoredPlacement"}
         partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data, has a shared directory or is on the only node, and fences others."}
         may_run_twice: {"type": "boolean", "description": "Allows a command whose work brood cannot stop, such as `docker run`, and gives up the promise of at most one instance. The partition policy `auto` then means `hold`, and `fence` is refused."}
@@ -5967,6 +6052,7 @@ components:
         key_number: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker with a dynamic user: the serial number of its key."}
         key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker: the index at which its key was created."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}}
+        files: {"$ref": "#/components/schemas/FilesAssignment"}
     LogLimits:
       type: "object"
       additionalProperties: false
@@ -6215,7 +6301,6 @@ components:
         prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that preferred nodes meet."}
         apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Children, or `group:NAME`, whose nodes are excluded."}
         same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on the same node, and moves with the other child. It is pending while the other child has no node. The name of a service is rejected, and so is a cycle. It requires the right `operate` for that name."}
-        bind_to_data: {"type": "boolean", "nullable": true, "description": "Starts the child only on the node that has its data. It is true by default with a `state` directory that is not `shared`."}
         strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "x-default": "spread", "description": "`spread` chooses the least loaded node, and `binpack` the fullest. `ring` chooses by a hash of the name."}
     Placing:
       type: "object"
@@ -6690,6 +6775,16 @@ components:
         private_tmp: {"type": "boolean", "x-default": false, "description": "Gives the child its own empty `/tmp` and `/var/tmp`."}
         read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of read-only trees."}
         writable: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Exceptions to `read_only`. The child's `directories` and `BROOD_DATA_DIR` are always writable."}
+    Saves:
+      type: "object"
+      nullable: true
+      description: "How the files of a child with `files: saved` are saved."
+      additionalProperties: false
+      properties:
+        interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "x-default": 10000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
+        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "x-default": 1073741824, "description": "A larger directory is not saved, and is reported as a problem."}
+        keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 32, "x-default": 5, "description": "The number of versions to keep, besides those from before releases."}
+        durable_responses: {"type": "boolean", "x-default": false, "description": "Holds each response until the writes before it are saved."}
     ScaleRequest:
       type: "object"
       required: ["count"]
@@ -6944,7 +7039,7 @@ components:
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
-      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "dynamic_user", "dynamic_user_of", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
+      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "dynamic_user", "dynamic_user_of", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
         name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
         supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
@@ -6987,6 +7082,8 @@ components:
         retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. A manifest entry without `initial_state` ignores this field. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
         schedule: {"$ref": "#/components/schemas/StoredSchedule"}
         on_demand: {"$ref": "#/components/schemas/StoredOnDemand"}
+        files: {"type": "string", "enum": ["disposable", "local", "saved", null], "nullable": true, "description": "What happens to the child's files. `saved` files follow it to any node, `local` ones bind it to their node, and `disposable` ones are left behind. The default is `local` with a `state` directory that is not `shared`, otherwise `saved` for an on-demand service, and otherwise `disposable`."}
+        saves: {"$ref": "#/components/schemas/StoredSaves"}
         placement: {"$ref": "#/components/schemas/StoredPlacement"}
         partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data, has a shared directory or is on the only node, and fences others."}
         may_run_twice: {"type": "boolean", "description": "Allows a command whose work brood cannot stop, such as `docker run`, and gives up the promise of at most one instance. The partition policy `auto` then means `hold`, and `fence` is refused."}
@@ -6998,6 +7095,29 @@ components:
         api: {"$ref": "#/components/schemas/StoredApiAccess"}
         hooks: {"$ref": "#/components/schemas/StoredHooks"}
         reload: {"$ref": "#/components/schemas/StoredReloadSpec"}
+    StoredFilesStore:
+      type: "object"
+      description: "Where the versions of saved files are stored."
+      required: ["url", "region", "access_key_id", "secret_access_key", "migrating"]
+      properties:
+        url: {"type": "string", "maxLength": 4096, "description": "`http[s]://HOST[:PORT]/BUCKET[/PREFIX]` of an S3-compatible server. An empty string selects the servers' disks."}
+        region: {"type": "string", "maxLength": 1024}
+        access_key_id: {"type": "string", "maxLength": 1024, "nullable": true}
+        secret_access_key: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Responses never contain it."}
+        migrating: {"type": "boolean", "nullable": true, "readOnly": true, "description": "Versions are still being moved here from the previous store."}
+    StoredFilesVersion:
+      type: "object"
+      description: "One saved state of a child's BROOD_DATA_DIR."
+      required: ["number", "saved_at", "size_bytes", "revision", "origin", "retained", "base_id", "difference_id"]
+      properties:
+        number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
+        saved_at: {"type": "string", "format": "date-time"}
+        size_bytes: {"type": "integer", "format": "int64", "description": "The total size of its files."}
+        revision: {"type": "integer", "format": "int64", "description": "The revision of the workload that wrote it."}
+        origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"]}
+        retained: {"type": "boolean", "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
+        base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}
+        difference_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object with the changes since that archive, if there are any. The API does not show it."}
     StoredHealthCheck:
       type: "object"
       nullable: true
@@ -7107,13 +7227,12 @@ components:
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "nullable": true}
     StoredPlacement:
       type: "object"
-      required: ["require", "prefer", "apart_from", "same_node_as", "bind_to_data", "strategy"]
+      required: ["require", "prefer", "apart_from", "same_node_as", "strategy"]
       properties:
         require: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that the node's labels must meet, such as `zone == a`, `cores >= 4`, `zone in (a, b)`, `ssd` or `!ssd`. The label `node` is the name of the node."}
         prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that preferred nodes meet."}
         apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Children, or `group:NAME`, whose nodes are excluded."}
         same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on the same node, and moves with the other child. It is pending while the other child has no node. The name of a service is rejected, and so is a cycle. It requires the right `operate` for that name."}
-        bind_to_data: {"type": "boolean", "nullable": true, "description": "Starts the child only on the node that has its data. It is true by default with a `state` directory that is not `shared`."}
         strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "description": "`spread` chooses the least loaded node, and `binpack` the fullest. `ring` chooses by a hash of the name."}
     StoredProcessSpec:
       type: "object"
@@ -7178,6 +7297,16 @@ components:
         private_tmp: {"type": "boolean", "description": "Gives the child its own empty `/tmp` and `/var/tmp`."}
         read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of read-only trees."}
         writable: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Exceptions to `read_only`. The child's `directories` and `BROOD_DATA_DIR` are always writable."}
+    StoredSaves:
+      type: "object"
+      nullable: true
+      description: "How the files of a child with `files: saved` are saved."
+      required: ["interval_ms", "max_size_bytes", "keep", "durable_responses"]
+      properties:
+        interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
+        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "description": "A larger directory is not saved, and is reported as a problem."}
+        keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 32, "description": "The number of versions to keep, besides those from before releases."}
+        durable_responses: {"type": "boolean", "description": "Holds each response until the writes before it are saved."}
     StoredSchedule:
       type: "object"
       nullable: true
@@ -7230,11 +7359,14 @@ components:
         index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index of the last write."}
     StoredSweep:
       type: "object"
-      description: "In a request, the children whose empty data directory or old output an agent wants to remove. In the response, those for which it may."
-      required: ["names", "sent_at"]
+      description: "In a request, what an agent has of children that are not assigned to it. In the response, what it should do with that."
+      required: ["names", "sent_at", "copies", "complete", "session"]
       properties:
-        names: {"type": "array", "items": {"type": "string"}}
-        sent_at: {"type": "string", "format": "date-time", "nullable": true, "description": "In a request, the node's time. Nothing may be removed while that is wrong by more than an hour."}
+        names: {"type": "array", "items": {"type": "string"}, "description": "The children whose empty data directory or old output it wants to remove, and those for which it may."}
+        sent_at: {"type": "string", "format": "date-time", "nullable": true, "description": "In a request, the node's time. Nothing of `names` may be removed while that is wrong by more than an hour."}
+        copies: {"type": "array", "items": {"$ref": "#/components/schemas/FilesCopy"}, "description": "The response has the same ones in the same order."}
+        complete: {"type": "boolean", "nullable": true, "description": "In a request: with this one, the agent has reported all of its copies since it registered."}
+        session: {"type": "integer", "format": "int64", "nullable": true}
     StoredUpdatePolicy:
       type: "object"
       nullable: true
@@ -7307,11 +7439,14 @@ components:
         action: {"type": "string", "enum": ["create", "update", "none"]}
     Sweep:
       type: "object"
-      description: "In a request, the children whose empty data directory or old output an agent wants to remove. In the response, those for which it may."
+      description: "In a request, what an agent has of children that are not assigned to it. In the response, what it should do with that."
       additionalProperties: true
       properties:
-        names: {"type": "array", "items": {"type": "string"}}
-        sent_at: {"type": "string", "format": "date-time", "nullable": true, "description": "In a request, the node's time. Nothing may be removed while that is wrong by more than an hour."}
+        names: {"type": "array", "items": {"type": "string"}, "description": "The children whose empty data directory or old output it wants to remove, and those for which it may."}
+        sent_at: {"type": "string", "format": "date-time", "nullable": true, "description": "In a request, the node's time. Nothing of `names` may be removed while that is wrong by more than an hour."}
+        copies: {"type": "array", "items": {"$ref": "#/components/schemas/FilesCopy"}, "description": "The response has the same ones in the same order."}
+        complete: {"type": "boolean", "nullable": true, "description": "In a request: with this one, the agent has reported all of its copies since it registered."}
+        session: {"type": "integer", "format": "int64", "nullable": true}
     TargetGroup:
       type: "object"
       description: "An item of Prometheus' HTTP service discovery."

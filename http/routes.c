@@ -15,7 +15,7 @@
 #define SERVICE "/v1/services/{name}"
 #define WORKER SERVICE "/workers/{key}"
 #define SUPERVISOR "/v1/supervisors/{name}"
-#define FILES "/{file}"
+#define ASSET "/{file}"
 
 #define WAIT "wait", "timeout_ms"
 #define WAITS(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT}
@@ -300,7 +300,7 @@ const struct route routes[] = {
     ROUTE_AT(HERE, GET, "/v1", PUBLIC, NONE, dashboard_api_index),
     ROUTE_AT(HERE, GET, "/openapi.json", PUBLIC, NONE, dashboard_openapi),
     ROUTE_AT(HERE, GET, "/", PUBLIC, NONE, dashboard_file),
-    ROUTE_AT(HERE, GET, FILES, PUBLIC, NONE, dashboard_file),
+    ROUTE_AT(HERE, GET, ASSET, PUBLIC, NONE, dashboard_file),
 };
 const size_t route_count = G_N_ELEMENTS(routes);
 G_STATIC_ASSERT(G_N_ELEMENTS(routes) < ROUTES_MAX);
@@ -362,7 +362,7 @@ enum route_match routes_find(enum http_method method, const struct target *targe
     for (size_t i = 0; i < route_count; i++) {
         if (!target_matches(target, routes[i].pattern, found)) continue;
         if (routes[i].method != method) {
-            if (strcmp(routes[i].pattern, FILES) == 0)
+            if (strcmp(routes[i].pattern, ASSET) == 0)
                 continue; /* it matches any name, so a match proves nothing */
             allow_method(allow, routes[i].method);
             continue;

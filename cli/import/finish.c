@@ -36,10 +36,10 @@ static const char *find_data(const cJSON *spec)
                : NULL;
 }
 
-static void bind_to_data(struct draft *child)
+static void keep_files_local(struct draft *child)
 {
     const char *why = find_data(child->spec);
-    if (why != NULL) draft_set_true(child, "placement.bind_to_data", why);
+    if (why != NULL) draft_set_text(child, "files", "local", why);
 }
 
 static bool is_temporary_daemon(const struct draft *child)
@@ -260,7 +260,7 @@ void import_finish(struct import *import)
     for (guint i = 0; i < import->children->len && import->error == NULL; i++) {
         struct draft *child = import->children->pdata[i];
         convert_options(child, environment);
-        bind_to_data(child);
+        keep_files_local(child);
         evaluate_restart(child);
         validate(child);
         if (!child->left_out) claim_names(child, names);

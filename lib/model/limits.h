@@ -163,6 +163,14 @@
 #define LIMIT_BLOBS 4096        /* each server compares all of them with its files */
 #define LIMIT_BLOB_TRANSFERS 64 /* in progress on one server: a buffer and a file each */
 
+/* Saved files (docs/guides/files.md). */
+#define LIMIT_FILES_BYTES (UINT64_C(16) << 30) /* as the maximum of saves.max_size_bytes */
+#define LIMIT_FILES_ENTRIES 200000
+#define LIMIT_FILES_VERSIONS 32
+#define LIMIT_FILES_RETAINED 3 /* versions from before releases and replacements */
+#define LIMIT_FREEZE_MS 30000  /* the warden then thaws the child, and the save fails */
+#define LIMIT_SWEEP_COPIES 500 /* in one request */
+
 /* Automatic backups, and the API's names, which must fit into a join token. */
 #define LIMIT_SNAPSHOT_DIR_BYTES 1024
 #define LIMIT_SNAPSHOT_EVERY_MIN_MS 1000

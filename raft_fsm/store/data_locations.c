@@ -5,6 +5,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/manifest/key_files.h"
 #include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/state_internal.h"
@@ -178,7 +179,7 @@ static void record_left_behind(struct state *state, const struct child_record *n
 static bool is_unbound_on_purpose(const struct spec *spec)
 {
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
-    return !spec->bound && message->placement != NULL && message->placement->has_bind_to_data;
+    return message->has_files && message->files == FILES(DISPOSABLE);
 }
 
 void data_follow_assignment(struct state *state, struct child_record *next)

@@ -23,9 +23,11 @@ struct key_record {
     uint64_t used_ms;            /* steady time: when it fell asleep, or its state was replaced */
     uint64_t wake_at_ms;         /* the date at which it is woken for its alarm; 0: it has none */
     struct stored_state *stored; /* may have been discarded: read it with key_stored */
-    const char *node;            /* where it ran last, or NULL; a shared string */
-    Brood__DataLocation *data;   /* or NULL */
-    Brood__ChildRare *rare;      /* only the fields that outlast a process; usually NULL */
+    struct saved_files *files;
+    uint64_t copy_epoch;
+    const char *node;          /* where it ran last, or NULL; a shared string */
+    Brood__DataLocation *data; /* or NULL */
+    Brood__ChildRare *rare;    /* only the fields that outlast a process; usually NULL */
     uint32_t incarnation, restarts;
     uint32_t worked_revision;
     uint32_t number; /* see dynamic_users.h */

@@ -49,6 +49,7 @@ struct spec {
     bool has_time_limit : 1;
     bool scheduled : 1;     /* it has a schedule: see schedules.h */
     bool bound : 1;         /* to its data: see data_locations.h */
+    bool saved : 1;         /* its files are: see child_files.h */
     bool has_state : 1;     /* it has a state directory that is not shared */
     bool has_shared : 1;    /* it has one that is */
     bool has_readiness : 1; /* it is not ready as soon as it starts */
@@ -87,6 +88,8 @@ struct prefetch {
     uint64_t revision;     /* of `outgoing` */
 };
 
+struct saved_files; /* lib/model/saved_files.h */
+
 struct child_port {
     char *label;
     uint32_t number;
@@ -104,6 +107,8 @@ struct child_record {
     /* These two are not in `rare`, so that a copy of the record shares their bulk. */
     struct prefetch *prefetch;   /* NULL, unless an older generation is still running */
     struct stored_state *stored; /* NULL: none */
+    struct saved_files *files;   /* its versions; NULL: none */
+    uint64_t copy_epoch;         /* see child_files.h */
     uint64_t generation;
     struct lineage lineage;
     uint64_t create_index, modify_index;

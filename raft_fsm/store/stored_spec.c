@@ -69,6 +69,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->scheduled =
         message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;
     spec->bound = spec_is_bound(message);
+    spec->saved = spec_is_saved(message);
     spec->has_state = spec_has_local_state(message);
     spec->has_shared = spec_has_shared_state(message);
     spec->level = (uint8_t)spec_level(message);

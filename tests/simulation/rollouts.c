@@ -104,8 +104,8 @@ static void append_entry(GString *text, const char *name, const char *count)
         g_string_append_printf(text, ",'directories':[{'type':'state','path':'%s'}]",
                                strcmp(name, SERVICE_ON_DEMAND) == 0 ? "${BROOD_NAME}" : name);
     if (world_has_state_paths() || rollouts.has_members)
-        g_string_append_printf(text, ",'placement':{'bind_to_data':%s}",
-                               rollouts.has_members ? "true" : "false");
+        g_string_append_printf(text, ",'files':'%s'",
+                               rollouts.has_members ? "local" : "disposable");
     g_string_append_c(text, '}');
 }
 

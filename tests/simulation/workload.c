@@ -328,10 +328,10 @@ static char *draw_placement(const char *name, const char *supervisor)
     if (name_hash / 601 % 2 == 0) /* these may form cycles */
         g_string_append_printf(text, "\"stop_before\":[\"web-%u\"],",
                                (unsigned)(name_hash / 701 % 4));
-    g_string_append_printf(text, "\"placement\":{\"bind_to_data\":%s",
-                           name_hash / 1009 % 4 == 0 ? "true" : "false");
+    g_string_append_printf(text, "\"files\":\"%s\",\"placement\":{",
+                           name_hash / 1009 % 4 == 0 ? "local" : "disposable");
     if (may_wait && name_hash / 401 % 3 == 0 && number > 0)
-        g_string_append_printf(text, ",\"same_node_as\":\"web-%u\"",
+        g_string_append_printf(text, "\"same_node_as\":\"web-%u\"",
                                (unsigned)random_below(RANDOM_WORKLOAD, MIN(number, 3)));
     return g_string_free(g_string_append_c(text, '}'), FALSE);
 }

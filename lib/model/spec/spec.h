@@ -60,8 +60,15 @@ bool directory_is_local_state(const Brood__Directory *directory);
 bool spec_has_local_state(const Brood__ChildSpec *spec);
 /* Whether the spec has a state directory on shared storage. */
 bool spec_has_shared_state(const Brood__ChildSpec *spec);
-/* Does the child start only where its data is? See placement.bind_to_data. */
+#define FILES(mode) BROOD__CHILD_SPEC__FILES__##mode
+/* The spec's `files`, or its default. A manifest sets the field for an on-demand service. */
+Brood__ChildSpec__Files spec_files(const Brood__ChildSpec *spec);
+/* Whether the files are local, so that the child starts only where they are. */
 bool spec_is_bound(const Brood__ChildSpec *spec);
+/* Whether the child's BROOD_DATA_DIR is saved. */
+bool spec_is_saved(const Brood__ChildSpec *spec);
+/* The spec's `saves`, or the defaults. Borrowed. */
+const Brood__Saves *spec_saves(const Brood__ChildSpec *spec);
 
 /* The account that the package creates as a node's default user. Its uid and gid are the same on
  * all machines, for shared storage, and outside the ranges that adduser and systemd assign. */

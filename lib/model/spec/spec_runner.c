@@ -90,11 +90,26 @@ bool spec_has_shared_state(const Brood__ChildSpec *spec)
     return false;
 }
 
+Brood__ChildSpec__Files spec_files(const Brood__ChildSpec *spec)
+{
+    if (spec->has_files) return spec->files;
+    return spec_has_local_state(spec) ? FILES(LOCAL) : FILES(DISPOSABLE);
+}
+
 bool spec_is_bound(const Brood__ChildSpec *spec)
 {
-    if (spec->placement != NULL && spec->placement->has_bind_to_data)
-        return spec->placement->bind_to_data;
-    return spec_has_local_state(spec);
+    return spec_files(spec) == FILES(LOCAL);
+}
+
+bool spec_is_saved(const Brood__ChildSpec *spec)
+{
+    return spec_files(spec) == FILES(SAVED);
+}
+
+const Brood__Saves *spec_saves(const Brood__ChildSpec *spec)
+{
+    static const Brood__Saves defaults = BROOD__SAVES__INIT;
+    return spec->saves != NULL ? spec->saves : &defaults;
 }
 
 bool spec_same_user(const Brood__ChildSpec *one, const Brood__ChildSpec *other)

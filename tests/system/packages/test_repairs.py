@@ -15,7 +15,8 @@ RESTORE = "brood init --restore brood.snapshot --secrets-key secrets.key"
 BOUND_CHILD = """
 name: db
 command: [sleep, infinity]
-placement: {bind_to_data: true, require: [node == m4]}
+files: local
+placement: {require: [node == m4]}
 """
 
 pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.timeout(1800)]

@@ -232,7 +232,7 @@ def test_witnesses_stop_vouching_for_a_node_that_is_revoked_after_an_outage(clus
 
 @machines(servers=1)
 def test_a_partition_does_not_stop_a_child_that_is_bound_to_its_data(cluster):
-    (child,) = start_replicas(cluster, 1, placement={"bind_to_data": True})
+    (child,) = start_replicas(cluster, 1, files="local")
     node = child["node"]
     expect_start_on(cluster, node)  # so the node has received all earlier assignments
     cluster.wires.cut(node)

@@ -154,7 +154,7 @@ class Driver:
         if workload.unavailable_node:
             entry["placement"] = {"require": [f"node == {workload.unavailable_node}"]}
         if workload.bound:
-            entry.setdefault("placement", {})["bind_to_data"] = True
+            entry["files"] = "local"
         return entry
 
     def migration(self, workloads):
@@ -195,7 +195,7 @@ class Driver:
             manifest["command"] = self.command(service.version)
             manifest |= {"ports": {"http": 0}, "expose": "http"}
         if name == NOTES:
-            manifest["placement"] = {"bind_to_data": True}
+            manifest["files"] = "local"
         if service.idle_ms:
             manifest["on_demand"] = {"idle_ms": service.idle_ms}
         if service.is_hurried:

@@ -5,7 +5,7 @@
 #include "tests/unit/controlplane/decisions.h"
 
 #define STATE_DIRECTORY "'directories':[{'type':'state','path':'db'}]"
-#define BOUND(value) "'placement':{'bind_to_data':" #value "}"
+#define WITH_FILES(mode) "'files':'" #mode "'"
 #define CHILD(state) BROOD__CHILD_STATE__##state
 #define REQUEST(kind) child_request("db", BROOD__CHILD_REQUEST__KIND__##kind, NULL)
 #define NODE(kind) BROOD__NODE_CHANGE__KIND__##kind

@@ -41,8 +41,8 @@ static const struct {
     const char *fields, *after_crashes;
 } specs[] = {
     {STATE_DIRECTORY, "n1"},
-    {BOUND(true), "n1"},
-    {STATE_DIRECTORY "," BOUND(false), "n2"},
+    {WITH_FILES(local), "n1"},
+    {STATE_DIRECTORY "," WITH_FILES(disposable), "n2"},
     {"'directories':[{'type':'cache','path':'db'}]", "n2"},
 };
 
@@ -183,14 +183,14 @@ END_TEST
 
 START_TEST(binding_and_unbinding_restart_a_child)
 {
-    start_on_n1(BOUND(true));
-    put(BOUND(false));
+    start_on_n1(WITH_FILES(local));
+    put(WITH_FILES(disposable));
     ck_assert(db()->want_down && child_binding(db()) == NULL);
     must(move("n2", false));
     ends();
     ck_assert_str_eq(place(), "n2");
     runs();
-    put(BOUND(true));
+    put(WITH_FILES(local));
     ck_assert(db()->want_down);
     ends();
     ck_assert_str_eq(place(), "n2");
@@ -200,13 +200,13 @@ END_TEST
 
 START_TEST(a_child_does_not_return_to_deliberately_abandoned_data)
 {
-    start_on_n1(BOUND(true));
-    put(BOUND(false));
+    start_on_n1(WITH_FILES(local));
+    put(WITH_FILES(disposable));
     must(move("n2", false));
     ends();
     ck_assert_str_eq(place(), "n2");
     runs();
-    put("'env':{'V':'2'}," BOUND(true));
+    put("'env':{'V':'2'}," WITH_FILES(local));
     ends();
     ck_assert_str_eq(place(), "n2");
 }
@@ -216,7 +216,7 @@ START_TEST(a_release_that_ends_a_crash_loop_binds_it_where_it_ran_last)
 {
     start_on_n1("'env':{'V':'1'}");
     must(report_spent(state, "db"));
-    put("'env':{'V':'2'}," BOUND(true));
+    put("'env':{'V':'2'}," WITH_FILES(local));
     must(node_change("n1", NODE(DRAIN)));
     ck_waits("its data is on 'n1'");
 }
@@ -459,7 +459,7 @@ END_TEST
 
 START_TEST(an_event_reports_data_left_behind_by_an_unbound_child)
 {
-    start_on_n1(_i == 2 ? STATE_DIRECTORY "," BOUND(false) : BOUND(false));
+    start_on_n1(_i == 2 ? STATE_DIRECTORY "," WITH_FILES(disposable) : WITH_FILES(disposable));
     Brood__Command *command = report(state, "db", CHILD(RUNNING), false);
     MESSAGE_SET(status_of(command), keeps_files, _i == 1);
     must(command);
@@ -584,7 +584,8 @@ END_TEST
 
 START_TEST(a_bound_child_is_not_renamed_by_pruning)
 {
-    must(manifest("db", "", _i == 0 ? STATE_DIRECTORY : STATE_DIRECTORY "," BOUND(false)));
+    must(
+        manifest("db", "", _i == 0 ? STATE_DIRECTORY : STATE_DIRECTORY "," WITH_FILES(disposable)));
     Brood__Command *rename = manifest("store", "", STATE_DIRECTORY);
     MESSAGE_SET(rename->apply_manifest->parts[0], prune, true);
     if (_i == 0) ck_refused(rename, "'brood rm db' first");

@@ -46,7 +46,7 @@ END_TEST
 START_TEST(an_unbound_replica_has_its_state_directory_to_itself_while_it_runs)
 {
     add_node("n1", "a");
-    must(manifest("db", "'count':2,", PATH("db") "," BOUND(false)));
+    must(manifest("db", "'count':2,", PATH("db") "," WITH_FILES(disposable)));
     ck_assert_str_eq(where("db-0"), "n1");
     restore_from_snapshot();
     must(child_request("db-0", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
@@ -83,7 +83,7 @@ static const struct {
     {JOB PATH("pg"), "n1"},
     {JOB PATH("pg/main/wal"), "n1"},
     {JOB PATH("pg/main2"), "n2"},
-    {PATH("pg/main") "," BOUND(false), "n2"},
+    {PATH("pg/main") "," WITH_FILES(disposable), "n2"},
     {JOB PATH("pg/main") ON_N2, "no node fits"},
 };
 

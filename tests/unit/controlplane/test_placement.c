@@ -24,7 +24,7 @@
 #define GIB_8 ",'limits':{'memory_bytes':8589934592}"
 #define FOLLOWS(name) ",'placement':{'same_node_as':'" name "'}"
 #define ON(node) ",'placement':{'require':['node == " node "']}"
-#define BOUND(more) ",'placement':{'bind_to_data':true" more "}"
+#define BOUND(more) ",'files':'local','placement':{" more "}"
 #define ENTRY(name, fields) "{'name':'" name "','command':['/bin/true']" fields "}"
 #define MANIFEST(...) manifest_of((char *[]){__VA_ARGS__, NULL})
 
@@ -498,7 +498,7 @@ START_TEST(a_bound_child_keeps_its_memory_while_it_waits_or_is_stopped)
     must(assign(state, "later", "n1"));
     settle();
     EXPECT("db:n1 later:-");
-    deploy(MANIFEST(ENTRY("db", ",'env':{'V':'2'}" GIB_3 BOUND(",'require':['typo']"))));
+    deploy(MANIFEST(ENTRY("db", ",'env':{'V':'2'}" GIB_3 BOUND("'require':['typo']"))));
     EXPECT("db:- later:-");
     deploy(child_request("db", REQUEST(STOP), NULL));
     must(MANIFEST(ENTRY("db", GIB_3 BOUND(""))));
@@ -526,7 +526,7 @@ START_TEST(a_bound_sidecar_that_starts_first_returns_to_a_node_that_is_avoided)
 {
     boot("n1", 4, "boot");
     deploy(apply_manifest("{'supervisor':'ha','children':[" ENTRY(
-        "db", BOUND(",'same_node_as':'web'")) "," ENTRY("web", BOUND("")) "]}"));
+        "db", BOUND("'same_node_as':'web'")) "," ENTRY("web", BOUND("")) "]}"));
     /* A manifest that has the strategy and both children would be refused. */
     deploy(apply_manifest(
         "{'supervisor':'ha','strategy':'one_for_all','children':[" ENTRY("web", BOUND("")) "]}"));
@@ -542,7 +542,7 @@ END_TEST
 START_TEST(a_rebalance_does_not_take_a_target_from_its_bound_sidecar)
 {
     boot("n1", 4, "boot");
-    deploy(MANIFEST(ENTRY("web", ""), ENTRY("db", BOUND(",'same_node_as':'web'")),
+    deploy(MANIFEST(ENTRY("web", ""), ENTRY("db", BOUND("'same_node_as':'web'")),
                     ENTRY("a", ON("n1")), ENTRY("b", ON("n1"))));
     boot("n2", 4, "boot");
     ck_assert_uint_eq(count_rebalance_moves(), 0);

@@ -349,7 +349,7 @@ END_TEST
 static Brood__Command *release_of_members(const char *program)
 {
     return apply_manifest("{'update':{},'children':[{'name':'db','count':2,'command':['%s'],"
-                          "'placement':{'bind_to_data':true}}]}",
+                          "'files':'local'}]}",
                           program);
 }
 

@@ -187,7 +187,7 @@ static void set_up_victim(void)
                                   "{'name':'ledger'," BANK ",'groups':['pay','tier-0','shop-fans',"
                                   "'mail.group','tier-n1','shop-was.next']},"
                                   "{'name':'bin-0'," BANK "},"
-                                  "{'name':'db'," BANK ",'placement':{'bind_to_data':true}},"
+                                  "{'name':'db'," BANK ",'files':'local'},"
                                   "{'name':'report'," BANK ",'restart':'temporary',"
                                   "'schedule':{'every_ms':86400000}},"
                                   "{'name':'web'," BANK ",'count':2}]}"));

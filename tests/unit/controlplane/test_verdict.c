@@ -226,14 +226,13 @@ START_TEST(a_stop_of_a_service_reports_the_lost_state_of_a_worker_that_now_sleep
 END_TEST
 
 /* The first is bound to its data, and the second has a constraint that only n2 meets. */
-static const char *const ties[] = {"'bind_to_data':true", "'require':['node == n2']"};
+static const char *const ties[] = {"'files':'local'", "'placement':{'require':['node == n2']}"};
 
 START_TEST(a_drain_fails_if_a_sleeping_key_cannot_wake_elsewhere)
 {
     DO(register_node("n2", "n2", "boot"));
     g_autofree char *manifest = g_strdup_printf(
-        "{'children':[{'name':'room','count':'on_demand','command':['1'],'placement':{%s}}]}",
-        ties[_i]);
+        "{'children':[{'name':'room','count':'on_demand','command':['1'],%s}]}", ties[_i]);
     DO(apply_manifest(manifest));
     Brood__Command *wake = worker_request("a", false);
     g_free(wake->worker_request->service);

@@ -9,7 +9,7 @@
 
 #define LOST_EPOCH 1000
 #define JOB ",'restart':'temporary'"
-#define BOUND ",'placement':{'bind_to_data':true}"
+#define BOUND ",'files':'local'"
 
 /* A manifest for "db". `fields` begins with a comma. */
 static Brood__Command *version(int number, const char *fields)

@@ -12,7 +12,7 @@ static const char *const *db;
 static Brood__Command *db_release(int number, const char *update)
 {
     return apply_manifest("{'update':{%s},'children':[{'name':'db','count':%s,'command':['%d'],"
-                          "'placement':{'bind_to_data':true}}]}",
+                          "'files':'local'}]}",
                           update, db == names[0] ? "3" : "'per_node'", number);
 }
 
@@ -239,7 +239,7 @@ START_TEST(a_member_whose_node_lost_a_label_is_removed_as_soon_as_the_budget_all
         set_zone(nodes[i], "a");
     deploy(
         apply_manifest("{'update':{},'children':[{'name':'db','count':'per_node','command':['2'],"
-                       "'placement':{'bind_to_data':true,'require':['zone == a']}}]}"));
+                       "'files':'local','placement':{'require':['zone == a']}}]}"));
     crash(db[0]);
     set_zone("n2", "b");
     ck_others_serve();

@@ -4,6 +4,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/restart_policy.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
@@ -75,10 +76,8 @@ static void bind_randomly(GRand *random, Brood__ChildSpec *spec)
             message_of(&brood__directory__descriptor, "{'type':'state','path':'db'}");
         if (g_rand_boolean(random)) MESSAGE_SET(spec->directories[0], shared, true);
     }
-    if (g_rand_int_range(random, 0, 4) == 0) {
-        if (spec->placement == NULL) spec->placement = message_new(&brood__placement__descriptor);
-        MESSAGE_SET(spec->placement, bind_to_data, g_rand_boolean(random));
-    }
+    if (g_rand_int_range(random, 0, 4) == 0)
+        MESSAGE_SET(spec, files, g_rand_boolean(random) ? FILES(LOCAL) : FILES(DISPOSABLE));
 }
 
 static void add_random_schedule(GRand *random, Brood__ChildSpec *spec)

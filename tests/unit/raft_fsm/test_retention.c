@@ -71,9 +71,8 @@ static const struct {
     {"'partition':'fence'", .keeps_files = true, .keeps_node = true},
     {"'partition':'hold'", .keeps_node = true},
     {"'partition':'overlap'", .keeps_node = true},
-    {"'partition':'fence','placement':{'bind_to_data':true}", .keeps_node = true},
-    {"'partition':'fence','placement':{'bind_to_data':true}", .is_removed = true,
-     .keeps_node = true},
+    {"'partition':'fence','files':'local'", .keeps_node = true},
+    {"'partition':'fence','files':'local'", .is_removed = true, .keeps_node = true},
 };
 
 START_TEST(a_node_that_may_have_a_process_or_data_is_kept)

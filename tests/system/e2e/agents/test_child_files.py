@@ -17,7 +17,7 @@ from tests.lib.programs import fetch
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.security.test_authorization import holder
 
-BOUND = {"placement": {"bind_to_data": True}}
+BOUND = {"files": "local"}
 
 
 def run_job(cluster, name, script=":", remove=True, **fields):

@@ -15,7 +15,7 @@ def test_a_child_outlives_the_lease_of_the_only_node_and_fails_over_once_there_a
     def put(name, **fields):
         return cluster.put(cluster.witness_spec(name, **fields))["pid"]
 
-    web, db = put("web"), put("db", placement={"bind_to_data": True})
+    web, db = put("web"), put("db", files="local")
     strict = put("strict", partition="fence")
     cluster.wait_settled()
 

@@ -135,7 +135,7 @@ def test_a_bound_child_waits_for_the_files_in_its_data_directory(cluster):
     }
     cluster.put(spec)
     data, unbound = pathlib.Path(note.read_text().strip()), cluster.child("db")
-    cluster.put({**spec, "placement": {"bind_to_data": True}})
+    cluster.put({**spec, "files": "local"})
     runs_again(cluster, unbound)
     brood(cluster, "stop", "db")
     data.rmdir()  # it has never had files
@@ -160,7 +160,7 @@ def test_a_bound_child_waits_for_the_files_in_its_data_directory(cluster):
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_new_main_process_does_not_hide_that_the_data_directory_had_files(cluster):
     command = ["/usr/bin/python3", "-Sc", HAND_OVER]
-    spec = {"process": {"accept_main_pid": True}, "placement": {"bind_to_data": True}}
+    spec = {"process": {"accept_main_pid": True}, "files": "local"}
     cluster.put({"name": "db", "command": command, **spec})
     launcher = cluster.child("db")["pid"]
     rows = pathlib.Path(cluster.agent_directory("n1"), "data", "db", "rows")

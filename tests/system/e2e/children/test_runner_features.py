@@ -817,7 +817,7 @@ def parent_name(pid):
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_runner_without_later_work_executes_the_program_in_its_place(cluster):
-    bound = {"placement": {"bind_to_data": True}}
+    bound = {"files": "local"}
     hooked = Child(cluster, "hooked").put("running", hooks={"stop": [hook("true")]}, **bound)
     assert parent_name(hooked["pid"]) == "brood-runner"
 
@@ -854,7 +854,7 @@ def test_a_program_without_a_resident_runner_may_empty_its_data_directory_when_i
         'echo "$BROOD_DATA_DIR" >>diary; : >up; while :; do sleep 0.05; done'
     )
     spool = Child(cluster, "spool")
-    spool.put("running", command=sh(script), ready=IS_UP, placement={"bind_to_data": True})
+    spool.put("running", command=sh(script), ready=IS_UP, files="local")
     file = pathlib.Path(spool.diary()[0], "file")
 
     os.kill(spool["pid"], signal.SIGKILL)

@@ -153,7 +153,7 @@ def test_a_job_finds_the_share_and_an_undeclared_one_is_reported(cluster, start_
     assert "delayed writes" in str(cluster.api("POST", "/v1/apply?dry_run", fenced))
 
     brood(cluster, "node", "cordon", "a")
-    cluster.put({**writer("db", "shared/db"), "placement": {"bind_to_data": False}})
+    cluster.put({**writer("db", "shared/db"), "files": "disposable"})
     brood(cluster, "node", "uncordon", "a")
     brood(cluster, "child", "move", "db", "a", "--no-wait")
     wait_problem(cluster, "storage_undeclared", "is not mounted on this node")

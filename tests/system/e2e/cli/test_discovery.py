@@ -282,7 +282,7 @@ def test_dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 def test_a_child_has_its_name_without_being_ready_and_in_an_outage(cluster):
-    cluster.put({"name": "db", "command": ["sleep", "600"], "placement": {"bind_to_data": True}})
+    cluster.put({"name": "db", "command": ["sleep", "600"], "files": "local"})
     cluster.api("POST", "/v1/children/db/stop?wait")
     cluster.api("PUT", "/v1/names/user.name", {"address": "127.0.0.1", "ttl_ms": 600000}, 201)
     cluster.apply([replicas("web", 1, groups=["front"])])

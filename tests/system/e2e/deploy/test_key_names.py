@@ -94,7 +94,7 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster):
 def test_a_drain_a_removal_and_the_status_report_a_sleeper_that_cannot_wake(cluster):
     key = "$(true) a"
     name = f"{SERVICE}/{key}"
-    deploy(cluster, placement={"bind_to_data": True})
+    deploy(cluster, files="local")
     brood(cluster, "node", "cordon", "n1")
     call(cluster, key)
     brood(cluster, "node", "uncordon", "n1")

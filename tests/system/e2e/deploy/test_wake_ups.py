@@ -76,7 +76,7 @@ def test_a_wake_up_that_cannot_succeed_ends_with_its_cause(cluster, fields, outc
 
 
 def test_a_key_on_a_drained_node_is_refused_until_the_node_is_back(cluster):
-    site = Site(cluster, count="on_demand", placement={"bind_to_data": True})
+    site = Site(cluster, count="on_demand", files="local")
     site.release()
     site.wait_served(cluster.proxy_address, "a")
     cluster.api("POST", "/v1/services/site/stop?wait")

@@ -269,7 +269,7 @@ def test_a_node_keeps_its_newer_specs_until_the_operator_decides(cluster):
         return cluster.witness_spec(name) | {
             "env": {"VERSION": version},
             "secrets": {"KEY": "value"},
-            "placement": {"bind_to_data": True},
+            "files": "local",
         }
 
     def differences():
