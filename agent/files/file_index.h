@@ -1,0 +1,35 @@
+/* file_index.h — describes a child's directory as it was in one committed version: its entries, a
+ * hash of each block, and which of them differ from the version's base. With it, a save reads only
+ * the files that may have changed, and stores only the blocks that have.
+ *
+ * Any thread, but only one at a time for each index. */
+#ifndef BROOD_AGENT_FILES_FILE_INDEX_H
+#define BROOD_AGENT_FILES_FILE_INDEX_H
+
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+struct file_index;
+
+/* The index of no version. It equals an empty directory, and the next save from it is a base. */
+struct file_index *file_index_new(void);
+/* Accepts NULL. */
+void file_index_free(struct file_index *index);
+
+/* Names the version that the index describes. Neither number may be 0. */
+void file_index_set_version(struct file_index *index, uint64_t number, uint64_t base_id);
+/* Both are 0 for the index of no version. */
+uint64_t file_index_number(const struct file_index *index);
+uint64_t file_index_base_id(const struct file_index *index);
+/* The sum of the apparent sizes of the files. Several hard links count once. */
+uint64_t file_index_size_bytes(const struct file_index *index);
+
+/* Replaces the file at `path`, without flushing it. After a crash the file may be damaged, which
+ * file_index_read detects, or describe an older version, which file_index_number shows. Blocks. */
+bool file_index_write(const struct file_index *index, const char *path, GError **error);
+/* Returns NULL with ERROR_NOT_FOUND if there is no such file, and with ERROR_INVALID if it is
+ * damaged. Blocks. */
+struct file_index *file_index_read(const char *path, GError **error);
+
+#endif
