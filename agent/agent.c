@@ -1,5 +1,6 @@
 #include "agent/agent_internal.h"
 #include "agent/decide/local_status.h"
+#include "agent/freeze.h"
 #include "agent/start/notify_path.h"
 #include "agent/start/runner_request.h"
 #include "agent/stop_signal.h"
@@ -492,6 +493,7 @@ static void open_checks(struct agent *agent)
     struct child_checks_hooks hooks = {.data = agent, .watched = watched_child, .feed = feed_event};
     g_autofree char *address = agent_address(agent);
     agent->checks = child_checks_open(&agent->loop, agent->launch, &hooks);
+    agent->freezes = freezes_new();
     child_checks_set_address(agent->checks, address);
     launch_set_address(agent->launch, address);
 }
@@ -683,6 +685,7 @@ void agent_close(struct agent *agent)
     logs_close(agent->logs);
     uv_run(&agent->loop, UV_RUN_DEFAULT);
     uv_loop_close(&agent->loop);
+    freezes_free(agent->freezes);
     launch_free(agent->launch);
     reports_free(agent->reports);
     manager_free(agent->manager);

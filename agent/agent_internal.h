@@ -54,6 +54,7 @@ struct agent {
     uint64_t
         exposed_report_ms; /* when an exposed worker was last reported as running, or will be */
     struct child_checks *checks;
+    struct freezes *freezes;
     struct exec_sessions *execs;
     struct artifact_refs *artifacts;
     struct logs *logs;

@@ -12,6 +12,7 @@ agent_libagent_a_SOURCES = \
 	agent/effects.c \
 	agent/starts.c agent/starts.h \
 	agent/eviction.c agent/eviction.h \
+	agent/freeze.c agent/freeze.h \
 	agent/idle.c \
 	agent/leave.c \
 	agent/loop_thread.c agent/loop_thread.h \

@@ -1,6 +1,7 @@
 /* warden_events.c — turns the warden's messages into events for the manager, and cleans up
  * after a warden that has died. */
 #include "agent/agent_internal.h"
+#include "agent/freeze.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/interpreter.h"
@@ -378,6 +379,7 @@ const struct warden_link_hooks agent_warden_hooks = {
     .notify = on_notify,
     .connected = on_connected,
     .watchdog = on_watchdog,
+    .freeze = freezes_on_response,
     .lost = on_lost,
 };
 

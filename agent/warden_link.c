@@ -120,6 +120,8 @@ static size_t size_of(uint32_t kind)
     case WARDEN_NOTIFY: return sizeof(struct warden_notify);
     case WARDEN_LOST: return sizeof(struct warden_lost);
     case WARDEN_WATCHDOG: return sizeof(struct warden_watchdog);
+    case WARDEN_FROZEN:
+    case WARDEN_THAWED: return sizeof(struct warden_freeze);
     case WARDEN_READY:
     case WARDEN_PING:
     case WARDEN_FENCED: return sizeof(struct warden_header);
@@ -167,6 +169,8 @@ static void dispatch(struct warden_link *link, const void *message,
     case WARDEN_UNKILLABLE: hooks->unkillable(message, hooks->data); break;
     case WARDEN_LOST: hooks->output_lost(message, hooks->data); break;
     case WARDEN_WATCHDOG: hooks->watchdog(message, hooks->data); break;
+    case WARDEN_FROZEN:
+    case WARDEN_THAWED: hooks->freeze(message, hooks->data); break;
     }
 }
 
@@ -373,6 +377,14 @@ bool warden_link_extend(struct warden_link *link, const struct warden_identity *
                                   .identity = *identity,
                                   .extend = 1,
                                   .kill_after_ms = kill_after_ms};
+    return send_message(link, &message, sizeof message, false, error);
+}
+
+bool warden_link_freeze(struct warden_link *link, enum warden_message_kind kind, const char *name,
+                        GError **error)
+{
+    struct warden_freeze message = {.header = warden_header(kind, sizeof message)};
+    g_strlcpy(message.name, name, sizeof message.name);
     return send_message(link, &message, sizeof message, false, error);
 }
 

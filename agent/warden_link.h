@@ -30,6 +30,7 @@ struct warden_link_hooks {
     void (*output_lost)(const struct warden_lost *message, void *data);
     void (*unkillable)(const struct warden_unkillable *message, void *data);
     void (*watchdog)(const struct warden_watchdog *message, void *data);
+    void (*freeze)(const struct warden_freeze *message, void *data); /* FROZEN and THAWED */
     void (*lost)(void *data); /* the warden has died; nothing can be sent any more */
 };
 
@@ -70,6 +71,9 @@ bool warden_link_stop(struct warden_link *link, const struct warden_identity *id
 /* Postpones the kill of a stopping process until at least `kill_after_ms` from now. */
 bool warden_link_extend(struct warden_link *link, const struct warden_identity *identity,
                         int64_t kill_after_ms, GError **error);
+/* Sends WARDEN_FREEZE or WARDEN_THAW. */
+bool warden_link_freeze(struct warden_link *link, enum warden_message_kind kind, const char *name,
+                        GError **error);
 /* Gives a new warden the lease of the previous one, ahead of any start. */
 bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease, GError **error);
 /* Tells the warden that this child's exit has been handled (reported and accepted). Otherwise the

@@ -244,6 +244,10 @@ static void on_probe_done(enum probe_result result, const char *why, void *data)
         feed_busy_result(subject, result, shown);
         return;
     }
+    if (result == PROBE_TIMED_OUT && check_excuse_timeout(&subject->policy, clock_boot_ms())) {
+        apply_decision(subject, &(struct check_decision){.verdict = CHECK_WAIT});
+        return;
+    }
     bool good = result == PROBE_PASSED;
     subject->owns_port = good;
     struct check_decision decision =
@@ -516,6 +520,15 @@ void child_checks_update(struct child_checks *checks, const char *name)
         subject->request_is_old = true;
         set_deadline(subject, check_deadline_ms(&subject->policy));
     }
+    arm_timer(checks);
+}
+
+void child_checks_set_frozen(struct child_checks *checks, const char *name, bool frozen)
+{
+    struct subject *subject = g_hash_table_lookup(checks->subjects, name);
+    if (subject == NULL) return;
+    check_set_frozen(&subject->policy, frozen, clock_boot_ms());
+    set_deadline(subject, check_deadline_ms(&subject->policy));
     arm_timer(checks);
 }
 

@@ -29,6 +29,9 @@ void child_checks_set_cgroup(struct child_checks *checks, const char *path);
 void child_checks_update(struct child_checks *checks, const char *name);
 /* Carries out EFFECT_BUSY_CHECK. */
 void child_checks_ask_busy(struct child_checks *checks, const char *name);
+/* Reports that the child's processes are frozen, or no longer. That time is not held against them.
+ */
+void child_checks_set_frozen(struct child_checks *checks, const char *name, bool frozen);
 /* Takes ownership of a process's NOTIFY_SOCKET. */
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket);

@@ -22,6 +22,7 @@
  * fault. */
 #define LATE_MS 1000
 #define GRACE_MS 2000
+#define FROZEN_DIVISOR 10 /* a probe must have had all but this part of its time */
 #define STOPPING_MS 90000 /* to exit after STOPPING=1; systemd's default stop timeout */
 
 static const struct check_decision nothing = {.verdict = CHECK_WAIT};
@@ -172,6 +173,31 @@ void check_request(struct check *check, uint64_t index, uint64_t now_ms)
     check->next_ms = now_ms;
 }
 
+/* ---------------------------------------------------------------- freezes */
+
+static uint64_t frozen_during_probe_ms(const struct check *check, uint64_t now_ms)
+{
+    return check->probe_frozen_ms + (check->is_frozen ? now_ms - check->frozen_ms : 0);
+}
+
+void check_set_frozen(struct check *check, bool frozen, uint64_t now_ms)
+{
+    if (frozen == check->is_frozen) return;
+    if (!frozen && check->limit_ms != NEVER) check->limit_ms += now_ms - check->frozen_ms;
+    check->probe_frozen_ms = frozen_during_probe_ms(check, now_ms);
+    check->is_frozen = frozen;
+    check->frozen_ms = now_ms;
+}
+
+bool check_excuse_timeout(struct check *check, uint64_t now_ms)
+{
+    if (check->phase == CHECK_QUIET || check->stopping || !is_probed(check)) return false;
+    if (frozen_during_probe_ms(check, now_ms) * FROZEN_DIVISOR <= check->probe_limit_ms)
+        return false;
+    check->next_ms = now_ms;
+    return true;
+}
+
 /* ---------------------------------------------------------------- evaluations */
 
 /* The current check of the readiness phase has passed. */
@@ -281,6 +307,7 @@ struct check_decision check_due(struct check *check, uint64_t now_ms)
         g_strlcpy(check->reported, check->text, sizeof check->reported);
         return (struct check_decision){.verdict = CHECK_REPORT};
     }
+    if (check->is_frozen) return nothing;
     if (check->limit_ms <= now_ms && now_ms - check->limit_ms >= LATE_MS) {
         bool watchdog = check->phase == CHECK_HEALTH && !check->stopping;
         check->limit_ms = now_ms + (watchdog ? check->timeout_ms : GRACE_MS);
@@ -296,6 +323,7 @@ struct check_decision check_due(struct check *check, uint64_t now_ms)
     if (check->next_ms <= now_ms) {
         check->next_ms = NEVER;
         check->begun_ms = now_ms;
+        check->probe_frozen_ms = 0;
         return (struct check_decision){.verdict = CHECK_PROBE};
     }
     return nothing;
@@ -388,6 +416,7 @@ struct check_decision check_notified(struct check *check, const struct notify_me
 uint64_t check_deadline_ms(const struct check *check)
 {
     if (has_stale_mark(check) || has_nothing_to_pass(check)) return 0;
+    if (check->is_frozen) return check->text_due_ms;
     return MIN(check->text_due_ms, MIN(check->next_ms, check->limit_ms));
 }
 

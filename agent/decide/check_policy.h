@@ -43,7 +43,10 @@ struct check {
     uint64_t explain_ms; /* READINESS: a failed probe is reported from then on */
     bool stopping;       /* HEALTH: it has sent STOPPING=1, and must exit by limit_ms */
     uint64_t limit_ms;   /* when timeout_ms ends; UINT64_MAX: never */
-    uint32_t failed;     /* consecutive failed probes */
+    bool is_frozen;      /* since `frozen_ms` */
+    uint64_t frozen_ms;
+    uint64_t probe_frozen_ms;            /* how long finished freezes have held up the last probe */
+    uint32_t failed;                     /* consecutive failed probes */
     char last[CHECK_REASON_SIZE];        /* error of the last probe; "": none */
     char text[NOTIFY_TEXT_SIZE + 1];     /* the newest status text */
     char reported[NOTIFY_TEXT_SIZE + 1]; /* the last one reported */
@@ -80,6 +83,12 @@ void check_enter(struct check *check, enum check_phase phase, const Brood__Child
 /* In CHECK_HEALTH, makes a probe due at once, unless `index` has been requested before. The caller
  * cancels a probe that is in progress. */
 void check_request(struct check *check, uint64_t index, uint64_t now_ms);
+
+/* While the process is frozen, no probe begins and no time limit runs. */
+void check_set_frozen(struct check *check, bool frozen, uint64_t now_ms);
+/* Call it when a probe has timed out. Returns true if freezes have taken a notable part of its
+ * time. The probe is then repeated, and has no result for check_probe_done. */
+bool check_excuse_timeout(struct check *check, uint64_t now_ms);
 
 /* What to do now. Call it again after PROBE and REPORT; call check_enter after FAILED and PASSED.
  */

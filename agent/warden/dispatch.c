@@ -1,5 +1,6 @@
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
+#include "agent/warden/freeze.h"
 #include "agent/warden/process.h"
 #include "agent/warden/request_check.h"
 #include "agent/warden/start.h"
@@ -24,6 +25,8 @@ uint32_t dispatch(void *message, size_t size)
     case WARDEN_RUNNER_REQUEST: stop_forward_runner_request(message); break;
     case WARDEN_SIGNAL: stop_signal(message); break;
     case WARDEN_STOP: stop_child(message); break;
+    case WARDEN_FREEZE: freeze_child(((const struct warden_freeze *)message)->name); break;
+    case WARDEN_THAW: freeze_thaw_child(((const struct warden_freeze *)message)->name); break;
     case WARDEN_LEASE: fence_restore_lease(message); break;
     case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
     }

@@ -1,4 +1,5 @@
 #include "agent/warden/link.h"
+#include "agent/warden/freeze.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/limits.h"
 #include "agent/warden/loop.h"
@@ -24,6 +25,13 @@ static struct {
     struct warden_watchdog watchdog; /* all zero before link_notify_watchdog */
     struct warden_not_started refusal;
 } agent = {.socket = -1};
+
+/* Unsent responses, oldest first. No request is read while there are any, so each freeze adds at
+ * most one, and so does the last request. */
+static struct {
+    unsigned count;
+    struct warden_freeze list[WARDEN_FREEZES_MAX + 1];
+} answers;
 
 static uint8_t buffer[WARDEN_MESSAGE_SIZE_MAX] __attribute__((aligned(8)));
 
@@ -273,12 +281,23 @@ static bool send_fenced(void)
     return true;
 }
 
+static bool send_answers(void)
+{
+    while (answers.count > 0) {
+        if (!send_message(&answers.list[0], sizeof answers.list[0], NULL)) return false;
+        answers.count--;
+        memmove(&answers.list[0], &answers.list[1], answers.count * sizeof answers.list[0]);
+    }
+    return true;
+}
+
 void link_flush(void)
 {
     if (agent.socket < 0) return;
     if (!introduce()) return;
     if (!send_refusal()) return;
     if (!send_fenced()) return;
+    if (!send_answers()) return;
     TABLE_EACH (process) {
         if (process->unsent == 0) continue;
         if (!send_unsent(process)) return;
@@ -323,6 +342,8 @@ void link_close(void)
     if (agent.socket < 0) return;
     close(agent.socket);
     agent.socket = -1;
+    answers.count = 0;
+    freeze_thaw_all();
 }
 
 bool link_is_open(void)
@@ -353,6 +374,17 @@ void link_refuse(const struct warden_identity *identity, enum warden_step step, 
     };
     agent.refusal_unsent = true;
     if (!agent.blocked) send_refusal();
+}
+
+void link_answer_freeze(enum warden_message_kind kind, const char *name,
+                        enum warden_freeze_result result)
+{
+    if (agent.socket < 0 || answers.count == WARDEN_FREEZES_MAX + 1) return;
+    struct warden_freeze *answer = &answers.list[answers.count++];
+    *answer =
+        (struct warden_freeze){.header = warden_header(kind, sizeof *answer), .result = result};
+    snprintf(answer->name, sizeof answer->name, "%s", name);
+    if (!agent.blocked) send_answers();
 }
 
 void link_notify_fenced(void)

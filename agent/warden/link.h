@@ -8,7 +8,7 @@
 
 /* Takes ownership of a new agent's socket, and sends it the whole table. */
 void link_open(int descriptor, unsigned agent_starts, const struct warden_lease *lease);
-/* The agent is gone. Does nothing when there is none. */
+/* The agent is gone, so its freezes end. Does nothing when there is none. */
 void link_close(void);
 bool link_is_open(void);
 
@@ -16,6 +16,9 @@ bool link_is_open(void);
 void link_notify(struct process *process, enum process_message message);
 /* Responds to a WARDEN_START that was refused before it had a place in the table. */
 void link_refuse(const struct warden_identity *identity, enum warden_step step, int error);
+/* Sends WARDEN_FROZEN or WARDEN_THAWED. */
+void link_answer_freeze(enum warden_message_kind kind, const char *name,
+                        enum warden_freeze_result result);
 void link_notify_fenced(void);
 /* Sends a copy to this agent and to each later one. */
 void link_notify_watchdog(const struct warden_watchdog *state);

@@ -6,6 +6,7 @@ WARDEN_SOURCES = $(PROC_SOURCES) lib/base/log/log_format.c lib/base/log/trace.c 
 	agent/warden/dispatch.c agent/warden/dispatch.h \
 	agent/warden/fence.c agent/warden/fence.h \
 	agent/warden/files.c agent/warden/files.h \
+	agent/warden/freeze.c agent/warden/freeze.h \
 	agent/warden/guardian.c agent/warden/guardian.h \
 	agent/warden/lease_clock.c agent/warden/lease_clock.h \
 	agent/warden/link.c agent/warden/link.h \
@@ -24,6 +25,7 @@ WARDEN_SOURCES = $(PROC_SOURCES) lib/base/log/log_format.c lib/base/log/trace.c 
 	agent/warden/agent_process.c agent/warden/agent_process.h \
 	agent/warden/kernel/cgroup.c agent/warden/kernel/cgroup.h \
 	agent/warden/kernel/escaped.c agent/warden/kernel/escaped.h \
+	agent/warden/kernel/freezer.c agent/warden/kernel/freezer.h \
 	agent/warden/kernel/limits.c agent/warden/kernel/limits.h \
 	agent/warden/kernel/members.c agent/warden/kernel/members.h \
 	agent/warden/kernel/memory_lock.c agent/warden/kernel/memory_lock.h \

@@ -15,7 +15,8 @@ enum loop_source {
     SOURCE_RELOAD,
     SOURCE_CHANNEL,
     SOURCE_OUTCOME,
-    SOURCE_EVENTS
+    SOURCE_EVENTS,
+    SOURCE_FREEZER
 };
 
 #define LOOP_EVENTS_MAX 64

@@ -1,4 +1,5 @@
 #include "agent/warden/process.h"
+#include "agent/warden/freeze.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/limits.h"
@@ -106,6 +107,7 @@ void process_fail(struct process *process, enum warden_step step, int error)
 static void become_ended(struct process *process)
 {
     warden_assert(process->state == PROCESS_EXITED && live_count > 0);
+    freeze_interrupt(process);
     process_enter(process, PROCESS_ENDED);
     live_count--;
     process_close_one(&process->events);
@@ -180,6 +182,7 @@ bool process_on_end(pid_t pid, int code, int signal)
 {
     struct process *process = table_find_pid(pid);
     if (process == NULL) return false;
+    freeze_interrupt(process);
     start_close_given(process); /* a dead process shares nothing any more */
     start_on_outcome(process, true);
     table_unset_pid(process);
@@ -251,6 +254,7 @@ void process_kill(struct process *process)
     if (process->state < PROCESS_EXITED) kill(process->pid, SIGKILL);
     if (cgroup_is_weak()) kill(-process->pid, SIGKILL);
     else cgroup_kill(process);
+    freeze_interrupt(process); /* only now, so that what was frozen does not run again */
 }
 
 void process_forget(const struct warden_identity *identity)

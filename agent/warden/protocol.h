@@ -123,6 +123,12 @@ enum warden_message_kind {
     WARDEN_START_JOB, /* as WARDEN_START, but subprocesses get time to finish: see warden_rest_ms */
     /* warden → agent */
     WARDEN_CONTROLLERS, /* struct warden_controllers: directly after HELLO */
+    /* agent → warden */
+    WARDEN_FREEZE, /* struct warden_freeze: see freeze.h. The response is WARDEN_FROZEN */
+    WARDEN_THAW,   /* struct warden_freeze: after a successful WARDEN_FROZEN */
+    /* warden → agent */
+    WARDEN_FROZEN, /* struct warden_freeze: all its processes are held, or the freeze has ended */
+    WARDEN_THAWED, /* struct warden_freeze: the result tells whether they were held throughout */
 };
 
 /* A runner (agent/runner/) stands between the warden and a program. Instead of the program's
@@ -262,6 +268,23 @@ struct warden_lease {
 struct warden_forget {
     struct warden_header header;
     struct warden_identity identity;
+};
+
+#define WARDEN_FREEZES_MAX 32 /* at one time, each of another child */
+
+enum warden_freeze_result {
+    WARDEN_FREEZE_OK,
+    WARDEN_FREEZE_INTERRUPTED, /* by a start, a signal or an exit */
+    WARDEN_FREEZE_EXPIRED,     /* after LIMIT_FREEZE_MS */
+    WARDEN_FREEZE_STUCK,       /* a process did not stop in time */
+    WARDEN_FREEZE_FAILED,      /* the warden has logged why */
+};
+
+struct warden_freeze {
+    struct warden_header header;
+    char name[WARDEN_NAME_SIZE];
+    uint32_t result;   /* enum warden_freeze_result; 0 in a request */
+    uint32_t reserved; /* explicit padding, 0 */
 };
 
 struct warden_unkillable {

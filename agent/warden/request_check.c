@@ -83,30 +83,35 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     if (size < sizeof *header) return "the message is shorter than a header";
     if (header->size != size) return "the size does not match the header";
     size_t size_wanted = 0;
-    const struct warden_identity *identity = NULL;
+    const char *name = NULL;
     switch (header->kind) {
     case WARDEN_START:
     case WARDEN_START_JOB:
     case WARDEN_START_RUNNER:
         if (size < sizeof(struct warden_start)) return "too short";
         size_wanted = size; /* strings follow */
-        identity = &((const struct warden_start *)message)->identity;
+        name = ((const struct warden_start *)message)->identity.name;
         break;
     case WARDEN_SIGNAL:
         size_wanted = sizeof(struct warden_signal);
-        identity = &((const struct warden_signal *)message)->identity;
+        name = ((const struct warden_signal *)message)->identity.name;
         break;
     case WARDEN_STOP:
         size_wanted = sizeof(struct warden_stop);
-        identity = &((const struct warden_stop *)message)->identity;
+        name = ((const struct warden_stop *)message)->identity.name;
         break;
     case WARDEN_RUNNER_REQUEST:
         size_wanted = sizeof(struct warden_runner_request);
-        identity = &((const struct warden_runner_request *)message)->identity;
+        name = ((const struct warden_runner_request *)message)->identity.name;
         break;
     case WARDEN_FORGET:
         size_wanted = sizeof(struct warden_forget);
-        identity = &((const struct warden_forget *)message)->identity;
+        name = ((const struct warden_forget *)message)->identity.name;
+        break;
+    case WARDEN_FREEZE:
+    case WARDEN_THAW:
+        size_wanted = sizeof(struct warden_freeze);
+        name = ((const struct warden_freeze *)message)->name;
         break;
     case WARDEN_LEASE: size_wanted = sizeof(struct warden_lease); break;
     case WARDEN_DELAY_LEAVE: size_wanted = sizeof(struct warden_delay_leave); break;
@@ -117,7 +122,7 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     default: return "unknown message kind";
     }
     if (size != size_wanted) return "wrong size for the message kind";
-    if (identity != NULL && !request_name_is_good(identity->name)) return "invalid name";
+    if (name != NULL && !request_name_is_good(name)) return "invalid name";
     if (header->kind == WARDEN_START || header->kind == WARDEN_START_JOB ||
         header->kind == WARDEN_START_RUNNER)
         return check_start(message, size, strings);

@@ -1,5 +1,6 @@
 #include "agent/warden/start.h"
 #include "agent/warden/fence.h"
+#include "agent/warden/freeze.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/limits.h"
@@ -188,6 +189,7 @@ void start_child(const struct warden_start *start, const struct request_strings 
 {
     struct process *process = admit(start);
     if (process == NULL) return;
+    freeze_interrupt(process);
     enum warden_step step;
     struct pipes pipes;
     pid_t pid = -1;

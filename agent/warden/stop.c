@@ -1,5 +1,6 @@
 #include "agent/warden/stop.h"
 #include "agent/warden/fence.h"
+#include "agent/warden/freeze.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/members.h"
 #include "agent/warden/loop.h"
@@ -65,6 +66,7 @@ void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t k
     warden_assert(process_is_live(process) && number > 0);
     if (process->end->sent_signal == 0) process->end->kill_ms = NEVER_MS;
     if (process->end->sent_signal != number) {
+        freeze_interrupt(process);
         process->end->sent_signal = number;
         process->end->stop_ms = now_ms;
         process->last_call_sent = false;
@@ -158,6 +160,7 @@ void stop_signal(const struct warden_signal *message)
 {
     struct process *process = find_live(&message->identity, "a signal");
     if (process == NULL) return;
+    freeze_interrupt(process);
     if (has_runner(process)) send_to_runner(process, RUNNER_SIGNAL, message->signal);
     else if (process->state < PROCESS_EXITED) send_signal(process, message->signal);
     else members_signal(process, message->signal); /* the main process is gone */

@@ -11,6 +11,7 @@
  * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
  * child has ended when its cgroup is empty (process.c) and no process that left it lives
  * (escaped.c).
+ * - It freezes a child while the agent reads its files (freeze.c).
  * - It holds the children's pipes and sockets, and passes copies to each new agent
  * (output_drain.c).
  * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
@@ -25,6 +26,7 @@
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
 #include "agent/warden/files.h"
+#include "agent/warden/freeze.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"
@@ -324,6 +326,7 @@ static void on_event(const struct epoll_event *event)
         loop_timer_fired();
         reap(); /* first, so that no dead process is reported as unkillable */
         stop_on_tick(now_ms);
+        freeze_on_tick(now_ms);
         output_on_tick(now_ms);
         process_on_tick(now_ms);
         agent_process_on_tick(now_ms);
@@ -347,6 +350,9 @@ static void on_event(const struct epoll_event *event)
         break;
     case SOURCE_EVENTS:
         if (process != NULL) process_on_events(process);
+        break;
+    case SOURCE_FREEZER:
+        if (process != NULL) freeze_on_event(process);
         break;
     }
 }

@@ -5,9 +5,11 @@
  * An input is a row of events: one byte says which, two how long the message is that follows. */
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
+#include "agent/warden/freeze.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"
+#include "agent/warden/kernel/freezer.h"
 #include "agent/warden/kernel/limits.h"
 #include "agent/warden/kernel/members.h"
 #include "agent/warden/kernel/spawn.h"
@@ -42,8 +44,9 @@ enum event {
 #define FIRST_PID 1000000000  /* above any that is real */
 
 static pid_t last_pid = FIRST_PID;
-static bool populated; /* whether a cgroup can be removed */
-static int agent = -1; /* its end of the socket */
+static bool populated;        /* whether a cgroup can be removed */
+static unsigned frozen_count; /* open freezers */
+static int agent = -1;        /* its end of the socket */
 
 /* ---- the kernel's part */
 
@@ -126,6 +129,33 @@ bool escaped_may_remain(const struct process *process)
 void escaped_kill(const struct process *process)
 {
     (void)process;
+}
+
+bool freezer_open(struct freezer *freezer, const struct process *process)
+{
+    g_assert(process_is_live(process) && freezer->count == 0);
+    freezer->count = 1;
+    frozen_count++;
+    return true;
+}
+
+enum freezer_progress freezer_advance(struct freezer *freezer, const struct process *process)
+{
+    g_assert(process_is_live(process) && freezer->count == 1);
+    return populated ? FREEZER_PENDING : FREEZER_FROZEN;
+}
+
+bool freezer_has_held(const struct freezer *freezer, const struct process *process)
+{
+    g_assert(process_is_live(process) && freezer->count == 1);
+    return true;
+}
+
+void freezer_close(struct freezer *freezer, const struct process *process)
+{
+    g_assert(process_is_live(process) && freezer->count == 1);
+    freezer->count = 0;
+    frozen_count--;
 }
 
 void members_signal(const struct process *child, int number)
@@ -212,6 +242,7 @@ static void open_agent(void)
 {
     int pair[2];
     link_close();
+    g_assert(frozen_count == 0);
     if (agent >= 0) close(agent);
     g_assert(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) == 0);
     agent = pair[1];
@@ -291,6 +322,8 @@ static void happen(unsigned event, uint8_t *message, size_t size)
         break;
     case EVENT_LATE_TICK:
         stop_on_tick(now_ms + FENCE_LATE_MS);
+        freeze_on_tick(now_ms + FENCE_LATE_MS);
+        g_assert(frozen_count == 0);
         process_on_tick(now_ms + FENCE_LATE_MS);
         break;
     default: open_agent(); break;
@@ -308,7 +341,8 @@ static void clear(void)
         struct warden_identity identity = child->identity;
         process_forget(&identity);
     }
-    g_assert(table_count() == 0 && process_live_count() == 0);
+    g_assert(table_count() == 0 && process_live_count() == 0 && frozen_count == 0);
+    freeze_thaw_all();
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -393,6 +427,13 @@ static void add_stop(GByteArray *input, const char *name, int number)
     add(input, EVENT_MESSAGE, &stop, sizeof stop);
 }
 
+static void add_freeze(GByteArray *input, enum warden_message_kind kind, const char *name)
+{
+    struct warden_freeze freeze = {.header = {kind, sizeof freeze}};
+    g_strlcpy(freeze.name, name, sizeof freeze.name);
+    add(input, EVENT_MESSAGE, &freeze, sizeof freeze);
+}
+
 static void add_lease(GByteArray *input, uint64_t end_ms)
 {
     struct warden_lease lease = {
@@ -411,6 +452,8 @@ void fuzz_seed(GPtrArray *corpus)
         if (i == 0) add_lease(input, clock_boot_ms() + 3600000);
         add_start(input, "web", i % 2 == 0, i > 1);
         add_start(input, "db", true, i == 3);
+        add_freeze(input, WARDEN_FREEZE, i < 2 ? "web" : "db");
+        if (i == 0) add_freeze(input, WARDEN_THAW, "web");
         if (i % 2 == 1) add(input, EVENT_END, "xx", 2);
         struct warden_runner_request ask = {.header = {WARDEN_RUNNER_REQUEST, sizeof ask},
                                             .identity = identity_of("runner"),

@@ -2,7 +2,8 @@
 if HAVE_CHECK
 check_PROGRAMS += tests/integration/test_warden
 tests_integration_test_warden_SOURCES = tests/integration/test_warden.c \
-	tests/integration/test_warden_fence.c tests/integration/test_warden_limits.c tests/integration/test_warden_loss.c \
+	tests/integration/test_warden_fence.c tests/integration/test_warden_freeze.c \
+	tests/integration/test_warden_limits.c tests/integration/test_warden_loss.c \
 	tests/integration/test_warden_notify.c tests/integration/test_warden_output.c tests/integration/test_warden_stop.c \
 	tests/integration/test_warden.h tests/integration/warden_rig.c tests/integration/warden_rig.h \
 	tests/lib/cases.c tests/lib/cases.h

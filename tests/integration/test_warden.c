@@ -486,7 +486,7 @@ int main(int argc, char **argv)
     TCase *(*const cases[])(void) = {
         test_warden_fence,    test_warden_guardian, test_warden_halted, test_warden_watchdog,
         test_warden_lease,    test_warden_loss,     test_warden_limits, test_warden_notify,
-        test_warden_children, test_warden_output,   test_warden_stop,
+        test_warden_children, test_warden_output,   test_warden_stop,   test_warden_freeze,
     };
     return cases_run("warden", cases, sizeof cases / sizeof cases[0]);
 }

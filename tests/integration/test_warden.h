@@ -14,6 +14,7 @@
 #endif
 
 TCase *test_warden_fence(void);
+TCase *test_warden_freeze(void);
 TCase *test_warden_guardian(void);
 TCase *test_warden_halted(void);
 TCase *test_warden_watchdog(void);

@@ -41,6 +41,7 @@ struct received {
         struct warden_started started;
         struct warden_not_started not_started;
         struct warden_exited exited;
+        struct warden_freeze freeze;
         struct warden_lost lost;
         struct warden_watchdog watchdog;
     };

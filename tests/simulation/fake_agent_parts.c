@@ -272,6 +272,11 @@ void child_checks_update(struct child_checks *checks, const char *name)
     g_error("what is there to be checked of '%s'?", name);
 }
 
+void child_checks_set_frozen(struct child_checks *checks, const char *name, bool frozen)
+{
+    (void)checks, (void)name, (void)frozen;
+}
+
 void child_checks_ask_busy(struct child_checks *checks, const char *name)
 {
     (void)checks;

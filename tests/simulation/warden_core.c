@@ -2,9 +2,11 @@
  * main loop, cgroup.c, spawn.c, limits.c, loop.c, log.c and output.c. */
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
+#include "agent/warden/freeze.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"
+#include "agent/warden/kernel/freezer.h"
 #include "agent/warden/kernel/limits.h"
 #include "agent/warden/kernel/members.h"
 #include "agent/warden/kernel/spawn.h"
@@ -229,6 +231,31 @@ void escaped_kill(const struct process *process)
     (void)process;
 }
 
+/* ---- freezer.h: a simulated process runs only between two events, so it is always held */
+
+bool freezer_open(struct freezer *freezer, const struct process *process)
+{
+    (void)freezer, (void)process;
+    return true;
+}
+
+enum freezer_progress freezer_advance(struct freezer *freezer, const struct process *process)
+{
+    (void)freezer, (void)process;
+    return FREEZER_FROZEN;
+}
+
+bool freezer_has_held(const struct freezer *freezer, const struct process *process)
+{
+    (void)freezer, (void)process;
+    return true;
+}
+
+void freezer_close(struct freezer *freezer, const struct process *process)
+{
+    (void)freezer, (void)process;
+}
+
 /* ---- members.h */
 
 void members_signal(const struct process *process, int number)
@@ -348,6 +375,7 @@ static void core_tick(void)
 {
     uint64_t now_ms = clock_boot_ms();
     stop_on_tick(now_ms);
+    freeze_on_tick(now_ms);
     process_on_tick(now_ms);
 }
 

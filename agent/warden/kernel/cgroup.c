@@ -49,13 +49,23 @@ const char *cgroup_locate(const char *id)
     return base.path;
 }
 
-bool cgroup_is_populated(int watch)
+static bool has_event(int watch, const char *line)
 {
     char text[256];
     ssize_t size = pread(watch, text, sizeof text - 1, 0);
     if (size <= 0) return false; /* ENODEV: it is gone */
     text[size] = '\0';
-    return strstr(text, "populated 1") != NULL;
+    return strstr(text, line) != NULL;
+}
+
+bool cgroup_is_populated(int watch)
+{
+    return has_event(watch, "populated 1");
+}
+
+bool cgroup_is_frozen(int watch)
+{
+    return has_event(watch, "frozen 1");
 }
 
 /* ---- the cgroups that end with the lease ---- */
@@ -378,6 +388,13 @@ void cgroup_kill(const struct process *process)
     entry_of(entry, process, "/cgroup.kill");
     if (!kernel_file_write(base.directory, entry, "1") && errno != ENOENT)
         log_warning("%s: cannot kill its cgroup: %s", process->identity.name, log_why(errno));
+}
+
+bool cgroup_set_frozen(const struct process *process, bool frozen)
+{
+    char entry[ENTRY_SIZE];
+    entry_of(entry, process, "/cgroup.freeze");
+    return kernel_file_write(base.directory, entry, frozen ? "1" : "0");
 }
 
 bool cgroup_remove(const struct process *process)

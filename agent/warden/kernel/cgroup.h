@@ -52,12 +52,15 @@ int cgroup_make(const struct process *process);
 int cgroup_open_directory(const struct process *process);
 /* Kills all processes in the cgroup. */
 void cgroup_kill(const struct process *process);
+/* Begins to freeze the cgroup, or thaws it. False with errno. */
+bool cgroup_set_frozen(const struct process *process, bool frozen);
 /* Returns whether the cgroup could be removed, which proves that none of its processes is left. */
 bool cgroup_remove(const struct process *process);
-/* A descriptor that reports EPOLLPRI when the population changes, or -1 with errno. */
+/* A descriptor that reports EPOLLPRI when cgroup.events changes, or -1 with errno. */
 int cgroup_watch(const struct process *process);
-/* Reads (and so rearms) the descriptor of cgroup_watch. */
+/* These read (and so rearm) the descriptor of cgroup_watch. */
 bool cgroup_is_populated(int watch);
+bool cgroup_is_frozen(int watch);
 /* kernel_file_read on one of its files ("/memory.events"). */
 bool cgroup_read(const struct process *process, const char *file, char *text, size_t size);
 /* Removes it with the directories that processes made in it; for one that is not populated. */

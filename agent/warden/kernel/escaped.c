@@ -133,6 +133,26 @@ void escaped_each(const struct process *process, void (*visit)(pid_t pid))
     }
 }
 
+struct orphan_search {
+    const struct process *process;
+    proc_visit *visit;
+};
+
+static void visit_if_owned(pid_t pid, void *data)
+{
+    const struct orphan_search *search = data;
+    if (table_find_pid(pid) != NULL) return;
+    if (slot_of(process_tag_get(pid)) == (int)search->process->identity.slot ||
+        getsid(pid) == search->process->pid)
+        search->visit(pid, NULL);
+}
+
+void escaped_each_orphan(const struct process *process, proc_visit *visit)
+{
+    struct orphan_search search = {process, visit};
+    if (own_children >= 0) proc_each_listed(own_children, visit_if_owned, &search);
+}
+
 static void kill_one(pid_t pid)
 {
     kill(pid, SIGKILL);

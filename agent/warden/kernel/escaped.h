@@ -8,6 +8,7 @@
 #define BROOD_WARDEN_KERNEL_ESCAPED_H
 
 #include "agent/warden/kernel/cgroup.h"
+#include "lib/base/proc/proc.h"
 
 /* Call before the first fork. `id` is the result of files_directory_id. */
 void escaped_open(const char *id);
@@ -21,7 +22,11 @@ void escaped_invalidate(void);
 bool escaped_may_remain(const struct process *process);
 /* Calls `visit` for each of the child's processes outside its cgroup. Not reentrant. */
 void escaped_each(const struct process *process, void (*visit)(pid_t pid));
-/* Kills them. Repeat until the child has ended, because they may be forking. */
+/* Calls `visit` for each orphan of the child that the warden has adopted so far, by its tag or its
+ * session. Unlike the others, this also works where containment is weak. */
+void escaped_each_orphan(const struct process *process, proc_visit *visit);
+/* Kills the processes of escaped_each. Repeat until the child has ended, because they may be
+ * forking. */
 void escaped_kill(const struct process *process);
 
 /* The remaining functions need neither the process table nor a live warden. They search all

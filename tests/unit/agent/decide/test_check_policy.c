@@ -428,6 +428,35 @@ START_TEST(an_unchanged_status_text_is_not_reported_again)
 }
 END_TEST
 
+START_TEST(a_watchdog_does_not_count_frozen_time)
+{
+    watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 1, 0);
+    check_set_frozen(&check, true, 400);
+    ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
+    expect_verdict(check_due(&check, 1000), CHECK_WAIT);
+    check_set_frozen(&check, false, 1300);
+    expect_verdict(check_due(&check, 1899), CHECK_WAIT);
+    expect_verdict(check_due(&check, 1900), CHECK_FAILED);
+}
+END_TEST
+
+START_TEST(a_probe_that_was_frozen_for_long_is_repeated_after_the_thaw)
+{
+    health.timeout_ms = 1000;
+    watch_health(BROOD__HEALTH__TYPE__HTTP, 2000, 1, 0);
+    expect_verdict(check_due(&check, 1000), CHECK_PROBE);
+    check_set_frozen(&check, true, 1500);
+    ck_assert(check_excuse_timeout(&check, 2000));
+    expect_verdict(check_due(&check, 2000), CHECK_WAIT);
+    check_set_frozen(&check, false, 2500);
+    expect_verdict(check_due(&check, 2500), CHECK_PROBE);
+    /* A short freeze does not protect a process that hangs. */
+    check_set_frozen(&check, true, 2600);
+    check_set_frozen(&check, false, 2610);
+    ck_assert(!check_excuse_timeout(&check, 3500));
+}
+END_TEST
+
 Suite *suite_check_policy(void)
 {
     Suite *suite = suite_create("check policy");
@@ -457,6 +486,8 @@ Suite *suite_check_policy(void)
     tcase_add_test(tests, new_details_of_a_check_hold_from_now_on);
     tcase_add_test(tests, status_text_reports_are_rate_limited);
     tcase_add_test(tests, an_unchanged_status_text_is_not_reported_again);
+    tcase_add_test(tests, a_watchdog_does_not_count_frozen_time);
+    tcase_add_test(tests, a_probe_that_was_frozen_for_long_is_repeated_after_the_thaw);
     suite_add_tcase(suite, tests);
     return suite;
 }

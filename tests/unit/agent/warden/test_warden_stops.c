@@ -1,5 +1,6 @@
 /* How the warden stops children, where there are no cgroups; what it asks of others is noted. */
 #include "agent/warden/fence.h"
+#include "agent/warden/freeze.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/members.h"
@@ -52,6 +53,11 @@ void guardian_set_deadline(uint64_t deadline_ms, bool fence_suspended)
 {
     (void)fence_suspended;
     (void)deadline_ms;
+}
+
+void freeze_interrupt(const struct process *process)
+{
+    (void)process;
 }
 
 void link_notify_fenced(void)
