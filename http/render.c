@@ -8,6 +8,7 @@
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include "lib/model/spec/spec_diff.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/planned_stop.h"
@@ -184,6 +185,30 @@ static Brood__Binding *fill_binding(const struct child_record *child, Brood__Bin
     return binding;
 }
 
+/* For message_free; NULL if the child has neither saved files nor versions. */
+static Brood__SavedFiles *saved_files_of(const struct child_record *child, size_t versions_max)
+{
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    size_t count = saved_files_list(child->files, versions);
+    if (count == 0 && !child->spec->saved) return NULL;
+    Brood__SavedFiles *files = message_new(&brood__saved_files__descriptor);
+    for (size_t i = 0; i < MIN(count, versions_max); i++) {
+        versions[i].has_base_id = versions[i].has_difference_id = false;
+        MESSAGE_APPEND(files, versions, message_copy(&versions[i].base));
+    }
+    files->error = g_strdup(child->rare->save_error);
+    if (child_has_unsaved_files(child)) files->unsaved_on = g_strdup(child->rare->files_on);
+    return files;
+}
+
+static void fill_planned_stop(const struct child_record *child, Brood__Child *message)
+{
+    if (child_owes_handoff(child)) message->handoff = (char *)"asked";
+    message->handoff_reason = child->rare->handoff_error;
+    MESSAGE_SET(message, move_waits, child_move_waits(child));
+    message->move_waits_for = child->assigned->move_waits_for;
+}
+
 static void fill_runs(const struct child_record *child, Brood__Child *message)
 {
     message->run = (Brood__Run *)child_newest_run(child);
@@ -221,7 +246,7 @@ static const char *effective_user(const struct child_record *child, const struct
 }
 
 static char *encode_child(const struct child_record *child, const struct node_record *node,
-                          Brood__ReleaseLabel *release,
+                          Brood__ReleaseLabel *release, size_t versions_max,
                           char *(*encode)(const ProtobufCMessage *message, size_t *size))
 {
     Brood__Child message = BROOD__CHILD__INIT;
@@ -276,14 +301,13 @@ static char *encode_child(const struct child_record *child, const struct node_re
     message.n_tried_nodes = child->rare->n_tried_nodes;
     message.n_groups = groups->len;
     message.groups = (char **)groups->pdata;
-    if (child_owes_handoff(child)) message.handoff = (char *)"asked";
     message.key = (char *)child_key(child);
     MESSAGE_BORROW(&message, parameters, child->rare);
-    message.handoff_reason = child->rare->handoff_error;
-    MESSAGE_SET(&message, move_waits, child_move_waits(child));
-    message.move_waits_for = child->assigned->move_waits_for;
+    fill_planned_stop(child, &message);
     if (child->assigned->reload_index != 0) message.reload = &reload;
     message.binding = fill_binding(child, &binding);
+    message_autofree Brood__SavedFiles *files = saved_files_of(child, versions_max);
+    message.files = files;
     fill_runs(child, &message);
     message.schedule = fill_schedule(child, &schedule);
     char *text = encode(&message.base, NULL);
@@ -293,12 +317,12 @@ static char *encode_child(const struct child_record *child, const struct node_re
 
 char *render_child_text(const struct child_record *child, const struct node_record *node)
 {
-    return encode_child(child, node, NULL, json_encode_text);
+    return encode_child(child, node, NULL, SAVED_FILES_MAX, json_encode_text);
 }
 
 char *render_listed_child(const struct child_view *view, bool with_spec)
 {
-    return encode_child(view->child, view->node, view->release,
+    return encode_child(view->child, view->node, view->release, 1,
                         with_spec ? json_encode_text : json_encode_summary);
 }
 

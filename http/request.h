@@ -80,6 +80,7 @@ struct request_response {
     uint64_t shown_index;    /* X-Brood-Index; 0: as the thread knows it */
     uint64_t original_index; /* X-Brood-Original-Index; 0: the request was not resent */
     uint64_t etag;           /* modify index; 0: none */
+    bool outruns_etag;       /* the body can change without it, so 304 is never sent */
 };
 
 /* See request_suspend. */

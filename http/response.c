@@ -59,6 +59,7 @@ static bool is_known(const struct request *request)
     char etag[ETAG_SIZE];
 
     if (request->response.etag == 0 || request->method != HTTP_GET) return false;
+    if (request->response.outruns_etag) return false;
     const char *known = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
     if (known == NULL) return false;
     format_etag(etag, request->response.etag);
@@ -160,6 +161,7 @@ void response_child(struct request *request, unsigned status, struct child_view 
     bool cached;
     char *text = (char *)render(view.child, view.node, &cached);
     request->response.etag = view.child->modify_index;
+    request->response.outruns_etag = view.child->files != NULL; /* a save must not fail If-Match */
     if (cached && !request->pretty &&
         !is_known(request)) { /* sent from the record, without a copy */
         request->response.text = text;

@@ -195,7 +195,7 @@ const struct route routes[] = {
              .parameters = {PAGES}),
     ROUTE_AT(ON_LEADER, GET, NODE, READ, ANY, nodes_get, WATCHES(NODE)),
     ROUTE(PATCH, NODE, ADMIN, ALL, nodes_patch),
-    ROUTE(DELETE, NODE, ADMIN, ALL, ON_NODE(REMOVE_NODE)),
+    ROUTE(DELETE, NODE, ADMIN, ALL, ON_NODE(REMOVE_NODE), .parameters = {"abandon_data"}),
     ROUTE(POST, NODE "/cordon", OPERATE, ALL, nodes_cordon),
     ROUTE(POST, NODE "/uncordon", OPERATE, ALL, ON_NODE(UNCORDON)),
     ROUTE(POST, NODE "/drain", OPERATE, ALL, nodes_drain, WAITS(DRAINED)),
@@ -209,7 +209,7 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/machines", READ, ALL, machines_list, .parameters = {PAGES}),
     ROUTE(GET, "/v1/machines/{name}", READ, ALL, machines_get),
     ROUTE(DELETE, "/v1/machines/{name}", ADMIN, ALL, machines_remove, .goal = GOAL_MACHINE_REMOVED,
-          .parameters = {WAIT, "force", "dead"}),
+          .parameters = {WAIT, "force", "dead", "abandon_data"}),
     ROUTE_AT(ON_LEADER, GET, "/v1/machines/{name}/outcome", READ, ALL, outcome_of_name,
              .goal = GOAL_MACHINE_REMOVED, .parameters = {WAIT, "since"}),
 

@@ -9,6 +9,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/child_specs.c raft_fsm/child/child_specs.h \
 	raft_fsm/child/stop_plan.c raft_fsm/child/stop_plan.h \
 	raft_fsm/child/due_runs.c raft_fsm/child/due_runs.h \
+	raft_fsm/child/file_copies.c raft_fsm/child/file_copies.h \
 	raft_fsm/child/lifecycle.c raft_fsm/child/lifecycle.h \
 	raft_fsm/child/misplaced.c raft_fsm/child/misplaced.h \
 	raft_fsm/child/moves.c raft_fsm/child/moves.h \
@@ -43,6 +44,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/directory_rights.c raft_fsm/commands/directory_rights.h \
 	raft_fsm/commands/secret_rights.c raft_fsm/commands/secret_rights.h \
 	raft_fsm/commands/era.c \
+	raft_fsm/commands/files.c raft_fsm/commands/files.h \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handlers.h \
 	raft_fsm/commands/join.c \
@@ -95,6 +97,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/availability.c raft_fsm/store/availability.h \
 	raft_fsm/store/blobs.c raft_fsm/store/blobs.h \
 	raft_fsm/store/changes.c raft_fsm/store/changes.h \
+	raft_fsm/store/child_files.c raft_fsm/store/child_files.h \
 	raft_fsm/store/child_map.c raft_fsm/store/child_map.h \
 	raft_fsm/store/data_claims.c raft_fsm/store/data_claims.h \
 	raft_fsm/store/data_locations.c raft_fsm/store/data_locations.h \

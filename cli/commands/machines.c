@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 static struct {
-    bool force, dead;
+    bool force, dead, abandons_data;
 } options;
 
 static void add_machine_row(struct table *table, const void *item)
@@ -72,6 +72,8 @@ static const struct cli_option remove_options[] = {
      "Revoke the certificate at once, instead of draining the node first"},
     {"dead", 0, OPTION_FLAG(&options.dead),
      "Confirm that the machine is off; if it is not, a child may run twice"},
+    {"abandon-data", 0, OPTION_FLAG(&options.abandons_data),
+     "Remove it even if it has the only copy of a child's files"},
     {"no-wait", 0, OPTION_FLAG(&wait_options.no_wait), "Do not wait for completion"},
     {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms),
      "Maximum time to wait (default: 5m)"},
@@ -81,8 +83,9 @@ static const struct cli_option remove_options[] = {
 /* Sets `wait->since`. */
 static int begin_removal(struct api *api, struct wait *wait)
 {
-    g_autofree char *query = g_strdup_printf("?force=%s&dead=%s", options.force ? "true" : "false",
-                                             options.dead ? "true" : "false");
+    g_autofree char *query = g_strdup_printf(
+        "?force=%s&dead=%s%s", options.force ? "true" : "false", options.dead ? "true" : "false",
+        options.abandons_data ? "&abandon_data=true" : "");
     g_autofree char *path = api_path("/v1/machines/", wait->name, query);
     struct api_request request = {.method = "DELETE", .path = path, .retries_conflict = true};
     if (wait->deadline_ms != INT64_MAX) request.conflict_deadline_ms = wait->deadline_ms;
@@ -123,7 +126,8 @@ static uint64_t read_own_server(struct api *api)
 static int refuse_own_removal(struct api *api, const char *name)
 {
     g_auto(api_response) response = {0};
-    if (!api_call(api, "DELETE", "/v1/machines/{}?force=true&dry_run=true", name, NULL, &response))
+    if (!api_call(api, "DELETE", "/v1/machines/{}?force=true&abandon_data=true&dry_run=true", name,
+                  NULL, &response))
         return api_fail(&response);
     return command_fail(EXIT_CONFLICT,
                         "nothing was removed: your token ends with the server of %s, so this "

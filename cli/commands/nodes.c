@@ -17,6 +17,7 @@ static struct {
     char **labels, *policy, *reason;
     int weight;
     int64_t deadline_ms; /* -1: not given */
+    bool abandons_data;
 } options = {.deadline_ms = -1, .timeout_ms = -1, .weight = NO_WEIGHT};
 
 static void cell_lease(struct table *table, const Brood__Node *node)
@@ -203,12 +204,18 @@ const struct command drain_command = {
     .run = run_drain,
 };
 
+static const struct cli_option remove_options[] = {
+    {"abandon-data", 0, OPTION_FLAG(&options.abandons_data),
+     "Remove it even if it has the only copy of a child's files"},
+    {0},
+};
+
 static int run_nodes_remove(const struct invocation *call)
 {
     const char *name = call->arguments[0];
     g_auto(api_response) response = {0};
-    if (!api_call(call->api, "DELETE", "/v1/nodes/{}", name, NULL, &response))
-        return api_fail(&response);
+    const char *path = options.abandons_data ? "/v1/nodes/{}?abandon_data=true" : "/v1/nodes/{}";
+    if (!api_call(call->api, "DELETE", path, name, NULL, &response)) return api_fail(&response);
     message_autofree Brood__NodeRemoval *removal =
         api_decode(&response, &brood__node_removal__descriptor);
     if (removal != NULL && removal->data_left_behind != NULL)
@@ -220,12 +227,13 @@ static int run_nodes_remove(const struct invocation *call)
 const struct command nodes_remove_command = {
     .name = "node rm",
     .summary = "Remove a node that is permanently gone",
-    .usage = "NODE",
+    .usage = "NODE [OPTION...]",
     .description =
         "Removes a node that is lost or has left. If its agent starts again, it registers\n"
         "as a new node; on a secured cluster, it first needs a new certificate from\n"
         "'brood join'. See also 'brood machine rm'.",
     .arguments = {1, 1},
+    .options = {remove_options},
     .run = run_nodes_remove,
 };
 

@@ -369,6 +369,20 @@ static void show_schedule(const Brood__Schedule *schedule, const Brood__Schedule
                status->started, status->skipped, status->missed);
 }
 
+static void show_files(const Brood__SavedFiles *files)
+{
+    if (files == NULL) return;
+    if (files->n_versions == 0) {
+        text_field("files", "nothing has been saved yet");
+    } else {
+        const Brood__FilesVersion *newest = files->versions[0];
+        g_autofree char *size = usage_bytes_text(true, newest->size_bytes);
+        g_autofree char *age = age_text(newest->saved_at, api_server_time_ms());
+        show_field("files", "%s, saved %s ago as version %" PRIu64, size, age, newest->number);
+    }
+    text_field("save error", files->error);
+}
+
 static void show_usage(const Brood__ChildUsage *usage)
 {
     if (usage == NULL) return;
@@ -410,6 +424,7 @@ void show_child(const Brood__Child *child, const Brood__Worker *worker,
         bool has_failed = g_strcmp0(reload->state, "failed") == 0;
         text_field("last reload", has_failed ? reload->reason : reload->state);
     }
+    show_files(child->files);
     const Brood__Binding *binding = child->binding;
     if (binding != NULL)
         show_field("bound to", "its data on %s%s", text_or(binding->node, ""),

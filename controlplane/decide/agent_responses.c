@@ -4,6 +4,7 @@
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/store/dynamic_users.h"
@@ -56,6 +57,7 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->session = node != NULL ? node->session : 0;
     collected->index = state_index(state);
     collected->after = index;
+    collected->sweep_index = state_files_erased_index(state);
     collected->has_changed = state_node_wanted_index(state, name) > index;
     collected->forbids_root = state_forbids_root_by_default(state);
     collected->route_key = g_strdup(state_route_key(state));
@@ -202,6 +204,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     add_artifacts(assignment, child);
     if (child->rare->data != NULL && strcmp(child->rare->data->node, child->node) == 0)
         DATA_MARKS_COPY(assignment, child->rare->data);
+    assignment->files = child_files_assignment(child);
     add_stop(assignment, child);
     if (stored_state_text(child->stored) != NULL) MESSAGE_SET(assignment, has_state, true);
     assignment->signal = g_strdup(child->assigned->signal);
@@ -249,6 +252,7 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     bool keeps_index = collected->after > 0 && all->len == 0 && !collected->has_changed;
     MESSAGE_SET(response, index, keeps_index ? collected->after : collected->index);
     MESSAGE_SET(response, session, collected->session);
+    if (collected->sweep_index != 0) MESSAGE_SET(response, sweep_index, collected->sweep_index);
     response->assignments = (Brood__Assignment **)g_ptr_array_steal(all, &response->n_assignments);
     add_states(response, collected->children);
     return response;

@@ -11,6 +11,7 @@ struct agent_assignments {
     bool forbids_root; /* see state_forbids_root_by_default */
     bool has_changed;  /* an assignment changed after `after`, even if it has ended since */
     uint64_t session, index, after;
+    uint64_t sweep_index;
     uint64_t *create_indexes; /* for each child: see Assignment */
     char *route_key;          /* see state_route_key */
     char *route_secrets_key;  /* see state_route_secrets_key */

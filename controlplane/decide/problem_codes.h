@@ -37,6 +37,8 @@ ROW(CHILD_STUCK, ERROR, CHILD, "A child has not stopped in time",
 ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
     "bring its node or disk back; use --rebind only if the data is lost, or you have copied or "
     "restored it")
+ROW(SAVE_FAILED, ERROR, CHILD, "A child's files could not be saved",
+    "fix the cause, and keep its node; the node repeats the save")
 ROW(JOB_FAILED, ERROR, CHILD, "A scheduled job has failed", "brood job dismiss {}")
 ROW(JOB_OVERDUE, ERROR, CHILD, "A scheduled job is overdue",
     "brood runs {}; to end a run that hangs: brood stop {}; brood start {}")
@@ -65,7 +67,8 @@ ROW(ALARMS_OVERDUE, WARNING, SERVICE, "Alarms of an on-demand service are over t
     "raise the limit that holds the worker up, or repair it")
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
 ROW(CHILD_INCIDENT, WARNING, CHILD,
-    "A child has recently lost its state or a message, or failed to sleep or stop", "brood logs {}")
+    "A child has recently lost state, files or a message, or failed to sleep or stop",
+    "brood logs {}")
 ROW(STORAGE_UNDECLARED, WARNING, CHILD, "A state directory seems to be on shared storage",
     "set 'shared: true' for the directory")
 ROW(WORKERS_FAILED, WARNING, SERVICE, "Workers were recently put to sleep after failing",

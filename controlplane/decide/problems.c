@@ -194,6 +194,39 @@ static void evaluate_failed_keys(const struct service_record *service,
                       "several workers have crashed recently, among them %s", key->name);
 }
 
+static void evaluate_saves(struct problem_search *search, const struct child_record *child)
+{
+    if (child->rare->save_error != NULL)
+        problem_raise_child(search->list, PROBLEM_SAVE_FAILED, child,
+                            "its files on '%s' are not saved: %s",
+                            reason_text(child->rare->copy_on), child->rare->save_error);
+}
+
+static void evaluate_files_of_sleeper(struct problem_search *search,
+                                      const struct child_record *sleeper)
+{
+    evaluate_saves(search, sleeper);
+    if (sleeper->rare->restore_error != NULL && sleeper->spec->saved)
+        problem_raise_child(search->list, PROBLEM_DATA_UNAVAILABLE, sleeper,
+                            "its last start failed: %s", sleeper->rare->restore_error);
+}
+
+/* Only the latest are examined. A selected key is left to evaluate_selected_sleeper. */
+static void evaluate_files_of_sleepers(const struct service_record *service,
+                                       struct problem_search *search)
+{
+    if (search->selection != NULL && search->selection->kind == SELECTS(CHILD)) return;
+    unsigned examined = 0;
+    EACH_KEY (key, walk_sleepers_with_file_errors(search->state, service->name)) {
+        if (examined == SLEEPERS_MAX) break;
+        examined += 1;
+        g_autoptr(child_scope) sleeper = key_as_child(search->state, key);
+        if (selection_has_child(search->selection, sleeper) &&
+            access_child(search->token, READ, sleeper, NULL))
+            evaluate_files_of_sleeper(search, sleeper);
+    }
+}
+
 static void add_stranded(struct problem_search *search, const struct child_record *sleeper,
                          const char *text)
 {
@@ -218,8 +251,10 @@ static void evaluate_selected_sleeper(struct problem_search *search)
     const struct selection *selection = search->selection;
     if (selection == NULL || selection->kind != SELECTS(CHILD)) return;
     const struct key_record *key = state_sleeper(search->state, selection->name);
-    if (key == NULL || state_sleeper_service(search->state, key->name)->stopped) return;
+    if (key == NULL) return;
     g_autoptr(child_scope) sleeper = key_as_child(search->state, key);
+    evaluate_files_of_sleeper(search, sleeper);
+    if (state_sleeper_service(search->state, key->name)->stopped) return;
     g_autofree char *obstacle = sleeper_obstacle(search->state, sleeper);
     if (obstacle != NULL) add_stranded(search, sleeper, obstacle);
     else if (key_failure(key) != NULL)
@@ -230,6 +265,7 @@ static void evaluate_selected_sleeper(struct problem_search *search)
 static bool evaluate_service(const struct service_record *record, struct problem_search *search)
 {
     evaluate_sleepers(record, search);
+    evaluate_files_of_sleepers(record, search);
     evaluate_failed_keys(record, search);
     evaluate_stranded_keys(record, search);
     /* Without a cached result, the replicas are examined. */
@@ -350,6 +386,7 @@ static bool evaluate_child(const struct child_record *child, struct problem_sear
         problem_raise_child(search->list, PROBLEM_SPEC_DIFFERS, child,
                             "runs on '%s' with a spec that differs from the recovered one",
                             child->node);
+    evaluate_saves(search, child);
     evaluate_runs(search, child);
     return may_continue(search, child->name, 1);
 }

@@ -23,6 +23,7 @@
 #include "lib/model/message_check.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/commands/files.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
@@ -363,12 +364,11 @@ void agents_report(struct request *request)
     message_free(report.report);
 }
 
-void agents_sweep(struct request *request)
+/* Responds to the sweep in request->data. `reviewed` is NULL if it had no news. */
+static void respond_to_sweep(struct request *request, struct apply_result *reviewed G_GNUC_UNUSED)
 {
-    if (!check_name(request)) return;
-    message_autofree Brood__Sweep *asked =
-        request_decode_tolerant(request, &brood__sweep__descriptor);
-    if (asked == NULL) return;
+    const Brood__Sweep *asked = request->data;
+    const char *node = request->arguments[0];
     message_autofree Brood__Sweep *permitted = message_new(&brood__sweep__descriptor);
     /* A node with a wrong clock misjudges the age of its files. */
     uint64_t now_ms = clock_wall_ms();
@@ -376,10 +376,48 @@ void agents_sweep(struct request *request)
         MAX(now_ms, asked->sent_at) - MIN(now_ms, asked->sent_at) <= SWEEP_SKEW_MAX_MS;
     const struct state *state = request_read_lock(request);
     EACH_REPEATED (const char, name, asked, names)
-        if (is_on_time && !data_is_in_use(state, name, request->arguments[0]))
+        if (is_on_time && !data_is_in_use(state, name, node))
             MESSAGE_APPEND(permitted, names, g_strdup(name));
+    EACH_REPEATED (const Brood__FilesCopy, copy, asked, copies)
+        MESSAGE_APPEND(permitted, copies, files_judge_copy(state, node, copy));
     request_read_unlock(request);
     response_message(request, MHD_HTTP_OK, &permitted->base);
+}
+
+/* Returns false after responding with a problem. */
+static bool check_copies(struct request *request, const Brood__Sweep *sweep)
+{
+    if (sweep->n_copies > LIMIT_SWEEP_COPIES)
+        return response_problem(request, FAULT_INVALID, "/copies",
+                                "a sweep must not list more than %d copies", LIMIT_SWEEP_COPIES);
+    for (size_t i = 0; i < sweep->n_copies; i++) {
+        if (sweep->copies[i]->name != NULL) continue;
+        g_autofree char *field = g_strdup_printf("/copies/%zu/name", i);
+        return response_problem(request, FAULT_INVALID, field, "'name' is required");
+    }
+    return true;
+}
+
+void agents_sweep(struct request *request)
+{
+    if (!check_name(request)) return;
+    Brood__Sweep *asked = request_decode_tolerant(request, &brood__sweep__descriptor);
+    if (asked == NULL) return;
+    request_set_data(request, asked, message_free);
+    if (!check_copies(request, asked)) return;
+    Brood__ReviewFiles review = BROOD__REVIEW_FILES__INIT;
+    review.node = (char *)request->arguments[0];
+    g_autoptr(GPtrArray) news = g_ptr_array_new();
+    const struct state *state = request_read_lock(request);
+    const struct node_record *node = state_node(state, review.node);
+    if (node != NULL)
+        MESSAGE_SET(&review, session, asked->has_session ? asked->session : node->session);
+    EACH_REPEATED (Brood__FilesCopy, copy, asked, copies)
+        if (files_copy_has_news(state, review.node, copy)) g_ptr_array_add(news, copy);
+    request_read_unlock(request);
+    MESSAGE_BORROW_ARRAY(&review, copies, news);
+    if (news->len == 0) respond_to_sweep(request, NULL);
+    else request_write(request, COMMAND(REVIEW_FILES, .review_files = &review), respond_to_sweep);
 }
 
 /* ------------------------------------------------------------------ calls from children */

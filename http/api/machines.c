@@ -49,15 +49,17 @@ static void remove_done(struct request *request, struct apply_result *result)
 
 static void propose_removal(struct request *request)
 {
-    bool force = false, dead = false;
+    bool force = false, dead = false, abandons_data = false;
     if (!request_flag(request, "force", &force)) return;
     if (!request_flag(request, "dead", &dead)) return;
+    if (!request_flag(request, "abandon_data", &abandons_data)) return;
     if (dead && !nodes_check_not_renewing(request)) return;
     Brood__RemoveMachine remove = BROOD__REMOVE_MACHINE__INIT;
     remove.name = (char *)request->arguments[0];
     MESSAGE_SET(&remove, server, request->server_id);
     MESSAGE_SET(&remove, force, force);
     MESSAGE_SET(&remove, dead, dead);
+    if (abandons_data) MESSAGE_SET(&remove, abandon_data, true);
     request_write(request, COMMAND(REMOVE_MACHINE, .remove_machine = &remove), remove_done);
 }
 

@@ -126,6 +126,9 @@ void nodes_act(struct request *request)
 {
     Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
     command.kind = request->route->action;
+    bool abandons_data = false; /* only a removal has this parameter */
+    if (!request_flag(request, "abandon_data", &abandons_data)) return;
+    if (abandons_data) MESSAGE_SET(&command, abandon_data, true);
     if (request_check_empty(request)) change(request, &command, change_done);
 }
 

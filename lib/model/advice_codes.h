@@ -28,7 +28,11 @@ ROW(REBIND_IN_PLACE, "check or restore the data, then run 'brood child move {1} 
                      "start it with that data")
 ROW(REBIND_WITHOUT_DATA,
     "run 'brood child move {1} --rebind' to start it on another node without that data")
-ROW(GIVE_UP_REPLICA, "run 'brood node rm {1}' to give up this replica")
+ROW(REBIND_WITHOUT_CHANGES,
+    "run 'brood child move {1} --rebind' to abandon them and start it from its last version")
+ROW(ABANDON_DATA, "to give that up, confirm with --abandon-data ('abandon_data' in the API)")
+ROW(LIST_DATA, "'brood node data ls {1}' lists them")
+ROW(GIVE_UP_REPLICA, "run 'brood node rm {1} --abandon-data' to give up this replica")
 ROW(UNCORDON, "run 'brood node uncordon {1}' to start it there")
 ROW(AWAIT_NODE, "wait until that node is available")
 ROW(DELETE_DATA_BY_HAND, "delete it on '{1}', then repeat this with --force")

@@ -14,6 +14,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/nearest.c lib/model/nearest.h \
 	lib/model/outcome.c lib/model/outcome.h \
 	lib/model/restart_policy.c lib/model/restart_policy.h \
+	lib/model/saved_files.c lib/model/saved_files.h \
 	lib/model/stop_order.c lib/model/stop_order.h \
 	lib/model/stored_state.c lib/model/stored_state.h \
 	lib/model/auth/renewal.c lib/model/auth/renewal.h \

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/parameters.h"
 #include "raft_fsm/child/assignment.h"
+#include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
@@ -99,6 +100,7 @@ static struct child_record *reassign(struct state *state, const char *node,
         next->create_index = live->key_index;
         if (live->has_key_number) next->rare->key_number = live->key_number;
     }
+    copy_adopt_assignment(next, live);
     /* A process that was started after the copy was made has the key's newest parameters. */
     if (next->is_worker && state_index_is_lost(state, live->epoch)) {
         message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);

@@ -4,6 +4,7 @@
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/daemon_client.h"
 #include "raft_fsm/child/adoption.h"
+#include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
@@ -330,6 +331,7 @@ static struct child_record *without_node(struct state *state, const struct child
     }
     handoff_apply_end(state, next, status);
     data_apply_end(next, status);
+    copy_end_assignment(state, next, status);
     if (why == UNASSIGN_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_clear_assignment(next);
@@ -341,10 +343,12 @@ static struct child_record *without_node(struct state *state, const struct child
 static void unassign_removed(struct state *state, const struct child_record *child,
                              const Brood__ChildStatus *status)
 {
-    if (child->rare->data != NULL || child_owes_handoff(child)) {
+    if (child->rare->data != NULL || child_owes_handoff(child) ||
+        child->assigned->saves_revision != 0) {
         struct child_record *next = child_copy(child);
         handoff_apply_end(state, next, status);
         data_apply_end(next, status);
+        if (child->assigned->saves_revision != 0) copy_end_assignment(state, next, status);
         child_store(state, next, NULL);
         child = next;
     }
@@ -482,7 +486,8 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     bool unchanged = is_unchanged(child, status);
     if (unchanged && !prefetch_has_changes(child, status) &&
         g_strcmp0(child->assigned->replaced_file, status->replaced_file) == 0 &&
-        !data_has_changes(child, status) && !data_search_has_changes(child, status))
+        !data_has_changes(child, status) && !data_search_has_changes(child, status) &&
+        !copy_has_changes(child, status))
         return has_result;
     bool was_killed = record_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
@@ -500,6 +505,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     }
     prefetch_apply_status(state, next, status);
     data_apply_status(next, status);
+    copy_apply_status(state, next, status);
     data_search_apply_status(state, next, status);
     bool moves = next->want_down != child->want_down || next->state != child->state;
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
@@ -537,6 +543,7 @@ void child_begin_assignment(struct state *state, struct child_record *next, cons
     child_end_overlap(next, node); /* its agent kills the older process first */
     child_transition(next, ON_PLACED);
     child_settle(state, next);
+    copy_begin_assignment(state, next);
     data_follow_assignment(state, next);
 }
 

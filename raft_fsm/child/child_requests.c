@@ -40,6 +40,13 @@ static bool check_binding(const struct state *state, const struct child_record *
                           const char *to, struct fault *fault)
 {
     const Brood__DataLocation *binding = child_binding(child);
+    const char *unsaved_on = child->rare->save_error != NULL ? child->rare->copy_on : NULL;
+    if (child->spec->saved && unsaved_on != NULL && g_strcmp0(to, unsaved_on) != 0) {
+        fault_set(fault, FAULT_CONFLICT, "/rebind",
+                  "'%s' has changes on '%s' that could not be saved (%.120s)", child->name,
+                  unsaved_on, child->rare->save_error);
+        return fault_advise(fault, ADVICE_REBIND_WITHOUT_CHANGES, child->name, NULL);
+    }
     if (binding == NULL || (to != NULL && data_is_on(binding, state_node(state, to)))) return true;
     fault_set(fault, FAULT_CONFLICT, "/rebind",
               "'%s' is bound to its data on '%s', and brood does not move data", child->name,

@@ -15,6 +15,7 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dynamic_users.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/stop_settings.h"
@@ -139,6 +140,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     schedule_reset(state, next);
     if (origin->paused && spec->scheduled) schedule_pause(next);
     data_inherit(state, next);
+    removed_files_inherit(state, next);
     if (origin->revision != 0) child_set_revision(next, origin->revision);
     if (live != NULL && spec_equal(live->spec, spec))
         child_set_revision(next, child_revision(live));

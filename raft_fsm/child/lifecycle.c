@@ -1,5 +1,6 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "lib/model/advice.h"
+#include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/child/prefetch.h"
@@ -130,12 +131,14 @@ void child_make_pending(struct state *state, struct child_record *next)
 
 void child_remove(struct state *state, const struct child_record *child)
 {
+    if (child->removing && child->node != NULL) return;
+    removed_files_keep_replica(state, child);
     if (child->node == NULL) {
         state_remove_child(state, child->name);
         return;
     }
-    if (child->removing) return;
     struct child_record *next = child_copy(child);
+    copy_disown(state, next);
     next->removing = true;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     shared_string_set(&next->reason, REASON_REMOVED);

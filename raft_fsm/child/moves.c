@@ -491,6 +491,13 @@ static bool surge_blocks_drain(const struct state *state, const struct child_rec
     return surge_check(state, child, SURGE_FOR_DRAIN_PLAN) == SURGE_REFUSED;
 }
 
+/* A child whose saves fail is bound once it has stopped, unless the final one succeeds. */
+static bool stays_with_data(const struct child_record *child)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    return binding != NULL ? !binding->rebind : child->rare->save_error != NULL;
+}
+
 /* A sidecar is decided afterwards, by inherit_action. */
 static Brood__DrainStep__Action plan_action(const struct state *state,
                                             const struct child_record *child, bool overrides,
@@ -498,7 +505,7 @@ static Brood__DrainStep__Action plan_action(const struct state *state,
 {
     if (replica_leaves_with_node(child) || !child_wants_to_run(child)) return DRAIN(REMOVE);
     if (child_is_left_to_finish(child)) return DRAIN(FINISH);
-    if (child_binding(child) != NULL && !child_binding(child)->rebind) return DRAIN(STOP);
+    if (stays_with_data(child)) return DRAIN(STOP);
     if (!overrides && surge_blocks_drain(state, child)) return DRAIN(BLOCKED);
     if (child->spec->follows != NULL || find_destination(state, child, loads, searches) != NULL)
         return DRAIN(MOVE);
@@ -513,7 +520,8 @@ static const char *step_reason(const struct child_record *child, const Brood__Dr
     if (replica_leaves_with_node(child)) return "its service has one replica on each node";
     if (child_is_left_to_finish(child)) return "a running job cannot move";
     if (!child_wants_to_run(child)) return "it is not meant to run again";
-    if (child_binding(child) != NULL && !child_binding(child)->rebind) return "bound to its data";
+    if (stays_with_data(child))
+        return child->spec->saved ? "its files are not saved" : "bound to its data";
     return child->spec->follows != NULL ? "it follows another child" : "no other node fits";
 }
 

@@ -1,6 +1,7 @@
 /* children.c — the commands for one child. */
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
+#include "lib/model/saved_files.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/adoption.h"
@@ -361,7 +362,10 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
             worker_retire(state, child);
         } else {
             if (child->rare->ended_at_ms == 0 || child->node != NULL) continue;
-            state_remove_child(state, command->items[i]->name);
+            if (saved_files_has_versions(child->files))
+                state_record_child(state, child, "data_left_behind",
+                                   "its retain_ms has passed, so its saved files are deleted");
+            child_remove(state, child);
         }
         result->changed = true;
     }

@@ -70,12 +70,12 @@
         permit_admin, no_specs)                                                                    \
     ROW(FORGET_DATA, forget_data, apply_forget_data, check_forget_data, USES_RESERVE,              \
         permit_admin, no_specs)                                                                    \
-    ROW(COMMIT_SAVE, commit_save, apply_commit_save, no_dry_run, NEEDS_SPACE, permit_admin,        \
+    ROW(COMMIT_SAVE, commit_save, apply_commit_save, no_dry_run, NEEDS_SPACE, permit_commit_save,  \
         no_specs)                                                                                  \
-    ROW(REPLACE_FILES, replace_files, apply_replace_files, no_dry_run, NEEDS_SPACE, permit_admin,  \
-        no_specs)                                                                                  \
-    ROW(REVIEW_FILES, review_files, apply_review_files, no_dry_run, NEEDS_SPACE, permit_admin,     \
-        no_specs)                                                                                  \
+    ROW(REPLACE_FILES, replace_files, apply_replace_files, check_replace_files, NEEDS_SPACE,       \
+        permit_replace_files, no_specs)                                                            \
+    ROW(REVIEW_FILES, review_files, apply_review_files, no_dry_run, USES_RESERVE,                  \
+        permit_review_files, no_specs)                                                             \
     ROW(PUT_NAME, put_name, apply_put_name, check_put_name, USES_RESERVE, permit_put_name,         \
         no_specs)                                                                                  \
     ROW(DELETE_NAME, delete_name, apply_delete_name, check_delete_name, USES_RESERVE,              \

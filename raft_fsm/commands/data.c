@@ -29,23 +29,3 @@ void apply_forget_data(struct state *state, const Brood__ForgetData *command,
     g_autofree char *reason = g_strdup_printf("'%s' is no longer bound to it", command->name);
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "updated", command->node, -1, -1, reason);
 }
-
-void apply_commit_save(struct state *state G_GNUC_UNUSED,
-                       const Brood__CommitSave *command G_GNUC_UNUSED, struct apply_result *result)
-{
-    fault_set(&result->fault, FAULT_UNSUPPORTED, "", "files cannot be saved yet");
-}
-
-void apply_replace_files(struct state *state G_GNUC_UNUSED,
-                         const Brood__ReplaceFiles *command G_GNUC_UNUSED,
-                         struct apply_result *result)
-{
-    fault_set(&result->fault, FAULT_UNSUPPORTED, "", "files cannot be saved yet");
-}
-
-void apply_review_files(struct state *state G_GNUC_UNUSED,
-                        const Brood__ReviewFiles *command G_GNUC_UNUSED,
-                        struct apply_result *result)
-{
-    fault_set(&result->fault, FAULT_UNSUPPORTED, "", "files cannot be saved yet");
-}

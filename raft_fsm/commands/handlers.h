@@ -45,6 +45,15 @@ void era_record_kills(struct state *state, const char *node,
 /* Applies `confirm_nodes` and `stop_stray`. */
 void era_apply_requests(struct state *state, const Brood__PutCluster *command);
 
+/* ---- workers.c */
+/* Checks that the request's key, which does not exist, may be created with its parameters. */
+bool check_key_creation(const struct state *state, const Brood__WorkerRequest *command,
+                        struct fault *fault);
+
+/* ---- nodes.c */
+/* Refuses if the node has the only copy of any child's files. */
+bool check_node_is_dispensable(const struct state *state, const char *node, struct fault *fault);
+
 /* ---- machines.c */
 /* Ends the removal of the machine, if it has not got beyond draining the node. */
 void machine_cancel_drain(struct state *state, const char *name);

@@ -1,5 +1,6 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "lib/model/limits.h"
+#include "lib/model/saved_files.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -81,7 +82,10 @@ static bool expire_key(struct state *state, struct key_table *table)
 {
     const struct key_record *key = due_expiry(state, table, state->steady_ms);
     if (key == NULL) return false;
-    sleeper_delete(state, key, "it was not used for on_demand.expire_ms");
+    sleeper_delete(state, key,
+                   saved_files_has_versions(key->files)
+                       ? "it was not used for on_demand.expire_ms; its saved files are deleted"
+                       : "it was not used for on_demand.expire_ms");
     return true;
 }
 

@@ -33,6 +33,7 @@ static bool may_change_node(const struct state *state, char *name, Brood__NodeCh
 static void change_node(struct state *state, char *name, Brood__NodeChange__Kind kind)
 {
     Brood__NodeChange change = node_command(name, kind);
+    MESSAGE_SET(&change, abandon_data, state_machine_abandons_data(state, name));
     struct apply_result result = {0};
     apply_node_change(state, &change, &result);
     apply_result_clear(&result);
@@ -58,6 +59,10 @@ bool check_remove_machine(const struct state *state, const Brood__RemoveMachine 
         fault->retryable = true;
         return false;
     }
+    bool keeps_data = !command->abandon_data && !state_machine_abandons_data(state, command->name);
+    if (keeps_data && state_node(state, command->name) != NULL &&
+        !check_node_is_dispensable(state, command->name, fault))
+        return false;
     if (command->dead && state_node(state, command->name) != NULL)
         return may_change_node(state, command->name, NODE_CHANGE(CONFIRM_DEAD), fault);
     if (!drains_first(state, command)) return true;
@@ -88,6 +93,7 @@ void apply_remove_machine(struct state *state, const Brood__RemoveMachine *comma
 {
     if (!check_remove_machine(state, command, result)) return;
     Brood__MachineRecord *record = state_edit_machine(state, command->name);
+    if (command->abandon_data) MESSAGE_SET(record, abandon_data, true);
     const Brood__ServerRecord *server = state_machine_server(state, command->name);
     if (server != NULL) {
         Brood__RemoveServer remove = BROOD__REMOVE_SERVER__INIT;
@@ -111,6 +117,7 @@ void machine_cancel_drain(struct state *state, const char *name)
     if (state_machine_removal(state, name) != REMOVAL(DRAINING)) return;
     Brood__MachineRecord *record = state_edit_machine(state, name);
     MESSAGE_SET(record, removal, REMOVAL(NONE));
+    record->has_abandon_data = record->abandon_data = false;
 }
 
 /* ------------------------------------------------------------------ the later steps */
@@ -133,7 +140,10 @@ static bool is_draining(const struct state *state, const char *name)
 {
     const struct node_record *node = state_node(state, name);
     if (node == NULL || node_is_gone(node) || !node->draining) return false;
-    return state_node_child_count(state, name) > 0 || awaits_other_witnesses(state, name);
+    if (state_node_child_count(state, name) > 0 || awaits_other_witnesses(state, name)) return true;
+    /* The agent needs its credentials to repeat a save that has failed during the drain. */
+    return !state_machine_abandons_data(state, name) &&
+           !check_node_is_dispensable(state, name, &(struct fault){0});
 }
 
 static void advance_keys(struct state *state, Brood__MachineRecord *record)

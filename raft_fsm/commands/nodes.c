@@ -4,12 +4,14 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "raft_fsm/child/assignment.h"
+#include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/tokens.h"
 #include <string.h>
@@ -336,6 +338,18 @@ static bool check_platform_labels(const struct node_record *node, const Brood__N
     return true;
 }
 
+bool check_node_is_dispensable(const struct state *state, const char *node, struct fault *fault)
+{
+    g_autofree char *data = claims_describe_node(state, node);
+    EACH_CHILD (child, walk_assigned(state, node, 0))
+        if (data == NULL && child->rare->save_error != NULL)
+            data = g_strdup_printf("the last save of %s has failed", child->name);
+    if (data == NULL) return true;
+    fault_set(fault, FAULT_CONFLICT, "/abandon_data",
+              "cannot remove '%s', which has the only copy of some files (%.200s)", node, data);
+    return fault_advise(fault, ADVICE_ABANDON_DATA, NULL, NULL);
+}
+
 bool check_node_change(const struct state *state, const Brood__NodeChange *command,
                        struct apply_result *result)
 {
@@ -377,7 +391,8 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
                       "cannot remove node '%s', which may still run children", node->name);
             return fault_advise(&result->fault, ADVICE_CONFIRM_DEAD_FIRST, node->name, NULL);
         }
-        return true;
+        return command->abandon_data ||
+               check_node_is_dispensable(state, node->name, &result->fault);
     default: return true;
     }
 }
@@ -495,6 +510,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         state_end_strays(state, command->name);
         node_forget_key(state, command->name);
         state_remove_node(state, command->name);
+        copies_abandon_node(state, command->name);
         return;
     }
     if (command->kind == BROOD__NODE_CHANGE__KIND__DRAIN_DUE) {

@@ -840,6 +840,14 @@ static bool may_request_worker(struct auth_context *auth, const Brood__Command *
     return may_give_parameters(auth, name, PARAMETERS_OF(request));
 }
 
+/* A program may execute its files, so they need the same rights as its spec. */
+static bool may_replace_files(struct auth_context *auth, const Brood__Command *command)
+{
+    const char *name = command->replace_files->name;
+    g_autofree char *service = worker_name_service(name);
+    return may_alter(auth, service != NULL ? service : name);
+}
+
 static bool may_put_supervisor(struct auth_context *auth, const Brood__Command *command)
 {
     return may_change_supervisor(auth, command->put_supervisor->spec->name);
@@ -895,6 +903,16 @@ static const char *reporting_node(const Brood__Command *command)
     return command->report->node;
 }
 
+static const char *saving_node(const Brood__Command *command)
+{
+    return command->commit_save->node;
+}
+
+static const char *sweeping_node(const Brood__Command *command)
+{
+    return command->review_files->node != NULL ? command->review_files->node : "";
+}
+
 struct permission {
     /* Whether a user's token may send the command. */
     bool (*user)(struct auth_context *auth, const Brood__Command *command);
@@ -907,6 +925,7 @@ struct permission {
 const struct permission permit_admin = {.user = is_admin};
 const struct permission permit_apply_manifest = {.user = may_apply, .deploys = true};
 const struct permission permit_child_request = {.user = may_request_child};
+const struct permission permit_commit_save = {.user = is_admin, .node = saving_node};
 const struct permission permit_create_token = {.user = may_create};
 const struct permission permit_delete_name = {.user = may_delete_name};
 const struct permission permit_delete_supervisor = {.user = may_remove_supervisor};
@@ -923,7 +942,9 @@ const struct permission permit_put_secrets = {.user = may_put_secrets};
 const struct permission permit_put_supervisor = {.user = may_put_supervisor};
 const struct permission permit_register_node = {.user = is_admin, .node = registering_node};
 const struct permission permit_remove_workloads = {.user = may_remove_workloads};
+const struct permission permit_replace_files = {.user = may_replace_files};
 const struct permission permit_report = {.user = is_admin, .node = reporting_node};
+const struct permission permit_review_files = {.user = is_admin, .node = sweeping_node};
 const struct permission permit_revoke_token = {.user = may_revoke, .restricts_admins = true};
 const struct permission permit_service_request = {.user = may_request};
 const struct permission permit_worker_request = {.user = may_request_worker};

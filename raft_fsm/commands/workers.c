@@ -107,10 +107,9 @@ static bool check_replace_state(const struct state *state, const Brood__WorkerRe
     return true;
 }
 
-bool check_worker_request(const struct state *state, const Brood__WorkerRequest *command,
-                          struct apply_result *result)
+static bool check_service(const struct state *state, const Brood__WorkerRequest *command,
+                          struct fault *fault)
 {
-    struct fault *fault = &result->fault;
     struct workload workload;
     if (!worker_key_check(command->key, fault)) return false;
     if (!state_workload(state, command->service, &workload))
@@ -118,7 +117,23 @@ bool check_worker_request(const struct state *state, const Brood__WorkerRequest 
     if (workload.count != COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' has no workers: its count is not 'on_demand'", workload.name);
-    g_autofree char *name = worker_name(workload.name, command->key);
+    return true;
+}
+
+bool check_key_creation(const struct state *state, const Brood__WorkerRequest *command,
+                        struct fault *fault)
+{
+    if (!check_service(state, command, fault)) return false;
+    g_autofree char *name = worker_name(command->service, command->key);
+    if (!check_key(state, command, name, fault)) return false;
+    return worker_check_record(state, state_service(state, command->service), command->key, fault);
+}
+
+bool check_worker_request(const struct state *state, const Brood__WorkerRequest *command,
+                          struct apply_result *result)
+{
+    if (!check_service(state, command, &result->fault)) return false;
+    g_autofree char *name = worker_name(command->service, command->key);
     switch (command->kind) {
     case WORKER_REQUEST(REMOVE): return check_remove(state, command, name, result);
     case WORKER_REQUEST(REPLACE_STATE): return check_replace_state(state, command, name, result);

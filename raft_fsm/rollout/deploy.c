@@ -250,8 +250,9 @@ void change_put_service(struct state *state, const struct change *change)
     if (change->rollout->head->rolling_back && !change_is_irreversible(change))
         settings.keep_count = change->keep_count_before;
     const struct child_record *child = state_child(state, change->name);
-    if (change->target->service != NULL && change->count == COUNT_ON_DEMAND)
-        removed_states_restore_keys(state, change->name, change->restores);
+    if (change->target->service != NULL)
+        removed_states_restore_keys(state, change->name, change->count == COUNT_ON_DEMAND,
+                                    change->restores);
     if (change->target->service != NULL) service_put(state, &settings);
     if (change->target->service != NULL || child == NULL) return;
     Brood__Rollout__Kind kind = change->rollout->head->kind;

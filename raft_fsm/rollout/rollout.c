@@ -595,7 +595,7 @@ void rollout_discard_states(struct state *state, uint64_t number)
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (change->unchanged) continue;
         sleepers_discard_states(state, change->name);
-        removed_states_drop(state, change->name, change->restores);
+        removed_states_discard(state, change->name, change->restores);
         collect_with_state(state_child(state, change->name), children);
         EACH_CHILD (child, walk_service_children(state, change->name, NULL))
             collect_with_state(child, children);

@@ -133,7 +133,7 @@ static bool can_start(const struct state *state, const struct change *change,
 {
     const struct service_record *service = state_service(state, change->name);
     if (!worker_check_record(state, service, key_text(key), &(struct fault){0})) return false;
-    if (key->data == NULL) return true;
+    if (key->data == NULL && !key->has_files) return true;
     g_autoptr(child_scope) worker = key_as_child(state, key);
     if (child_binding(worker) == NULL) return true;
     const struct node_record *node = state_node(state, child_binding(worker)->node);

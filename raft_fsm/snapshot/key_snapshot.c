@@ -1,5 +1,6 @@
 #include "raft_fsm/snapshot/key_snapshot.h"
 #include "lib/base/message.h"
+#include "lib/model/saved_files.h"
 #include "raft_fsm/snapshot/snapshot.h"
 
 struct kept_keys {
@@ -50,6 +51,8 @@ static void append_key(GByteArray *bytes, const struct kept_keys *kept,
     message.exits_at_once = key->exits_at_once;
     message.has_run = key->has_run;
     message.has_files = key->has_files;
+    if (key->files != NULL) MESSAGE_SET(&message, versions, saved_files_bytes(key->files));
+    if (key->copy_epoch != 0) MESSAGE_SET(&message, copy_epoch, key->copy_epoch);
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_KEY;
     record.key = &message;
@@ -91,7 +94,8 @@ static const char *check_key(const struct key_table *table, const Brood__Snapsho
     g_autofree char *service = worker_name_service(message->name);
     if (table->head->on_demand && g_strcmp0(service, message->workload) != 0)
         return "a key does not have the name of a worker";
-    if (message->has_files && message->node == NULL) return "a key has files, but no node";
+    if ((message->has_files || message->copy_epoch != 0) && message->node == NULL)
+        return "a key has files, but no node";
     if (message->rare != NULL && message->rare->data != NULL)
         return "a key has its data location in the wrong field";
     if (message->stored != NULL && !stored_state_check(message->stored, &fault))
@@ -107,7 +111,11 @@ const char *key_restore(struct state *state, Brood__SnapshotKey *message)
     if (table == NULL) return "a key belongs to no table";
     const char *fault = check_key(table, message);
     if (fault != NULL) return fault;
+    struct saved_files *files = saved_files_from_bytes(message->versions);
+    if (message->has_versions && files == NULL) return "a key's versions are invalid";
     struct key_record *key = key_record_new(message->name);
+    key->files = files;
+    key->copy_epoch = message->copy_epoch;
     key->revision = message->revision;
     key->create_index = message->create_index;
     key->modify_index = message->modify_index;

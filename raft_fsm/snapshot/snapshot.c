@@ -2,6 +2,7 @@
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/saved_files.h"
 #include "raft_fsm/snapshot/application_snapshot.h"
 #include "raft_fsm/snapshot/key_snapshot.h"
 #include "raft_fsm/snapshot/rollout_snapshot.h"
@@ -398,6 +399,8 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     if (child->no_node_fits) MESSAGE_SET(message, no_node_fits, true);
     MESSAGE_SET(message, since_ms, child->since_ms);
     if (child->memory_bytes != 0) MESSAGE_SET(message, memory_bytes, child->memory_bytes);
+    if (child->files != NULL) MESSAGE_SET(message, versions, saved_files_bytes(child->files));
+    if (child->copy_epoch != 0) MESSAGE_SET(message, copy_epoch, child->copy_epoch);
     message->assigned = child->assigned;
     message->rare = child->rare;
     if (child->deployed) MESSAGE_SET(message, deployed, true);

@@ -10,6 +10,7 @@
 #include "raft_fsm/snapshot/rollout_snapshot.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/machines.h"
@@ -243,6 +244,8 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     child->started_steady_ms = message->started_steady_ms;
     shared_string_set(&child->previous_node, message->previous_node);
     if (message->stored != NULL) child->stored = stored_state_apply(NULL, message->stored);
+    child->files = saved_files_from_bytes(message->versions);
+    child->copy_epoch = message->copy_epoch;
     if (message->status != NULL) child_copy_status(child, message->status);
     /* Last, because the call above sets these too. */
     child->has_run = message->has_run;
@@ -281,6 +284,7 @@ static const char *restore_child(struct state *state, Brood__SnapshotChild *mess
     struct child_record *child = child_record_new(message->name, spec);
     restore_fields(child, message);
     const char *fault = restore_prefetch(child, message->prefetch);
+    if (message->has_versions && child->files == NULL) fault = "a child's versions are invalid";
     if (fault == NULL) fault = child_check_invariants(child);
     if (fault == NULL && state_supervisor_slot(state, child->spec->supervisor) == NULL)
         fault = "a child belongs to a supervisor that does not exist";
@@ -394,6 +398,7 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
     while (fault == NULL && at < size)
         fault = restore_next(state, bytes, size, &at);
     changes_discard(state); /* loading the records has set marks */
+    files_journal_restart(state);
     if (fault == NULL) fault = state_check_invariants(state);
     if (fault == NULL) return state;
     if (fault == too_new) error_set(error, ERROR_TOO_NEW, "%s", too_new);

@@ -36,7 +36,7 @@ GTree *claims_new(void)
 const Brood__DataLocation *claims_of(const struct child_record *child)
 {
     const Brood__DataLocation *data = child->rare->data;
-    if (data == NULL || child->spec->bound) return data;
+    if (data == NULL || child_binding(child) != NULL) return data;
     bool may_use = child_assigned_spec(child)->has_state || child->want_down;
     return may_use && g_strcmp0(child->node, data->node) == 0 ? data : NULL;
 }
@@ -251,6 +251,19 @@ static void describe_keys(GString *text, unsigned *count, const struct key_table
     }
 }
 
+static void describe_unsaved_keys(GString *text, unsigned *count, const struct key_table *table,
+                                  const char *node)
+{
+    const struct name_set *keys = g_tree_lookup(table->unsaved, node);
+    if (keys == NULL) return;
+    unsigned total = *count + (unsigned)name_set_count(keys);
+    struct name_cursor names = name_set_after(keys, NULL);
+    for (; *count < MIN(total, DESCRIBED_MAX); *count += 1)
+        g_string_append_printf(text, "%s%s (not saved)", *count > 0 ? "; " : "",
+                               name_cursor_next(&names));
+    *count = total;
+}
+
 char *claims_describe_node(const struct state *state, const char *node)
 {
     g_autoptr(GString) text = g_string_new(NULL);
@@ -259,12 +272,14 @@ char *claims_describe_node(const struct state *state, const char *node)
     {
         const Brood__DataLocation *data = location->data;
         bool is_removed = location->spec == NULL;
-        bool is_bound = is_removed ? !data->guest && !data->provisional : location->spec->bound;
+        bool is_bound = is_removed ? !data->guest && !data->provisional
+                                   : child_binding(state_child(state, location->name)) != NULL;
         if (is_bound) describe_location(text, &count, location, is_removed);
     }
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
-        if (state_service(state, table->head->workload)->spec->bound)
-            describe_keys(text, &count, table, node);
+        const struct spec *spec = state_service(state, table->head->workload)->spec;
+        if (spec->bound) describe_keys(text, &count, table, node);
+        else if (spec->saved) describe_unsaved_keys(text, &count, table, node);
     }
     EACH_TREE_VALUE (const struct key_table, table, state->keys->removed)
         describe_keys(text, &count, table, node);

@@ -6,6 +6,7 @@
 #include "lib/model/manifest/key_files.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/state_internal.h"
@@ -28,6 +29,7 @@ bool data_is_on(const Brood__DataLocation *data, const struct node_record *node)
 
 const Brood__DataLocation *child_binding(const struct child_record *child)
 {
+    if (child->spec->saved && child_has_unsaved_files(child)) return child->rare->data;
     return child->spec->bound ? child->rare->data : NULL;
 }
 
@@ -76,6 +78,7 @@ bool data_is_in_use(const struct state *state, const char *name, const char *nod
         if (g_strcmp0(child->rare->runs[i]->node, node) == 0) return true;
     return g_strcmp0(child->node != NULL ? child->node : child->previous_node, node) == 0 ||
            g_strcmp0(child->rare->move_to, node) == 0 ||
+           g_strcmp0(child->rare->copy_on, node) == 0 ||
            (child->rare->data != NULL && strcmp(child->rare->data->node, node) == 0);
 }
 
@@ -92,6 +95,8 @@ static char *advise_on_unavailable_data(const struct child_record *child,
     g_autofree char *give_up = NULL;
     if (child->rare->pinned_node != NULL)
         give_up = advice_text(ADVICE_GIVE_UP_REPLICA, child_binding(child)->node, NULL);
+    else if (child->spec->saved && saved_files_has_versions(child->files))
+        give_up = advice_text(ADVICE_REBIND_WITHOUT_CHANGES, child->name, NULL);
     else give_up = advice_text(ADVICE_REBIND_WITHOUT_DATA, child->name, NULL);
     if (node == NULL) return g_steal_pointer(&give_up);
     g_autofree char *keep = NULL;
@@ -119,6 +124,9 @@ char *binding_wait_reason(const struct child_record *child, const struct node_re
         return advice_append(reason, ADVICE_REBIND_IN_PLACE, child->name, node->name);
     }
     g_autofree char *advice = advise_on_unavailable_data(child, node);
+    if (child->spec->saved)
+        return g_strdup_printf("it has unsaved files on '%s', which is unavailable (%s); %s",
+                               binding->node, refusal, advice);
     return g_strdup_printf("its data is on '%s', which is unavailable (%s); %s", binding->node,
                            refusal, advice);
 }
@@ -141,6 +149,16 @@ static void locate(struct child_record *next, const struct node_record *node, ui
 {
     message_free(next->rare->data);
     next->rare->data = location_new(node, index, provisional);
+}
+
+void data_locate_unsaved(Brood__DataLocation **data, const struct node_record *node, uint64_t epoch)
+{
+    if (!data_is_on(*data, node)) {
+        message_free(*data);
+        *data = location_new(node, epoch, false);
+    }
+    (*data)->index = epoch;
+    (*data)->provisional = false;
 }
 
 /* An unbound child takes along the marks of directories that the new node may have mounted too. */
@@ -168,6 +186,11 @@ static void record_left_behind(struct state *state, const struct child_record *n
                                const char *what, const char *node)
 {
     if (node == NULL || strcmp(node, next->node) == 0) return;
+    if (next->spec->saved) {
+        g_autofree char *reason = g_strdup_printf("its unsaved files stay on '%s'", node);
+        state_record_child(state, next, "data_left_behind", reason);
+        return;
+    }
     g_autofree char *reason =
         g_strdup_printf("%s on '%s': brood does not move data%s", what, node,
                         next->spec->bound ? "" : "; the child is not bound to its data");
@@ -195,6 +218,7 @@ void data_follow_assignment(struct state *state, struct child_record *next)
     bool is_rebind = data != NULL && data->rebind, moves = is_rebind || !data_is_on(data, node);
     if (moves && (next->spec->bound || next->spec->has_state || next->spec->has_shared))
         relocate(next, node, state->index);
+    else if (moves && data != NULL && next->spec->saved) child_forget_unsaved_files(next);
     else if (moves && data != NULL && is_unbound_on_purpose(next->spec))
         g_clear_pointer(&next->rare->data, message_free);
     claims_record(state, next, is_rebind);
@@ -203,7 +227,14 @@ void data_follow_assignment(struct state *state, struct child_record *next)
 bool data_set_rebind(const struct state *state, struct child_record *next, const char *node,
                      bool rebinds)
 {
-    rebinds = rebinds && (next->spec->bound || next->spec->has_shared);
+    /* The final save of a running child may fail too. */
+    if (rebinds && next->spec->saved && next->node != NULL && next->rare->save_error != NULL &&
+        child_binding(next) == NULL) {
+        string_set(&next->rare->files_on, next->node);
+        data_locate_unsaved(&next->rare->data, state_node(state, next->node), next->epoch - 1);
+    }
+    rebinds =
+        rebinds && (next->spec->bound || next->spec->has_shared || child_binding(next) != NULL);
     const struct node_record *target = node != NULL ? state_node(state, node) : NULL;
     if (rebinds && next->rare->data == NULL && target != NULL)
         locate(next, target, state->index, true);
@@ -212,13 +243,32 @@ bool data_set_rebind(const struct state *state, struct child_record *next, const
     return rebinds;
 }
 
+/* Binds a child with saved files to those that are not saved yet. A node can be removed only if
+ * they are abandoned, and one that was reinstalled before this has lost nothing that counted. */
+static void follow_unsaved_files(const struct state *state, struct child_record *next)
+{
+    if (!child_has_unsaved_files(next)) return;
+    const struct node_record *node = state_node(state, next->rare->files_on);
+    const Brood__DataLocation *data = next->rare->data;
+    bool is_located = data != NULL && strcmp(data->node, next->rare->files_on) == 0;
+    if (node == NULL || (!is_located && node->create_index > next->epoch))
+        child_forget_unsaved_files(next);
+    else if (!is_located) data_locate_unsaved(&next->rare->data, node, next->epoch);
+}
+
 void data_follow_spec(const struct state *state, struct child_record *next)
 {
+    if (next->spec->saved) follow_unsaved_files(state, next);
     Brood__DataLocation *data = next->rare->data;
     if (!next->spec->bound) {
-        if (data != NULL && !next->spec->has_shared) data->rebind = false;
+        if (data != NULL && !next->spec->has_shared && child_binding(next) == NULL)
+            data->rebind = false;
         return;
     }
+    /* If all of its files are saved, any node can restore them. */
+    if (next->node == NULL && next->rare->files_on == NULL &&
+        (next->copy_epoch != 0 || next->files != NULL))
+        return;
     bool has_started = next->started_at_ms != 0;
     const char *last = next->node == NULL && has_started ? next->previous_node : next->node;
     const struct node_record *node = last != NULL ? state_node(state, last) : NULL;
@@ -243,11 +293,18 @@ static const char *storage_warning(const struct child_record *child,
     return is_known ? status->runner->storage_warning : child->assigned->storage_warning;
 }
 
+/* Files that are being saved are not tied to the node. */
+static bool keeps_unsaved_files(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    return status->keeps_files && child->assigned->saves_revision == 0;
+}
+
 bool data_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
 {
     if (g_strcmp0(storage_warning(child, status), child->assigned->storage_warning) != 0)
         return true;
-    return has_new_marks(child, status) || (status->keeps_files && child->rare->files_on == NULL);
+    return has_new_marks(child, status) ||
+           (keeps_unsaved_files(child, status) && child->rare->files_on == NULL);
 }
 
 void data_apply_status(struct child_record *next, const Brood__ChildStatus *status)
@@ -257,13 +314,12 @@ void data_apply_status(struct child_record *next, const Brood__ChildStatus *stat
     g_autofree char *warning = g_strdup(storage_warning(next, status));
     string_set(&next->assigned->storage_warning, warning);
     if (data != NULL && status->has_started_at) data->provisional = false;
-    if (status->keeps_files || status->ended)
+    if (next->assigned->saves_revision == 0 && (status->keeps_files || status->ended))
         string_set(&next->rare->files_on, status->keeps_files ? next->node : NULL);
 }
 
-/* Whether the program has certainly not run in this epoch. A start time alone does not prove that:
- * an agent may die before it records one. */
-static bool has_never_run(const struct child_record *child, const Brood__ChildStatus *status)
+/* A start time alone does not prove that: an agent may die before it records one. */
+bool child_has_never_run(const struct child_record *child, const Brood__ChildStatus *status)
 {
     uint32_t starts = MAX(child->incarnation, status->incarnation);
     return starts == 0 || (starts == 1 && status->state == BROOD__CHILD_STATE__FAILED &&
@@ -276,7 +332,7 @@ void data_apply_end(struct child_record *next, const Brood__ChildStatus *status)
     Brood__DataLocation *data = next->rare->data;
     if (data == NULL || !data->provisional) return;
     data->provisional = false;
-    if (status == NULL || !has_never_run(next, status)) return;
+    if (status == NULL || !child_has_never_run(next, status)) return;
     for (size_t i = 0; i < data->n_marks; i++)
         if (data->marks[i]->filled) return; /* from before brood ran it */
     g_clear_pointer(&next->rare->data, message_free);
@@ -334,6 +390,7 @@ void data_retain(struct state *state, const struct child_record *child)
 {
     bool has_directory = child->spec->has_state || child->spec->has_shared;
     if (child->rare->data == NULL || (has_directory && !child->spec->bound)) return;
+    if (child->spec->saved && child->rare->data->n_paths == 0) return; /* see removed_states.c */
     Brood__SnapshotDataLocation *entry = message_new(&brood__snapshot_data_location__descriptor);
     entry->name = g_strdup(child->name);
     entry->location = message_copy(&child->rare->data->base);
@@ -453,6 +510,12 @@ const char *data_check_invariants(const struct state *state)
         if (child->spec->bound && stays &&
             !data_is_on(child->rare->data, state_node(state, child->node)))
             return "a bound child is not on the node that has its data";
+        if (child->removing && (child->files != NULL || child->copy_epoch != 0))
+            return "a child that is being removed owns saved files";
+        if ((child->copy_epoch != 0) != (child->rare->copy_on != NULL))
+            return "a copy epoch was issued to no node";
+        if (child->assigned->saves_revision != 0 && child->assigned->files == NULL)
+            return "an assignment saves files, but has no copy";
         if (g_hash_table_contains(state->retained->by_name, child->name))
             return "an existing child is also listed as a removed child that left data";
     }

@@ -2,7 +2,8 @@
  * (docs/guides/data.md). Pure.
  *
  * A location is a node's name and the id of its agent. It is recorded when a child that is bound or
- * has a state directory is assigned, and it is a *binding* while the spec says so. It outlives a
+ * has a state directory is assigned. It is a *binding* while the spec's files are local, or while
+ * they are saved and the node has unsaved ones (child_files.h). It outlives a
  * spec without a state directory, which may be rolled back, and the child itself, which may be
  * created again. The state directories on that node are checked by agent/runner/state_marks.h. */
 #ifndef BROOD_RAFT_FSM_STORE_DATA_LOCATIONS_H
@@ -49,6 +50,12 @@ bool data_set_rebind(const struct state *state, struct child_record *next, const
                      bool rebinds);
 /* Its spec has been replaced, and the stop that this may need has been requested. */
 void data_follow_spec(const struct state *state, struct child_record *next);
+/* Makes `*data`, which may be NULL, the location of unsaved files. Its index becomes `epoch`, the
+ * last one that has changed them. */
+void data_locate_unsaved(Brood__DataLocation **data, const struct node_record *node,
+                         uint64_t epoch);
+/* Whether the program has certainly not run in this epoch. */
+bool child_has_never_run(const struct child_record *child, const Brood__ChildStatus *status);
 /* Whether the status says something new about the data of the assigned child. */
 bool data_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
 void data_apply_status(struct child_record *next, const Brood__ChildStatus *status);

@@ -4,7 +4,9 @@
 #include "lib/base/shared_string.h"
 #include "lib/model/manifest/replica.h"
 #include "raft_fsm/store/blobs.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_claims.h"
+#include "raft_fsm/store/records.h"
 #include <string.h>
 
 /* ------------------------------------------------------------------ records */
@@ -26,6 +28,7 @@ struct key_record *key_copy(const struct key_record *key)
     memcpy((char *)copy + first, (const char *)key + first,
            offsetof(struct key_record, name) - first);
     stored_state_ref(copy->stored);
+    saved_files_ref(copy->files);
     shared_string_ref(copy->node);
     if (key->data != NULL) copy->data = message_copy(&key->data->base);
     if (key->rare != NULL) copy->rare = message_copy(&key->rare->base);
@@ -36,6 +39,7 @@ void key_unref(struct key_record *key)
 {
     if (!g_atomic_int_dec_and_test(&key->references)) return;
     stored_state_unref(key->stored);
+    saved_files_unref(key->files);
     shared_string_unref(key->node);
     message_free(key->data);
     message_free(key->rare);
@@ -106,6 +110,9 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
     switch (index) {
     case KEYS_HEALTHY: return key->incarnation > 0 && key_failure(key) == NULL;
     case KEYS_FAILING: return is_failing(key);
+    case KEYS_WITH_FILE_ERROR:
+        return key->rare != NULL &&
+               (key->rare->save_error != NULL || key->rare->restore_error != NULL);
     case KEYS_WITH_RECEIPTS: return key->stored != NULL && key->stored->receipt_count > 0;
     case KEYS_WITHOUT_ALARM: return key->wake_at_ms == 0;
     case KEYS_WITH_POSTPONED_ALARM:
@@ -114,26 +121,31 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
     }
 }
 
-static void count_on_node(struct key_table *table, const char *node, bool one_more)
+static void count_on_node(GHashTable *counts, const char *node, bool one_more)
 {
-    guint count = GPOINTER_TO_UINT(g_hash_table_lookup(table->by_node, node));
+    guint count = GPOINTER_TO_UINT(g_hash_table_lookup(counts, node));
     count = one_more ? count + 1 : count - 1;
-    if (count == 0) g_hash_table_remove(table->by_node, node);
-    else g_hash_table_insert(table->by_node, g_strdup(node), GUINT_TO_POINTER(count));
+    if (count == 0) g_hash_table_remove(counts, node);
+    else g_hash_table_insert(counts, g_strdup(node), GUINT_TO_POINTER(count));
+}
+
+static void count_in_set(GTree *sets, const char *set, const struct key_record *key, bool one_more)
+{
+    struct name_set *keys = g_tree_lookup(sets, set);
+    if (keys == NULL) {
+        keys = name_set_new_ordered(strcmp);
+        g_tree_insert(sets, g_strdup(set), keys);
+    }
+    if (one_more) name_set_put(keys, (char *)key->name);
+    else name_set_remove(keys, key->name);
+    if (name_set_count(keys) == 0) g_tree_remove(sets, set);
 }
 
 /* A reinstalled node has the name of its predecessor, but not its data. */
 static void count_at_home(struct key_table *table, const struct key_record *key, bool one_more)
 {
     g_autofree char *home = g_strconcat(key->data->node, "/", key->data->agent_id, NULL);
-    struct name_set *keys = g_tree_lookup(table->by_home, home);
-    if (keys == NULL) {
-        keys = name_set_new_ordered(strcmp);
-        g_tree_insert(table->by_home, g_strdup(home), keys);
-    }
-    if (one_more) name_set_put(keys, (char *)key->name);
-    else name_set_remove(keys, key->name);
-    if (name_set_count(keys) == 0) g_tree_remove(table->by_home, home);
+    count_in_set(table->by_home, home, key, one_more);
 }
 
 static void count_key(struct key_table *table, const struct key_record *key, bool one_more)
@@ -150,8 +162,12 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
         blobs_count_parameters(table->blobs, PARAMETERS_OF(key->rare), one_more ? 1 : -1);
     claims_count(table->claims, key->name, NULL, key->data, one_more);
     if (key->data != NULL && !key->data->rebind) count_at_home(table, key, one_more);
-    if (key->data != NULL) count_on_node(table, key->data->node, one_more);
-    else if (key->has_files) count_on_node(table, key->node, one_more);
+    if (key_has_unsaved_files(key) && (key->data == NULL || !key->data->rebind))
+        count_in_set(table->unsaved, key->node, key, one_more);
+    if (key->data != NULL) count_on_node(table->by_node, key->data->node, one_more);
+    else if (key->has_files) count_on_node(table->by_node, key->node, one_more);
+    else if (key->copy_epoch != 0 && key->files != NULL)
+        count_on_node(table->copies, key->node, one_more);
 }
 
 /* ---------------------------------------------------------------- the table */
@@ -178,12 +194,16 @@ struct key_table *key_table_new(const Brood__KeyTable *head)
     table->blobs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     worker_places_init(&table->places);
     table->by_node = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    table->copies = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    table->unsaved = g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)name_set_free);
     return table;
 }
 
 void key_table_free(struct key_table *table)
 {
     g_hash_table_unref(table->by_node);
+    g_hash_table_unref(table->copies);
+    g_tree_unref(table->unsaved);
     g_tree_unref(table->by_home);
     g_hash_table_unref(table->blobs);
     g_tree_unref(table->claims);
@@ -210,6 +230,14 @@ const struct stored_state *key_table_stored(const struct key_table *table,
                                             const struct key_record *key)
 {
     return key->modify_index >= table->head->discarded_index ? key->stored : NULL;
+}
+
+void key_table_discard_states(struct key_table *table, uint64_t index)
+{
+    /* That command may have stored keys already, but it cannot store another state. */
+    table->head->discarded_index = index + 1;
+    table->state_bytes = 0;
+    string_set(&table->head->sweep_after, "");
 }
 
 void key_table_put(struct key_table *table, struct key_record *key)

@@ -16,8 +16,9 @@ const struct key_record *key_of_name(const char *name);
 
 /* Each index holds the keys that meet a condition, in the order of used_ms unless noted. */
 enum key_index {
-    KEYS_HEALTHY, /* see walk_healthy_sleepers */
-    KEYS_FAILING, /* see walk_failing_sleepers */
+    KEYS_HEALTHY,         /* see walk_healthy_sleepers */
+    KEYS_FAILING,         /* see walk_failing_sleepers */
+    KEYS_WITH_FILE_ERROR, /* see walk_sleepers_with_file_errors */
     KEYS_WITH_RECEIPTS,
     KEYS_WITHOUT_ALARM,
     KEYS_WITH_ALARM,           /* in the order of wake_at_ms */
@@ -29,8 +30,11 @@ struct key_table {
     Brood__KeyTable *head; /* the replicated fields; the rest is derived */
     struct name_set *keys; /* owns the records; shared with snapshots */
     struct name_set *indexes[KEY_INDEXES];
-    GTree *claims;        /* of the keys' data locations: see claims_new */
-    GHashTable *by_node;  /* see state_sleepers_on; its iteration order is never used */
+    GTree *claims; /* of the keys' data locations: see claims_new */
+    /* Counts by node, whose iteration order is never used: */
+    GHashTable *by_node;  /* of the keys with a data location or with files that are not saved */
+    GHashTable *copies;   /* of the other keys with versions and a valid copy */
+    GTree *unsaved;       /* a name_set for each node on which keys have unsaved files */
     GTree *by_home;       /* a name_set for each node and agent id to which keys are bound */
     GHashTable *blobs;    /* see blobs_count_parameters */
     uint64_t state_bytes; /* of the keys */
@@ -53,6 +57,8 @@ const struct key_record *key_table_first(const struct key_table *table, enum key
 /* The key's stored state, unless it has been discarded. */
 const struct stored_state *key_table_stored(const struct key_table *table,
                                             const struct key_record *key);
+/* Discards the states of all keys at once, in the command with this index. */
+void key_table_discard_states(struct key_table *table, uint64_t index);
 /* Takes ownership of the record, which replaces one of the same name. */
 void key_table_put(struct key_table *table, struct key_record *key);
 /* `key` must be in the table, and is invalid afterwards. */

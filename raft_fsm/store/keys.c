@@ -1,6 +1,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -128,6 +129,8 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     kept.n_joined = rare->n_joined;
     MESSAGE_BORROW(&kept, parameters, rare);
     kept.parameters_index = rare->parameters_index;
+    kept.save_error = rare->save_error;
+    kept.restore_error = rare->restore_error;
     if (rare->killed_index > worker->epoch) {
         kept.killed_index = rare->killed_index;
         kept.killed_reason = rare->killed_reason;
@@ -142,12 +145,14 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     bool is_needed = kept.worker_failure != NULL || kept.failed_ms != 0 ||
                      kept.stopped_by_supervisor || kept.move_to != NULL || kept.recovery != NULL ||
                      kept.conflict_state != NULL || kept.n_joined > 0 || kept.killed_index != 0 ||
-                     kept.incident != NULL || kept.n_parameters > 0;
+                     kept.incident != NULL || kept.n_parameters > 0 || kept.save_error != NULL ||
+                     kept.restore_error != NULL;
     return is_needed ? message_copy(&kept.base) : NULL;
 }
 
 static const char *last_node(const struct child_record *worker)
 {
+    if (worker->copy_epoch != 0) return worker->rare->copy_on;
     if (worker->node != NULL) return worker->node;
     return worker->rare->files_on != NULL ? worker->rare->files_on : worker->previous_node;
 }
@@ -169,6 +174,8 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     key->exits_at_once = worker->rare->exits_at_once;
     key->has_run = worker->has_run;
     key->stored = stored_state_ref(worker->stored);
+    key->files = saved_files_ref(worker->files);
+    key->copy_epoch = worker->copy_epoch;
     key->wake_at_ms = sleeper_wake_at_ms(state, worker->stored);
     key->node = string_cache_get(state->strings, last_node(worker));
     key->has_files = worker->rare->files_on != NULL;
@@ -241,6 +248,9 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     if (key->modify_index < table->head->discarded_index)
         g_clear_pointer(&next->rare->conflict_state, message_free);
     next->previous_node = shared_string_ref(key->node);
+    next->files = saved_files_ref(key->files);
+    next->copy_epoch = key->copy_epoch;
+    if (key->copy_epoch != 0) string_set(&next->rare->copy_on, key->node);
     if (key->has_files) string_set(&next->rare->files_on, key->node);
     if (key->data != NULL) next->rare->data = message_copy(&key->data->base);
     data_follow_spec(state, next);
@@ -281,17 +291,14 @@ void sleeper_delete(struct state *state, const struct key_record *key, const cha
                           .frees_place = key->data != NULL};
     state_emit(state, &event);
     state->children_index = state->index;
+    files_record_release(state, key->name, key->files, key->copy_epoch);
     key_table_remove(table, key);
 }
 
 void sleepers_discard_states(struct state *state, const char *service)
 {
     struct key_table *table = state_key_table(state, service);
-    if (table == NULL) return;
-    /* This command may have stored keys already, but it cannot store another state. */
-    table->head->discarded_index = state->index + 1;
-    table->state_bytes = 0;
-    string_set(&table->head->sweep_after, "");
+    if (table != NULL) key_table_discard_states(table, state->index);
 }
 
 void sleepers_confirm(struct state *state, const char *service)
@@ -361,6 +368,11 @@ struct record_walk walk_failing_sleepers(const struct state *state, const char *
     return walk_backwards(state_key_table(state, service), KEYS_FAILING);
 }
 
+struct record_walk walk_sleepers_with_file_errors(const struct state *state, const char *service)
+{
+    return walk_backwards(state_key_table(state, service), KEYS_WITH_FILE_ERROR);
+}
+
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,
                               size_t limit)
 {
@@ -396,7 +408,9 @@ struct key_totals state_key_totals(const struct state *state, const char *servic
 uint32_t state_sleepers_on(const struct state *state, const char *service, const char *node)
 {
     const struct key_table *table = state_key_table(state, service);
-    return table != NULL ? GPOINTER_TO_UINT(g_hash_table_lookup(table->by_node, node)) : 0;
+    if (table == NULL) return 0;
+    return GPOINTER_TO_UINT(g_hash_table_lookup(table->by_node, node)) +
+           GPOINTER_TO_UINT(g_hash_table_lookup(table->copies, node));
 }
 
 bool sleepers_use_blob(const struct state *state, const char *sum)
@@ -451,6 +465,10 @@ const char *keys_check_invariants(const struct state *state)
             return "a worker does not belong to an on-demand service";
     }
     EACH_TREE_KEY (const Brood__KeyTable, head, state->keys->removed) {
+        if (head->removed_by == KEPT_BY_SERVICE) {
+            if (state_service(state, head->workload) != NULL) continue;
+            return "the files of replicas are kept for a service that does not exist";
+        }
         const struct rollout *removal = state_rollout(state, head->removed_by);
         if (removal == NULL || rollout_find_change(removal, head->workload) == NULL)
             return "states are kept for a removal that cannot be undone";

@@ -33,7 +33,7 @@ struct key_record {
     uint32_t number; /* see dynamic_users.h */
     bool exits_at_once;
     bool has_run;
-    bool has_files; /* in its BROOD_DATA_DIR on `node` */
+    bool has_files; /* on `node`, which are not saved */
     char name[];    /* of the worker */
 };
 /* The key itself. */
@@ -62,6 +62,8 @@ struct record_walk walk_healthy_sleepers(const struct state *state, const char *
 /* Those whose last run failed, had a crash or an incident, or had to be killed; the most recent
  * first. */
 struct record_walk walk_failing_sleepers(const struct state *state, const char *service);
+/* Those whose files could not be saved or restored; the most recently used first. */
+struct record_walk walk_sleepers_with_file_errors(const struct state *state, const char *service);
 /* References to at most `limit` children of the service, with its sleepers as by key_as_child, in
  * the order of names from the first after `after` (NULL: all). The caller unrefs the array. */
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,
@@ -73,7 +75,7 @@ struct key_totals {
     uint64_t state_bytes; /* of both */
 };
 struct key_totals state_key_totals(const struct state *state, const char *service);
-/* How many sleepers of the service have a data location or files on the node. */
+/* How many sleepers of the service have a data location, files or a valid copy on the node. */
 uint32_t state_sleepers_on(const struct state *state, const char *service, const char *node);
 /* Whether the worker `name` has its data or its last run on the node, and is either asleep or
  * belongs to a removal that can be undone. */

@@ -54,14 +54,21 @@ uint64_t sleeper_wake_at_ms(const struct state *state, const struct stored_state
 void sleepers_discard_states(struct state *state, const char *service);
 void sleepers_confirm(struct state *state, const char *service);
 
-/* ---- The states of removed workloads (removed_states.c). `rollout` is the number of the one
- * whose rollback undoes the removal. If it is 0, nothing is kept or restored. */
+/* ---- The states and saved files of removed workloads (removed_states.c). `rollout` is the number
+ * of the one whose rollback undoes the removal. If it is 0, nothing is kept or restored. */
+
+/* In place of a rollout: the files of a removed replica are kept for as long as its service. */
+#define KEPT_BY_SERVICE UINT64_MAX
 
 /* The table that is kept for that removal, or NULL. */
 struct key_table *removed_states(const struct state *state, const char *workload, uint64_t rollout);
 /* Call before a child is removed. A worker's key stays with its service, as a sleeper. */
 void removed_states_keep_child(struct state *state, const struct child_record *child,
                                uint64_t rollout);
+/* Call before any child is removed. Keeps its files if it is a replica whose service stays. */
+void removed_files_keep_replica(struct state *state, const struct child_record *child);
+/* Gives a new child, which is being edited, the files that are kept for its name. */
+void removed_files_inherit(struct state *state, struct child_record *next);
 /* Whether the state of a child that is being removed is kept. Its process may then still change it.
  */
 bool removed_states_has(const struct state *state, const struct child_record *child);
@@ -70,11 +77,14 @@ void removed_states_update(struct state *state, const struct child_record *child
 /* Call after a service and its children have been removed. */
 void removed_states_keep_keys(struct state *state, const char *service, uint64_t rollout);
 /* Takes out the state of a child that is no worker. For stored_state_unref; NULL if none is kept.
- */
+ * The caller must create the child at once, which inherits its files. */
 struct stored_state *removed_states_take(struct state *state, const char *workload,
                                          const char *child, uint64_t rollout);
-/* Call before an on-demand service is stored. Returns its keys to it, unless it exists already. */
-void removed_states_restore_keys(struct state *state, const char *service, uint64_t rollout);
+/* Call before a service is stored. Returns its keys or files to it, unless it exists already. */
+void removed_states_restore_keys(struct state *state, const char *service, bool is_on_demand,
+                                 uint64_t rollout);
+/* Deletes the states that are kept, but not the files. */
+void removed_states_discard(struct state *state, const char *workload, uint64_t rollout);
 /* Deletes what is kept, because the removal can no longer be undone. */
 void removed_states_drop(struct state *state, const char *workload, uint64_t rollout);
 

@@ -100,6 +100,12 @@ void state_load_machine(struct state *state, const Brood__MachineRecord *record)
     g_tree_replace(state->machines, copy->name, copy);
 }
 
+bool state_machine_abandons_data(const struct state *state, const char *name)
+{
+    const Brood__MachineRecord *record = g_tree_lookup(state->machines, name);
+    return record != NULL && record->abandon_data;
+}
+
 Brood__MachineRecord *state_edit_machine(struct state *state, const char *name)
 {
     Brood__MachineRecord *record = g_tree_lookup(state->machines, name);

@@ -19,6 +19,8 @@ bool state_server_may_take_name(const struct state *state, uint64_t id, const ch
 const Brood__MachineRecord *state_machine_record(const struct state *state, const char *name);
 /* The phase of the machine's removal; NONE if it is not being removed. */
 Brood__MachineRecord__Removal state_machine_removal(const struct state *state, const char *name);
+/* Whether its removal may proceed although its node has the only copy of some files. */
+bool state_machine_abandons_data(const struct state *state, const char *name);
 /* Whether there is a server, a node, an accepted key or a record with this name. */
 bool state_has_machine(const struct state *state, const char *name);
 /* The sorted names of all machines, in an array that owns them. Cost: O(nodes + credentials). */

@@ -147,6 +147,18 @@ static void check_dropped_paths(const struct spec *current, const Brood__ChildSp
     }
 }
 
+/* Omitting the field `files` must not silently give up a child's files. */
+static void check_disposal(const struct spec *current, const Brood__ChildSpec *spec,
+                           GPtrArray *warnings)
+{
+    if (spec_files(spec) != FILES(DISPOSABLE) || !(current->saved || current->bound)) return;
+    if (current->has_state && !spec_has_local_state(spec)) return; /* see check_dropped_paths */
+    add_once(warnings, g_strdup_printf("its %s files become disposable, so it may start without "
+                                       "them; set 'files: %s' to keep them",
+                                       current->saved ? "saved" : "local",
+                                       current->saved ? "saved" : "local"));
+}
+
 static bool has_limit(const Brood__Limits *limits, const char *name)
 {
     if (g_str_equal(name, "memory")) return limits->memory_bytes > 0;
@@ -199,9 +211,12 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
         if (state_child(survey->state, name) == NULL &&
             !state_workload(survey->state, name, &current) && !is_planned(survey, name))
             add_once(found, g_strdup_printf("'%s' in stop_before does not exist", name));
-    if (state_workload(survey->state, spec->name, &current))
+    if (state_workload(survey->state, spec->name, &current)) {
         check_dropped_paths(current.newest.spec, spec, found);
-    else check_sharing(survey->state, spec, found);
+        check_disposal(current.newest.spec, spec, found);
+    } else {
+        check_sharing(survey->state, spec, found);
+    }
     daemon_client_warn(spec, found);
     *count = found->len;
     *warnings = (char **)g_ptr_array_free(found, found->len == 0);

@@ -5,6 +5,7 @@
 #include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/saved_files.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
@@ -121,6 +122,7 @@ struct child_record *child_copy(const struct child_record *child)
     copy->rare = group_copy(&child->rare->base, &rare_defaults.base);
     copy->assigned = group_copy(&child->assigned->base, &assigned_defaults.base);
     stored_state_ref(copy->stored);
+    saved_files_ref(copy->files);
     copy->prefetch = NULL;
     child_set_prefetch(copy, child->prefetch);
     copy->ports = NULL;
@@ -172,6 +174,7 @@ void child_unref(struct child_record *child)
     child_set_rare(child, NULL);
     child_set_prefetch(child, NULL);
     stored_state_unref(child->stored);
+    saved_files_unref(child->files);
     g_free(child->rendered_child);
     g_free(child->rendered_name);
     g_free(child);

@@ -284,7 +284,8 @@ bool child_is_member(const struct child_record *child)
 
 bool replica_leaves_with_node(const struct child_record *child)
 {
-    return child->rare->pinned_node != NULL && child_binding(child) == NULL;
+    return child->rare->pinned_node != NULL &&
+           (!child->spec->bound || child_binding(child) == NULL);
 }
 
 bool worker_is_in_transit(const struct child_record *child)
@@ -416,7 +417,8 @@ bool node_keeps_replica(const struct state *state, const char *service,
     g_autofree char *name = replica_name_on_node(service, node->name);
     const struct child_record *replica = state_child(state, name);
     bool exists = replica != NULL && !replica->removing;
-    if (exists && child_is_replica_of(replica, service) && child_binding(replica) != NULL)
+    if (exists && child_is_replica_of(replica, service) && replica->spec->bound &&
+        child_binding(replica) != NULL)
         return true;
     if (node_is_gone(node)) return exists && child_is_held(state, replica);
     message_autofree Brood__ChildSpec *spec = exists ? spec_unpack(replica->spec) : NULL;

@@ -7,6 +7,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/availability.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dependents.h"
@@ -106,6 +107,7 @@ struct state *state_new(void)
     state->blobs = blobs_new();
     state->claims = claims_new();
     state->keys = keys_new();
+    state->files_journal = files_journal_new();
     state->retained = retained_locations_new(state->claims);
     state->services = services_new();
     state->waiting_moves = waiting_moves_new();
@@ -150,6 +152,7 @@ void state_free(struct state *state)
     availability_free(state->availability);
     blobs_free(state->blobs);
     keys_free(state->keys);
+    files_journal_free(state->files_journal);
     retained_locations_free(state->retained);
     g_tree_unref(state->claims);
     dependents_free(state->dependents);

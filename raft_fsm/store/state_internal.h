@@ -143,6 +143,7 @@ struct state {
     GHashTable *memory;              /* see memory_sums_new; its iteration order is never used */
     struct external_names *external; /* names of what brood does not run */
     struct blobs *blobs;
+    struct files_journal *files_journal; /* see state_object_changes; not replicated */
     struct retained_locations *retained; /* of the data of removed children */
     GTree *claims;                       /* see claims_new */
     GTree *schedules;                    /* see schedules_new */

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/defect.h"
@@ -327,6 +328,7 @@ void state_remove_child(struct state *state, const char *name)
     const struct child_record *old = state_child(state, name);
     g_assert(old != NULL);
     state->specs_index = state->index;
+    files_record_release(state, old->name, old->files, old->copy_epoch);
     add_child_event(state, "removed", old, NULL, NULL);
     if (!old->is_worker) data_retain(state, old); /* a key that is created again starts afresh */
     g_autofree char *workload = child_workload_name(old);

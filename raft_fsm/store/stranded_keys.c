@@ -61,12 +61,14 @@ static char *describe(size_t count, const char *obstacle)
 }
 
 /* The first key of the set stands for all of them. */
-static void add_if_stranded(GPtrArray *found, const struct state *state, const struct name_set *set)
+static void add_if_stranded(GPtrArray *found, const struct state *state, const struct name_set *set,
+                            bool are_bound)
 {
     struct name_cursor names = name_set_after(set, NULL);
     const struct key_record *key = key_of_name(name_cursor_next(&names));
     if (key == NULL) return;
     g_autoptr(child_scope) first = key_as_child(state, key);
+    if (first->spec->saved && are_bound != (child_binding(first) != NULL)) return;
     g_autofree char *obstacle = find_obstacle_of_nodes(state, first);
     if (obstacle == NULL) return;
     struct stranded_keys keys = {child_ref(first), child_bound_node(first),
@@ -92,11 +94,14 @@ GPtrArray *service_stranded_keys(const struct state *state, const struct service
     if (service->count != COUNT_ON_DEMAND || service->stopped) return found;
     const struct key_table *table = state_key_table(state, service->name);
     if (!service->spec->bound) {
-        add_if_stranded(found, state, table->keys);
+        add_if_stranded(found, state, table->keys, false);
+        if (!service->spec->saved) return found;
+        EACH_TREE_VALUE (const struct name_set, keys, table->unsaved)
+            add_if_stranded(found, state, keys, true);
         return found;
     }
     EACH_TREE_VALUE (const struct name_set, keys, table->by_home)
-        add_if_stranded(found, state, keys);
+        add_if_stranded(found, state, keys, true);
     add_if_in_doubt(found, state, key_table_first(table, KEYS_WITHOUT_ALARM));
     add_if_in_doubt(found, state, key_table_first(table, KEYS_WITH_ALARM));
     return found;

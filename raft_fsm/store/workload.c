@@ -90,10 +90,15 @@ bool workload_check_keeps_data(const struct state *state, const char *name, bool
         fault_set(fault, FAULT_CONFLICT, field, "'count' cannot be changed to or from 'on_demand'");
         return fault_advise(fault, ADVICE_REMOVE_WITH_STATES, name, NULL);
     }
-    if (!old.newest.spec->bound) return true;
+    if (!old.newest.spec->bound && !old.newest.spec->saved) return true;
     if (is_service == (old.service != NULL) &&
         (!is_service || (count == COUNT_PER_NODE) == (old.service->count == COUNT_PER_NODE)))
         return true;
+    if (old.newest.spec->saved)
+        return fault_set(fault, FAULT_CONFLICT, field,
+                         "this change of 'count' would rename '%s' and leave its saved files "
+                         "behind; give the new workload another name, and copy the files",
+                         name);
     g_autoptr(GPtrArray) children = workload_children(state, name);
     const char *node = children->len == 1 ? child_bound_node(children->pdata[0]) : NULL;
     fault_set(fault, FAULT_CONFLICT, field,

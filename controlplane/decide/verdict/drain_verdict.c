@@ -28,8 +28,12 @@ static bool record_if_bound(struct evaluation *evaluation, const struct child_re
 {
     const Brood__DataLocation *binding = child_binding(child);
     if (binding == NULL || binding->rebind || !child_wants_to_run(child)) return false;
-    evaluation_note(evaluation, "%s is bound to its data on %s: it is stopped instead of moved",
-                    child->name, binding->node);
+    if (child->rare->save_error != NULL)
+        evaluation_note(evaluation, "%s is not moved, because its save has failed: %s", child->name,
+                        child->rare->save_error);
+    else
+        evaluation_note(evaluation, "%s is bound to its data on %s: it is stopped instead of moved",
+                        child->name, binding->node);
     return true;
 }
 
@@ -133,6 +137,10 @@ static void evaluate_evicted(const struct child_record *child, struct evaluation
     } else if (child_waiting_for(child) == WAITING_FOR(PLACEMENT)) {
         record_if_bound(evaluation, child);
         evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s has not been placed yet", child->name);
+    } else if (child->rare->save_error != NULL && !child_wants_to_run(child)) {
+        evaluation_find(evaluation, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
+                        "%s is empty, but the files of %s are not saved: %s", child->previous_node,
+                        child->name, child->rare->save_error);
     } else if (record_if_bound(evaluation, child) || child_is_unplaced(child)) {
         evaluation_note(evaluation, "%s is not running on any node: %s", child->name,
                         child->reason);
@@ -224,6 +232,9 @@ void evaluate_stranded_keys(struct evaluation *evaluation, const char *event, ui
         EACH_POINTER (const struct stranded_keys, keys, stranded) {
             if (!have_needed_node(state, keys, node)) continue;
             evaluation_note(evaluation, "%s: %s", keys->first->name, keys->text);
+            if (keys->first->rare->save_error != NULL)
+                evaluation_note(evaluation, "%s is not moved, because its save has failed: %s",
+                                keys->first->name, keys->first->rare->save_error);
             evaluation_find(evaluation, OUTCOME(UNPLACED), grace_ms, "%s %s, but %s cannot wake",
                             node, event, keys->first->name);
         }

@@ -26,6 +26,20 @@ static void evaluate_lease(struct evaluation *evaluation, const struct node_reco
                         node->name, node->name);
 }
 
+/* A save may have failed after the removal began. Returns whether that holds it up. */
+static bool evaluate_only_copies(struct evaluation *evaluation, const struct node_record *node)
+{
+    const struct state *state = evaluation->state;
+    if (state_machine_abandons_data(state, node->name)) return false;
+    if (state_node_child_count(state, node->name) > 0) return false;
+    g_autofree char *data = claims_describe_node(state, node->name);
+    if (data == NULL) return false;
+    evaluation_find(evaluation, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
+                    "%s; to give that up, run 'brood machine rm %s --abandon-data'", data,
+                    node->name);
+    return true;
+}
+
 /* What the operator still has to do. */
 static void record_remaining_work(struct evaluation *evaluation)
 {
@@ -81,6 +95,8 @@ void evaluate_machine_removed(struct evaluation *evaluation)
         evaluation_find(evaluation, OUTCOME(PENDING), 0,
                         "the replacement of the keys is waiting for %s",
                         awaited != NULL ? awaited : "the leader");
+    } else if (evaluate_only_copies(evaluation, node)) {
+        return;
     } else if (removal == REMOVAL(REVOKED) || node->state != BROOD__NODE_STATE__NODE_READY) {
         evaluate_lease(evaluation, node);
     } else {

@@ -338,6 +338,8 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (!read_count(object, &path, spec, &entry, fault)) return false;
     g_free(spec->service);
     spec->service = entry.is_service ? g_strdup(spec->name) : NULL;
+    if (entry.count == COUNT_ON_DEMAND && !spec->has_files && !spec_has_local_state(spec))
+        MESSAGE_SET(spec, files, FILES(SAVED));
     if (!join_supervisor(spec, object, reading->part, &path, fault)) return false;
     if (!join_owner(spec, reading->part->owner, &path, fault)) return false;
     if (!spec_check(spec, at, fault)) return false;

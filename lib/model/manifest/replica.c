@@ -153,6 +153,7 @@ const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
     if (spec_has_local_state(spec) || spec_has_shared_state(spec))
         return "both instances would write to the same state directory";
     if (spec_is_bound(spec)) return "the child is bound to its data on one node";
+    if (spec_is_saved(spec)) return "its saved files can have only one writer";
     if (spec->process != NULL && spec->process->pid_file != NULL)
         return "both instances would write to the same pid file";
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY)

@@ -669,6 +669,23 @@ static bool check_on_demand(const Brood__ChildSpec *spec, const struct json_path
                                 "'key_pattern' is not a supported regular expression: %s", error);
 }
 
+static bool check_files(const Brood__ChildSpec *spec, const struct json_path *at,
+                        struct fault *fault)
+{
+    if (spec_is_saved(spec) && spec_has_local_state(spec))
+        return json_path_refuse_key(at, "files", fault,
+                                    "only BROOD_DATA_DIR is saved, and not a 'state' directory: "
+                                    "keep the data there, or set 'files: local'");
+    if (spec->saves == NULL) return true;
+    if (!spec_is_saved(spec))
+        return json_path_refuse_key(at, "saves", fault, "'saves' requires 'files: saved'");
+    if (!spec->saves->durable_responses || spec->expose != NULL || spec->channel) return true;
+    struct json_path saves = json_path_key(at, "saves");
+    return json_path_refuse_key(&saves, "durable_responses", fault,
+                                "only responses that pass through brood can be held: set 'expose' "
+                                "or 'channel: true'");
+}
+
 bool owner_check(const char *owner, const char *at, struct fault *fault)
 {
     struct json_path path = json_path_start(at);
@@ -699,6 +716,7 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
     if (!check_schedule(spec, &path, fault)) return false;
     if (!check_place(spec, &path, fault)) return false;
     if (!check_on_demand(spec, &path, fault)) return false;
+    if (!check_files(spec, &path, fault)) return false;
     if (!expansion_check(spec, spec->service != NULL, &path, fault)) return false;
     if (!child_token_check_access(spec->api, &path, fault)) return false;
     size_t size = brood__child_spec__get_packed_size(spec);

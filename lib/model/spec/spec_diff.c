@@ -138,6 +138,8 @@ bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
     if (b->n_secrets > 0 && strcmp(a->supervisor, b->supervisor) != 0) return true;
     /* A process that was not started as a job may never end, and make every due time overlap. */
     if (b->schedule != NULL && a->restart != BROOD__RESTART_POLICY__TEMPORARY) return true;
+    /* A directory becomes a copy, or stops being one, only at a start. */
+    if (spec_is_saved(a) != spec_is_saved(b)) return true;
     /* A running process can neither leave the fence nor get a runner that checks its data. */
     if (b->restart != BROOD__RESTART_POLICY__TEMPORARY && spec_is_bound(b) && !spec_is_bound(a))
         return true;

@@ -11,7 +11,7 @@ import pathlib
 import re
 import sys
 
-SOURCES = ["raft_fsm/store/*.[ch]", "lib/model/stored_state.[ch]"]
+SOURCES = ["raft_fsm/store/*.[ch]", "lib/model/stored_state.[ch]", "lib/model/saved_files.h"]
 
 # Members that may differ after a restore, by reason. Reference counts are left out too.
 NOT_STORED = {
@@ -31,7 +31,8 @@ NOT_STORED = {
         rollout.index state.availability services.replica_counts""",
     "local to one server": """
         state.kills state.routes_index tokens.index events.size_max events.first events.end
-        event.assignment event.frees_place event.of_worker node_slot.progress_ms keys.dropped""",
+        event.assignment event.frees_place event.of_worker node_slot.progress_ms keys.dropped
+        state.files_journal""",
 }
 
 # Structs that are computed from these members by the same code before and after a restore.
@@ -101,12 +102,14 @@ RULES = {
     "key_table.by_home": TREE_INDEX,
     "key_table.by_node": HASH_INDEX,
     "key_table.claims": TREE_INDEX,
+    "key_table.copies": HASH_INDEX,
     "key_table.indexes": "for (int i = 0; i < KEY_INDEXES; i++) NUMBER(name_set_count($[i]));",
     "key_table.keys": each(
         "struct name_cursor at = name_set_after($, NULL); "
         "for (const void *item; (item = key_of_name(name_cursor_next(&at))) != NULL;)",
         "key_record",
     ),
+    "key_table.unsaved": TREE_INDEX,
     "keys.crowded": TREE_INDEX,
     "keys.removed": tree("key_table"),
     "keys.tables": tree("key_table"),
@@ -114,6 +117,7 @@ RULES = {
     "node_slot.penalties": pointers("message"),
     "retained_locations.by_name": HASH_INDEX,
     "retained_locations.order": queue("message"),
+    "saved_files.packed": "BYTES($, it->size);",
     "services.all": tree("service_record"),
     "services.per_node": TREE_INDEX,
     "worker_places.alarms": TREE_INDEX,

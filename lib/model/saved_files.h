@@ -1,0 +1,60 @@
+/* saved_files.h — the versions of one child's saved files, and which of them are kept
+ * (docs/design/files.md). Pure; any thread. */
+#ifndef BROOD_MODEL_SAVED_FILES_H
+#define BROOD_MODEL_SAVED_FILES_H
+
+#include "lib/model/limits.h"
+#include "lib/model/schema/status.pb-c.h"
+#include <glib.h>
+#include <stdbool.h>
+
+#define ORIGIN(origin) BROOD__FILES_VERSION__ORIGIN__##origin
+#define SAVED_FILES_MAX (LIMIT_FILES_VERSIONS + LIMIT_FILES_RETAINED)
+
+/* Immutable and reference-counted. Functions accept NULL, which has no versions, unless noted. */
+struct saved_files {
+    gatomicrefcount references;
+    uint16_t size;
+    /* The files_id, and then each version as its difference from the next newer one. A server holds
+     * this for every sleeping key. */
+    uint8_t packed[];
+};
+/* A list without versions. */
+struct saved_files *saved_files_new(uint64_t files_id);
+struct saved_files *saved_files_ref(const struct saved_files *files);
+void saved_files_unref(struct saved_files *files);
+typedef struct saved_files saved_files_scope;
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(saved_files_scope, saved_files_unref)
+/* Replaces `*files`, whose reference it releases, and takes ownership of `next`. */
+void saved_files_set(struct saved_files **files, struct saved_files *next);
+
+/* For a snapshot. The result borrows from `files`, which must not be NULL. */
+ProtobufCBinaryData saved_files_bytes(const struct saved_files *files);
+/* The reverse. Returns NULL if the bytes are malformed. */
+struct saved_files *saved_files_from_bytes(ProtobufCBinaryData bytes);
+
+/* With the child's name, it identifies the objects. Returns 0 for NULL. */
+uint64_t saved_files_id(const struct saved_files *files);
+bool saved_files_has_versions(const struct saved_files *files);
+/* Fills `versions`, newest first, and returns their number. They need not be freed. */
+size_t saved_files_list(const struct saved_files *files,
+                        Brood__FilesVersion versions[SAVED_FILES_MAX]);
+/* The newest version. Its `number` is 0 if there is none. */
+Brood__FilesVersion saved_files_newest(const struct saved_files *files);
+/* The version with this number, or one whose `number` is 0. */
+Brood__FilesVersion saved_files_find(const struct saved_files *files, uint64_t number);
+/* Fills `ids` with the objects of all versions, each once, newest first. Returns their number. */
+size_t saved_files_objects(const struct saved_files *files, uint64_t ids[2 * SAVED_FILES_MAX]);
+bool saved_files_has_object(const struct saved_files *files, uint64_t object_id);
+
+/* The next two return a new list. `files` must not be NULL. */
+
+/* Adds `version`, whose number must be higher than the others. At most `keep` versions remain
+ * besides the retained ones: the newest, and older ones at intervals that grow with their age. */
+struct saved_files *saved_files_add(const struct saved_files *files,
+                                    const Brood__FilesVersion *version, uint32_t keep);
+/* Marks the newest version, which must exist, as retained. Beyond LIMIT_FILES_RETAINED, the oldest
+ * such version becomes an ordinary one. */
+struct saved_files *saved_files_retain_newest(const struct saved_files *files);
+
+#endif

@@ -1,0 +1,322 @@
+#include "raft_fsm/child/file_copies.h"
+#include "lib/base/message.h"
+#include "lib/model/advice.h"
+#include "lib/model/human.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/keys_internal.h"
+#include <string.h>
+
+#define TEXT_BYTES_MAX 400
+#define ERROR_INCOMPLETE "its process ended without a final save"
+
+char *copy_bound_text(const char *text)
+{
+    return g_utf8_make_valid(text, (gssize)strnlen(text, TEXT_BYTES_MAX));
+}
+
+char *copy_describe_set_aside(const char *node)
+{
+    g_autofree char *text = g_strdup_printf(
+        "'%s' has set aside changes to its files that were never saved, and it continues without "
+        "them",
+        node);
+    return advice_append(text, ADVICE_LIST_DATA, node, NULL);
+}
+
+/* Whether the child still has the files and the copy epoch with which it was assigned. */
+static bool uses_valid_copy(const struct child_record *child)
+{
+    const Brood__FilesAssignment *files = child->assigned->files;
+    return files != NULL && files->copy_epoch == child->copy_epoch &&
+           files->files_id == child_files_id(child);
+}
+
+Brood__FilesAssignment *child_files_assignment(const struct child_record *child)
+{
+    if (child->assigned->files == NULL) return NULL;
+    Brood__FilesAssignment *files = message_copy(&child->assigned->files->base);
+    if (!uses_valid_copy(child)) return files;
+    Brood__FilesVersion newest = saved_files_newest(child->files);
+    if (newest.number != 0) files->version = message_copy(&newest.base);
+    if (child_has_unsaved_files(child)) MESSAGE_SET(files, unsaved, true);
+    return files;
+}
+
+/* ------------------------------------------------------ the start of an assignment */
+
+static void set_copy(struct child_record *next, uint64_t copy_epoch)
+{
+    next->copy_epoch = copy_epoch;
+    string_set(&next->rare->copy_on, copy_epoch != 0 ? next->node : NULL);
+}
+
+static void assign_copy(struct child_record *next)
+{
+    Brood__FilesAssignment *files = message_new(&brood__files_assignment__descriptor);
+    files->files_id = child_files_id(next);
+    files->copy_epoch = next->copy_epoch;
+    next->assigned->files = files;
+    next->assigned->saves_revision = next->spec->saved ? child_revision(next) : 0;
+}
+
+static bool has_valid_copy(const struct state *state, const struct child_record *next)
+{
+    struct files_owner owner = child_as_files_owner(next);
+    owner.child = NULL; /* the new assignment proves nothing about the copy */
+    return files_copy_is_valid(state, &owner, next->node, next->copy_epoch);
+}
+
+/* A release may damage the files, so the version that it starts from is kept. */
+static void retain_before_release(struct child_record *next)
+{
+    Brood__FilesVersion newest = saved_files_newest(next->files);
+    if (newest.number == 0 || newest.retained || newest.revision == child_revision(next)) return;
+    saved_files_set(&next->files, saved_files_retain_newest(next->files));
+}
+
+void copy_begin_assignment(struct state *state, struct child_record *next)
+{
+    Brood__ChildRare *rare = next->rare;
+    const struct spec *spec = next->spec;
+    bool is_rebind = child_binding(next) != NULL && child_binding(next)->rebind;
+    bool has_files_here = g_strcmp0(rare->files_on, next->node) == 0;
+    bool keeps_unsaved = has_files_here && child_has_unsaved_files(next) && !is_rebind;
+    if (is_rebind || !has_valid_copy(state, next)) set_copy(next, 0);
+    if (!spec->saved || !keeps_unsaved) string_set(&rare->save_error, NULL);
+    if (!spec->saved && !(spec->bound && saved_files_has_versions(next->files))) {
+        string_set(&rare->restore_error, NULL);
+        return;
+    }
+    if (has_files_here && !keeps_unsaved) string_set(&rare->files_on, NULL);
+    if (next->copy_epoch == 0) set_copy(next, state->index);
+    assign_copy(next);
+    /* The directory was last written without saves, or an operator has chosen it. */
+    if ((keeps_unsaved && rare->save_error == NULL) || (is_rebind && spec->bound))
+        MESSAGE_SET(next->assigned->files, adopts_directory, true);
+    retain_before_release(next);
+}
+
+void copy_adopt_assignment(struct child_record *next, const Brood__LiveChild *live)
+{
+    g_clear_pointer(&next->assigned->files, message_free);
+    next->assigned->saves_revision = 0;
+    const Brood__FilesAssignment *files = live->files;
+    if (files != NULL && !saved_files_has_versions(next->files) &&
+        files->files_id != child_files_id(next))
+        saved_files_set(&next->files, saved_files_new(files->files_id));
+    bool is_own = files != NULL && files->files_id == child_files_id(next) &&
+                  files->copy_epoch != 0 && files->copy_epoch <= live->epoch;
+    set_copy(next, is_own ? files->copy_epoch : 0);
+    if (is_own) assign_copy(next);
+}
+
+/* ------------------------------------------------------------------ reports */
+
+/* A child stays bound until a save is committed, so its error stays too. */
+static char *reported_save_error(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    if (status->saves != NULL && status->saves->error != NULL)
+        return copy_bound_text(status->saves->error);
+    bool is_settled = status->saves != NULL && !child_has_unsaved_files(child);
+    return is_settled ? NULL : g_strdup(child->rare->save_error);
+}
+
+static char *reported_restore_error(const struct child_record *child,
+                                    const Brood__ChildStatus *status)
+{
+    if (status->pid != 0 || status->state == BROOD__CHILD_STATE__RUNNING) return NULL;
+    if (status->failure == BROOD__CHILD_STATUS__FAILURE__DATA_MISSING && status->reason != NULL &&
+        !child_assigned_spec(child)->has_shared)
+        return copy_bound_text(status->reason);
+    return g_strdup(child->rare->restore_error);
+}
+
+/* Every status of the assignment repeats that. */
+static bool has_newly_set_aside(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    if (status->saves == NULL || status->saves->set_aside == NULL) return false;
+    g_autofree char *text = copy_describe_set_aside(child->node);
+    return g_strcmp0(child->rare->incident, text) != 0;
+}
+
+static bool saves_valid_copy(const struct child_record *child)
+{
+    return child->assigned->saves_revision != 0 && uses_valid_copy(child);
+}
+
+bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    if (!saves_valid_copy(child)) return false;
+    g_autofree char *save_error = reported_save_error(child, status);
+    g_autofree char *restore_error = reported_restore_error(child, status);
+    return g_strcmp0(save_error, child->rare->save_error) != 0 ||
+           g_strcmp0(restore_error, child->rare->restore_error) != 0 ||
+           has_newly_set_aside(child, status);
+}
+
+static void child_record_unsaved(const struct state *state, struct child_record *next,
+                                 uint64_t epoch, const char *error)
+{
+    string_set(&next->rare->files_on, next->rare->copy_on);
+    string_set(&next->rare->save_error, error);
+    data_locate_unsaved(&next->rare->data, state_node(state, next->rare->copy_on), epoch);
+}
+
+void copy_apply_status(struct state *state, struct child_record *next,
+                       const Brood__ChildStatus *status)
+{
+    if (!saves_valid_copy(next)) return;
+    g_autofree char *save_error = reported_save_error(next, status);
+    g_autofree char *restore_error = reported_restore_error(next, status);
+    string_set(&next->rare->save_error, save_error);
+    string_set(&next->rare->restore_error, restore_error);
+    /* Without a version, it could only start empty elsewhere. Its next save will cover the files.
+     */
+    if (save_error != NULL && !saved_files_has_versions(next->files) &&
+        !child_has_unsaved_files(next))
+        child_record_unsaved(state, next, next->epoch - 1, save_error);
+    if (!has_newly_set_aside(next, status)) return;
+    g_autofree char *text = copy_describe_set_aside(next->node);
+    child_record_incident(state, next, text);
+    state_record_child(state, next, "data_left_behind", text);
+}
+
+/* -------------------------------------------------------- the end of an assignment */
+
+static void record_lost_node(struct state *state, struct child_record *next)
+{
+    if (child_has_unsaved_files(next)) return; /* it waits for the node */
+    string_set(&next->rare->save_error, NULL);
+    Brood__FilesVersion newest = saved_files_newest(next->files);
+    if (newest.number == 0) return;
+    uint64_t age_ms = state->stamp_ms - MIN(newest.saved_at, state->stamp_ms);
+    g_autofree char *age = human_format_duration((int64_t)MIN(age_ms, INT64_MAX));
+    g_autofree char *text = g_strdup_printf(
+        "it ended on '%s' without a final save; any changes since version %" G_GUINT64_FORMAT
+        ", which was %s old, may be lost",
+        next->node, newest.number, age);
+    child_record_incident(state, next, text);
+    state_record_child(state, next, "data_left_behind", text);
+}
+
+/* Why the copy may have changes that no version has, for g_free; or NULL. */
+static char *find_final_error(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    const Brood__SaveStatus *saves = status->saves;
+    if (saves != NULL && saves->complete) return NULL;
+    if (saves != NULL && saves->error != NULL) return copy_bound_text(saves->error);
+    bool was_restoring = child->rare->restore_error != NULL && !status->has_started_at;
+    if (was_restoring || child_has_never_run(child, status)) return NULL;
+    return g_strdup(ERROR_INCOMPLETE);
+}
+
+/* The child has been removed, but its files are kept. */
+static void end_for_other_owner(struct state *state, const struct child_record *child,
+                                const Brood__ChildStatus *status)
+{
+    const Brood__FilesAssignment *files = child->assigned->files;
+    struct files_owner owner;
+    if (status == NULL || !state_find_files(state, child->name, files->files_id, &owner)) return;
+    if (owner.key == NULL || !files_copy_is_valid(state, &owner, child->node, files->copy_epoch))
+        return;
+    g_autofree char *error = find_final_error(child, status);
+    if (error != NULL) owner_record_unsaved(state, &owner, child->epoch, error);
+    else if (status->saves != NULL && status->saves->complete)
+        owner_record_save(state, &owner, NULL, true);
+}
+
+void copy_end_assignment(struct state *state, struct child_record *next,
+                         const Brood__ChildStatus *status)
+{
+    if (next->assigned->saves_revision == 0) {
+        if (next->spec->saved) data_follow_spec(state, next); /* its files must now be adopted */
+    } else if (!uses_valid_copy(next)) {
+        end_for_other_owner(state, next, status);
+    } else if (status == NULL) {
+        record_lost_node(state, next);
+    } else {
+        copy_apply_status(state, next, status);
+        g_autofree char *error = find_final_error(next, status);
+        if (error != NULL) child_record_unsaved(state, next, next->epoch, error);
+        else if (status->saves != NULL && status->saves->complete) child_forget_unsaved_files(next);
+    }
+}
+
+void copy_disown(struct state *state, struct child_record *next)
+{
+    files_record_release(state, next->name, next->files, next->copy_epoch);
+    saved_files_set(&next->files, NULL);
+    set_copy(next, 0);
+    string_set(&next->rare->save_error, NULL);
+    string_set(&next->rare->restore_error, NULL);
+    if (next->spec->saved) child_forget_unsaved_files(next);
+}
+
+void copies_abandon_node(struct state *state, const char *node)
+{
+    g_autoptr(GPtrArray) bound = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    EACH_CHILD (child, walk_children(state, NULL))
+        if (child->spec->saved && g_strcmp0(child->rare->files_on, node) == 0)
+            g_ptr_array_add(bound, child_ref(child));
+    EACH_POINTER (const struct child_record, child, bound) {
+        struct child_record *next = child_copy(child);
+        child_forget_unsaved_files(next);
+        child_store(state, next, "state");
+    }
+}
+
+/* ------------------------------------------------------------------ any owner */
+
+void owner_record_unsaved(struct state *state, const struct files_owner *owner, uint64_t epoch,
+                          const char *error)
+{
+    if (owner->child != NULL) {
+        struct child_record *next = child_copy(owner->child);
+        child_record_unsaved(state, next, epoch, error);
+        child_store(state, next, "state");
+        return;
+    }
+    struct key_record *next = key_copy(owner->key);
+    next->has_files = true;
+    if (next->rare == NULL) next->rare = message_new(&brood__child_rare__descriptor);
+    string_set(&next->rare->save_error, error);
+    data_locate_unsaved(&next->data, state_node(state, next->node), epoch);
+    key_table_put(owner->table, next);
+    state->children_index = state->index;
+}
+
+/* A service whose files have become local needs the location that the key has. */
+static bool key_is_local(const struct state *state, const struct files_owner *owner)
+{
+    const struct service_record *service = state_sleeper_service(state, owner->key->name);
+    return service != NULL && service->spec->bound;
+}
+
+void owner_record_save(struct state *state, const struct files_owner *owner,
+                       struct saved_files *files, bool covers_copy)
+{
+    bool settles = covers_copy && (owner->unsaved_on != NULL || owner->save_error != NULL);
+    const char *name = owner->child != NULL ? owner->child->name : owner->key->name;
+    if (files != NULL) files_record_change(state, name, owner->files, files);
+    if (owner->child != NULL) {
+        struct child_record *next = child_copy(owner->child);
+        if (files != NULL) saved_files_set(&next->files, files);
+        if (settles) child_forget_unsaved_files(next);
+        /* No decision depends on the versions, so a save neither wakes watchers nor fails a request
+         * with If-Match. */
+        if (settles) child_store(state, next, "state");
+        else state_load_child(state, next);
+        return;
+    }
+    struct key_record *next = key_copy(owner->key);
+    if (files != NULL) saved_files_set(&next->files, files);
+    if (settles) {
+        key_forget_unsaved_files(next);
+        if (next->data == NULL && owner->data != NULL && key_is_local(state, owner))
+            next->data = message_copy(&owner->data->base);
+        state->children_index = state->index;
+    }
+    key_table_put(owner->table, next);
+}

@@ -1,0 +1,46 @@
+/* file_copies.h — follows a child's copy of its saved files through its assignments. See
+ * store/child_files.h for the terms. Pure. */
+#ifndef BROOD_RAFT_FSM_CHILD_FILE_COPIES_H
+#define BROOD_RAFT_FSM_CHILD_FILE_COPIES_H
+
+#include "raft_fsm/store/child_files.h"
+
+/* The field `files` of the child's Assignment, for message_free; or NULL. Any thread. */
+Brood__FilesAssignment *child_files_assignment(const struct child_record *child);
+
+/* ---- For raft_fsm/ alone. `next` is an edited copy, which the caller stores. */
+
+/* It has just been assigned to next->node. Call this before data_follow_assignment. */
+void copy_begin_assignment(struct state *state, struct child_record *next);
+/* After a recovery, that assignment is of a process that was started in the lost history. */
+void copy_adopt_assignment(struct child_record *next, const Brood__LiveChild *live);
+/* Whether the status says something new about the files of the assigned child. */
+bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
+void copy_apply_status(struct state *state, struct child_record *next,
+                       const Brood__ChildStatus *status);
+/* Its assignment is about to end. `status` is the last one, or NULL if the node is gone. If the
+ * files belong to another record, that one is changed at once. */
+void copy_end_assignment(struct state *state, struct child_record *next,
+                         const Brood__ChildStatus *status);
+/* It is being removed, and gives up its files. They are deleted unless they have been kept. */
+void copy_disown(struct state *state, struct child_record *next);
+/* Releases the children with saved files from a node that has been removed. Sleepers are released
+ * when they are read. Cost: O(children). */
+void copies_abandon_node(struct state *state, const char *node);
+
+/* The next two change the owner in the state, so the view is invalid afterwards. */
+
+/* Records that the valid copy has changes from `epoch` that could not be saved. */
+void owner_record_unsaved(struct state *state, const struct files_owner *owner, uint64_t epoch,
+                          const char *error);
+/* Gives the owner `files`, unless that is NULL, and takes ownership of them. `covers_copy`: its
+ * newest version has all of the unsaved files. */
+void owner_record_save(struct state *state, const struct files_owner *owner,
+                       struct saved_files *files, bool covers_copy);
+
+/* An agent's text, cut to a length that the state can hold for every key. For g_free. */
+char *copy_bound_text(const char *text);
+/* The incident of a child whose unsaved changes `node` has set aside. For g_free. */
+char *copy_describe_set_aside(const char *node);
+
+#endif

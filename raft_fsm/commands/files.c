@@ -1,0 +1,403 @@
+/* files.c — commits saves, replaces a child's files, and reviews the copies that nodes have. */
+#include "raft_fsm/commands/files.h"
+#include "lib/base/message.h"
+#include "lib/model/advice.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/file_copies.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/wake.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/keys_internal.h"
+#include <inttypes.h>
+
+/* The newest spec for the owner's files, for message_free. NULL if their workload is removed. */
+static Brood__ChildSpec *unpack_spec(const struct state *state, const struct files_owner *owner)
+{
+    if (owner->child != NULL) return spec_unpack(owner->child->spec);
+    const struct service_record *service = state_service(state, owner->table->head->workload);
+    return service != NULL ? spec_unpack(service->spec) : NULL;
+}
+
+/* Returns a new list, in which `version` has the next number and the present time. */
+static struct saved_files *add_version(const struct state *state, const struct saved_files *files,
+                                       uint64_t files_id, Brood__FilesVersion version,
+                                       const Brood__ChildSpec *spec)
+{
+    g_autoptr(saved_files_scope) old =
+        files != NULL ? saved_files_ref(files) : saved_files_new(files_id);
+    version.number = saved_files_newest(old).number + 1;
+    version.saved_at = state->stamp_ms;
+    /* Another spec says nothing about versions, and its rollback should find them all. */
+    bool has_limit = spec != NULL && spec_is_saved(spec);
+    return saved_files_add(old, &version,
+                           has_limit ? spec_saves(spec)->keep : LIMIT_FILES_VERSIONS);
+}
+
+/* For message_free; NULL if there are no versions. */
+static Brood__FilesVersion *newest_version_new(const struct saved_files *files)
+{
+    Brood__FilesVersion newest = saved_files_newest(files);
+    return newest.number != 0 ? message_copy(&newest.base) : NULL;
+}
+
+static bool is_assigned_to(const struct files_owner *owner, const char *node)
+{
+    return owner->child != NULL && g_strcmp0(owner->child->node, node) == 0;
+}
+
+/* The last epoch whose changes are among the owner's unsaved files. */
+static uint64_t unsaved_epoch(const struct files_owner *owner)
+{
+    return owner->unsaved_on != NULL && owner->data != NULL ? owner->data->index : 0;
+}
+
+/* -------------------------------------------------------------------- saves */
+
+static Brood__SaveResponse *save_response_new(Brood__SaveResponse__Result result,
+                                              const struct saved_files *files)
+{
+    Brood__SaveResponse *response = message_new(&brood__save_response__descriptor);
+    response->result = result;
+    response->version = newest_version_new(files);
+    return response;
+}
+
+Brood__SaveResponse *files_check_save(const struct state *state, const Brood__CommitSave *save)
+{
+    struct files_owner owner;
+    if (!state_find_files(state, save->name, save->files_id, &owner) ||
+        !files_copy_is_valid(state, &owner, save->node, save->copy_epoch))
+        return save_response_new(SAVE_RESULT(FENCED), NULL);
+    Brood__FilesVersion newest = saved_files_newest(owner.files);
+    bool has_base =
+        !save->has_difference_id || (newest.number != 0 && save->base_id == newest.base_id);
+    if (save->after == newest.number && has_base) return NULL;
+    return save_response_new(SAVE_RESULT(OUT_OF_SEQUENCE), owner.files);
+}
+
+/* An upload can be delayed until later processes have changed the copy again. */
+static bool covers_unsaved_files(const struct files_owner *owner, const Brood__CommitSave *save)
+{
+    if (owner->unsaved_on == NULL) return true;
+    if (save->has_epoch && save->epoch != unsaved_epoch(owner))
+        return save->epoch > unsaved_epoch(owner);
+    if (save->is_final) return owner->save_error != NULL;
+    return !save->has_epoch && is_assigned_to(owner, save->node) &&
+           owner->child->assigned->saves_revision != 0;
+}
+
+/* The child may already have the spec of its next process. */
+static uint64_t writing_revision(const struct state *state, const struct files_owner *owner,
+                                 const Brood__CommitSave *save)
+{
+    const struct child_record *process = state_child(state, save->name);
+    if (process != NULL && process->assigned->saves_revision != 0 &&
+        process->assigned->files->copy_epoch == save->copy_epoch)
+        return process->assigned->saves_revision;
+    if (owner->key != NULL) return owner->key->revision;
+    Brood__FilesVersion newest = saved_files_newest(owner->files);
+    return newest.number != 0 ? newest.revision : child_revision(owner->child);
+}
+
+void apply_commit_save(struct state *state, const Brood__CommitSave *command,
+                       struct apply_result *result)
+{
+    result->save = files_check_save(state, command);
+    if (result->save != NULL) return;
+    struct files_owner owner;
+    state_find_files(state, command->name, command->files_id, &owner);
+    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
+    version.size_bytes = command->size_bytes;
+    version.revision = writing_revision(state, &owner, command);
+    MESSAGE_SET(&version, base_id, command->base_id);
+    if (command->has_difference_id) MESSAGE_SET(&version, difference_id, command->difference_id);
+    message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
+    struct saved_files *files = add_version(state, owner.files, command->files_id, version, spec);
+    result->save = save_response_new(SAVE_RESULT(COMMITTED), files);
+    result->changed = true;
+    owner_record_save(state, &owner, files, covers_unsaved_files(&owner, command));
+}
+
+/* ------------------------------------------------------------- replacements */
+
+/* Checks that the name is that of a key which may be created with the command's parameters. */
+static bool check_new_key(const struct state *state, const Brood__ReplaceFiles *command,
+                          struct fault *fault)
+{
+    g_autofree char *service = worker_name_service(command->name);
+    if (service == NULL || command->origin == ORIGIN(RESTORE))
+        return state_no_child(state, command->name, "", fault);
+    Brood__WorkerRequest request = BROOD__WORKER_REQUEST__INIT;
+    request.service = service;
+    request.key = (char *)worker_name_key(command->name);
+    MESSAGE_BORROW(&request, parameters, command);
+    return check_key_creation(state, &request, fault);
+}
+
+/* A reference to the child or sleeper whose files are replaced, or NULL if there is none. */
+static struct child_record *find_replaced(const struct state *state, const char *name)
+{
+    const struct key_record *sleeper = state_sleeper(state, name);
+    if (sleeper != NULL) return key_as_child(state, sleeper);
+    const struct child_record *child = state_child(state, name);
+    return child != NULL && !child->removing ? child_ref(child) : NULL;
+}
+
+static const struct spec *spec_of_new_key(const struct state *state, const char *name)
+{
+    g_autofree char *service = worker_name_service(name);
+    return state_service(state, service)->spec;
+}
+
+static bool check_source(const Brood__ReplaceFiles *command, const struct child_record *child,
+                         const struct spec *spec, struct fault *fault)
+{
+    if (command->origin == ORIGIN(RESTORE)) {
+        if (saved_files_find(child->files, command->number).number != 0) return true;
+        return fault_set(fault, FAULT_NOT_FOUND, "/version", "'%s' has no version %" PRIu64,
+                         command->name, command->number);
+    }
+    if (command->origin == ORIGIN(SAVE) || command->files_id == 0 || !command->has_base_id)
+        return fault_set(fault, FAULT_INVALID, "", "the new files have not been stored");
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    if (command->size_bytes > spec_saves(message)->max_size_bytes)
+        return fault_set(fault, FAULT_LIMIT, "",
+                         "the files have %" PRIu64 " bytes, but saves.max_size of '%s' is %" PRIu64,
+                         command->size_bytes, command->name, spec_saves(message)->max_size_bytes);
+    return true;
+}
+
+/* The objects were stored under a files_id before the command was proposed. */
+static bool check_files_id(const struct state *state, const Brood__ReplaceFiles *command,
+                           const struct child_record *child, struct fault *fault)
+{
+    if (command->origin == ORIGIN(RESTORE)) return true;
+    struct files_owner other;
+    bool is_usable = child != NULL
+                         ? command->files_id == child_files_id(child)
+                         : command->files_id <= state->index &&
+                               !state_find_files(state, command->name, command->files_id, &other);
+    if (is_usable) return true;
+    fault_set(fault, FAULT_CONFLICT, "", "'%s' was created or removed while its files were stored",
+              command->name);
+    fault->retryable = true;
+    return false;
+}
+
+static bool check_existing(const struct state *state, const Brood__ReplaceFiles *command,
+                           const struct child_record *child, struct fault *fault)
+{
+    if (command->n_parameters > 0)
+        return fault_set(fault, FAULT_CONFLICT, "/parameters",
+                         "'%s' exists, so it cannot be given parameters here", child->name);
+    if (child_is_asleep(child) &&
+        !worker_check_record(state, state_service_of(state, child), child_key(child), fault))
+        return false;
+    const char *node = child_has_unsaved_files(child) ? child->rare->files_on : NULL;
+    if (child->rare->save_error != NULL) node = child->rare->copy_on;
+    if (node == NULL || command->abandon_data) return true;
+    fault_set(fault, FAULT_CONFLICT, "/abandon_data", "'%s' has files on '%s' that are not saved",
+              child->name, node);
+    return fault_advise(fault, ADVICE_ABANDON_DATA, NULL, NULL);
+}
+
+bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *command,
+                         struct apply_result *result)
+{
+    struct fault *fault = &result->fault;
+    g_autoptr(child_scope) child = find_replaced(state, command->name);
+    if (child == NULL && !check_new_key(state, command, fault)) return false;
+    const struct spec *spec = child != NULL ? child->spec : spec_of_new_key(state, command->name);
+    if (!spec->saved)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "the files of '%s' are not saved: set 'files: saved' in its spec",
+                         command->name);
+    uint64_t newest = child != NULL ? saved_files_newest(child->files).number : 0;
+    if (!check_condition(command->condition, newest, fault)) return false;
+    if (!check_source(command, child, spec, fault)) return false;
+    if (!check_files_id(state, command, child, fault)) return false;
+    if (child != NULL && !check_existing(state, command, child, fault)) return false;
+    result->created = child == NULL;
+    result->changed = true;
+    return true;
+}
+
+static void replace_versions(struct state *state, struct child_record *next,
+                             const Brood__ReplaceFiles *command)
+{
+    Brood__FilesVersion version = saved_files_find(next->files, command->number);
+    if (command->origin != ORIGIN(RESTORE)) {
+        brood__files_version__init(&version);
+        version.size_bytes = command->size_bytes;
+        version.revision = child_revision(next);
+        MESSAGE_SET(&version, base_id, command->base_id);
+        if (command->has_difference_id)
+            MESSAGE_SET(&version, difference_id, command->difference_id);
+    }
+    version.origin = command->origin;
+    if (saved_files_has_versions(next->files))
+        saved_files_set(&next->files, saved_files_retain_newest(next->files));
+    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
+    struct saved_files *files = add_version(state, next->files, command->files_id, version, spec);
+    files_record_change(state, next->name, next->files, files);
+    saved_files_set(&next->files, files);
+}
+
+void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command,
+                         struct apply_result *result)
+{
+    if (!check_replace_files(state, command, result)) return;
+    if (result->created)
+        child_create(state, command->name, spec_ref(spec_of_new_key(state, command->name)),
+                     &(struct child_origin){.parameters = PARAMETERS_OF(command), .stopped = true});
+    struct child_record *next = child_copy(sleeper_load(state, command->name));
+    replace_versions(state, next, command);
+    next->copy_epoch = 0;
+    string_set(&next->rare->copy_on, NULL);
+    child_forget_unsaved_files(next);
+    if (next->rare->restore_error != NULL) string_set(&next->rare->worker_failure, NULL);
+    string_set(&next->rare->restore_error, NULL);
+    if (next->node != NULL && !next->want_down)
+        child_plan_stop(state, next, STOP_FOR(RESTART), "its files were replaced");
+    result->save = save_response_new(SAVE_RESULT(COMMITTED), next->files);
+    child_store(state, next, "updated");
+    result->child = child_ref(state_child(state, command->name));
+}
+
+/* ------------------------------------------------------------------- sweeps */
+
+/* Whether a child of this name relies on the node's directory without saving it. Any record of a
+ * copy there is from an earlier spec or child, and does not describe the directory. */
+static bool has_other_use(const struct state *state, const char *node, const char *name)
+{
+    if (data_retained(state, name, node) != NULL) return true;
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    if (child == NULL) return false;
+    if (!child->spec->saved)
+        return child->rare->save_error == NULL && data_is_in_use(state, name, node);
+    return child->copy_epoch == 0 && child_has_unsaved_files(child) &&
+           g_str_equal(child->rare->files_on, node);
+}
+
+/* Whether the state cannot know what has become of the copy. */
+static bool is_unknown(const struct state *state, const Brood__FilesCopy *copy)
+{
+    return !state_knows_all_nodes(state) || MAX(copy->files_id, copy->copy_epoch) > state->index;
+}
+
+/* Sets `*owner` if the verdict is CURRENT or STALE. */
+static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const char *node,
+                                              const Brood__FilesCopy *copy,
+                                              struct files_owner *owner)
+{
+    if (is_unknown(state, copy)) return VERDICT(KEEP);
+    if (!copy->set_aside && has_other_use(state, node, copy->name)) return VERDICT(KEEP);
+    if (!state_find_files(state, copy->name, copy->files_id, owner))
+        return state_index_is_lost(state, copy->files_id) ? VERDICT(KEEP) : VERDICT(ERASE);
+    if (copy->set_aside) return VERDICT(STALE);
+    if (files_copy_is_valid(state, owner, node, copy->copy_epoch)) return VERDICT(CURRENT);
+    /* It may be newer than the recovered versions, or be all that a removed child has. */
+    if (state_index_is_lost(state, copy->copy_epoch) && owner->copy_epoch < copy->copy_epoch)
+        return VERDICT(KEEP);
+    return g_strcmp0(owner->unsaved_on, node) == 0 ? VERDICT(KEEP) : VERDICT(STALE);
+}
+
+Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
+                                   const Brood__FilesCopy *copy)
+{
+    struct files_owner owner;
+    Brood__FilesCopy *response = message_new(&brood__files_copy__descriptor);
+    response->name = g_strdup(copy->name);
+    response->files_id = copy->files_id;
+    response->copy_epoch = copy->copy_epoch;
+    if (copy->set_aside) MESSAGE_SET(response, set_aside, true);
+    MESSAGE_SET(response, verdict, find_verdict(state, node, copy, &owner));
+    if (response->verdict != VERDICT(CURRENT)) return response;
+    response->version = newest_version_new(owner.files);
+    message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
+    if (spec != NULL) MESSAGE_SET(response, max_size_bytes, spec_saves(spec)->max_size_bytes);
+    return response;
+}
+
+enum copy_news { NEWS_NONE, NEWS_SAVED, NEWS_UNSAVED, NEWS_SET_ASIDE };
+
+/* The copy stays until an operator deletes it, and each sweep reports it again. */
+static bool lacks_incident(const struct state *state, const struct files_owner *owner,
+                           const char *node)
+{
+    if (owner->key != NULL && state_sleeper(state, owner->key->name) != owner->key) return false;
+    if (owner->key != NULL && state_child(state, owner->key->name) != NULL) return false;
+    const Brood__ChildRare *rare = owner->child != NULL ? owner->child->rare : owner->key->rare;
+    if (rare == NULL || rare->incident == NULL) return true;
+    g_autofree char *text = copy_describe_set_aside(node);
+    if (g_str_equal(rare->incident, text)) return false;
+    /* It replaces the warning that changes may be lost, but two nodes must not take turns. */
+    return !g_str_has_prefix(rare->incident, "'") ||
+           state->steady_ms >= rare->incident_ms + RECENT_MS;
+}
+
+/* Sets `*owner` unless there is no news. */
+static enum copy_news find_news(const struct state *state, const char *node,
+                                const Brood__FilesCopy *copy, struct files_owner *owner)
+{
+    Brood__FilesCopy__Verdict verdict = find_verdict(state, node, copy, owner);
+    if (verdict == VERDICT(STALE))
+        return copy->unsaved && lacks_incident(state, owner, node) ? NEWS_SET_ASIDE : NEWS_NONE;
+    if (verdict != VERDICT(CURRENT) || is_assigned_to(owner, node)) return NEWS_NONE;
+    if (copy->epoch < unsaved_epoch(owner) || copy->epoch > state->index) return NEWS_NONE;
+    if (copy->unsaved && copy->error != NULL) {
+        g_autofree char *error = copy_bound_text(copy->error);
+        return g_strcmp0(error, owner->save_error) != 0 ? NEWS_UNSAVED : NEWS_NONE;
+    }
+    uint64_t number = copy->version != NULL ? copy->version->number : 0;
+    bool is_saved = !copy->unsaved && number == saved_files_newest(owner->files).number;
+    return is_saved && owner->save_error != NULL ? NEWS_SAVED : NEWS_NONE;
+}
+
+bool files_copy_has_news(const struct state *state, const char *node, const Brood__FilesCopy *copy)
+{
+    struct files_owner owner;
+    return find_news(state, node, copy, &owner) != NEWS_NONE;
+}
+
+static void record_set_aside(struct state *state, const char *node, const char *name)
+{
+    const struct child_record *child = sleeper_load(state, name);
+    if (child == NULL) return;
+    g_autofree char *text = copy_describe_set_aside(node);
+    struct child_record *next = child_copy(child);
+    child_record_incident(state, next, text);
+    state_record_child(state, next, "data_left_behind", text);
+    child_store(state, next, NULL);
+}
+
+/* Returns whether the state has changed. */
+static bool review_copy(struct state *state, const char *node, const Brood__FilesCopy *copy)
+{
+    struct files_owner owner;
+    g_autofree char *error = copy->error != NULL ? copy_bound_text(copy->error) : NULL;
+    switch (find_news(state, node, copy, &owner)) {
+    case NEWS_NONE: return false;
+    case NEWS_SAVED: owner_record_save(state, &owner, NULL, true); break;
+    case NEWS_UNSAVED: owner_record_unsaved(state, &owner, copy->epoch, error); break;
+    case NEWS_SET_ASIDE: record_set_aside(state, node, copy->name); break;
+    }
+    return true;
+}
+
+void apply_review_files(struct state *state, const Brood__ReviewFiles *command,
+                        struct apply_result *result)
+{
+    const struct node_record *node =
+        command->node != NULL ? state_node(state, command->node) : NULL;
+    if (node == NULL || node->session != command->session) {
+        fault_set(&result->fault, FAULT_CONFLICT, "/session",
+                  "this session of the node has ended: register again");
+        return;
+    }
+    EACH_REPEATED (const Brood__FilesCopy, copy, command, copies)
+        result->changed |= review_copy(state, command->node, copy);
+}

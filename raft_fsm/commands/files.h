@@ -1,0 +1,25 @@
+/* files.h — what a server tells an agent about saves and copies, without changing the state. See
+ * store/child_files.h for the terms. Pure; the state's lock guards it.
+ *
+ * CommitSave is never refused with a fault because it is outdated. Its outcome is the `save` of its
+ * apply_result. */
+#ifndef BROOD_RAFT_FSM_COMMANDS_FILES_H
+#define BROOD_RAFT_FSM_COMMANDS_FILES_H
+
+#include "raft_fsm/store/state.h"
+
+#define SAVE_RESULT(result) BROOD__SAVE_RESPONSE__RESULT__##result
+#define VERDICT(verdict) BROOD__FILES_COPY__VERDICT__##verdict
+
+/* Returns NULL if the save would be committed now, and otherwise the response that refuses it, for
+ * message_free. Of the ids of new objects, it reads only whether there is a difference. */
+Brood__SaveResponse *files_check_save(const struct state *state, const Brood__CommitSave *save);
+
+/* The response about a copy that `node` has reported in a sweep, for message_free. A server that
+ * lags may return KEEP or CURRENT for too long, but never STALE or ERASE too early. */
+Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
+                                   const Brood__FilesCopy *copy);
+/* Whether ReviewFiles with that copy would change the state. */
+bool files_copy_has_news(const struct state *state, const char *node, const Brood__FilesCopy *copy);
+
+#endif

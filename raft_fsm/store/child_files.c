@@ -1,0 +1,347 @@
+#include "raft_fsm/store/child_files.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys_internal.h"
+#include <string.h>
+
+#define JOURNAL_ENTRIES 8192
+/* The objects of a larger table are not listed, because a command must take little time. */
+#define JOURNAL_TABLE_KEYS 200
+
+/* ------------------------------------------------------------------- owners */
+
+uint64_t child_files_id(const struct child_record *child)
+{
+    return child->files != NULL ? saved_files_id(child->files) : child->create_index;
+}
+
+static uint64_t key_files_id(const struct key_record *key)
+{
+    return key->files != NULL ? saved_files_id(key->files) : key->create_index;
+}
+
+/* Files that a disposable child has begun afresh on another node do not replace its versions. */
+static bool continues_versions(const struct saved_files *files, uint64_t copy_epoch)
+{
+    return copy_epoch != 0 || !saved_files_has_versions(files);
+}
+
+bool child_has_unsaved_files(const struct child_record *child)
+{
+    return child->rare->files_on != NULL && continues_versions(child->files, child->copy_epoch);
+}
+
+bool key_has_unsaved_files(const struct key_record *key)
+{
+    return key->has_files && continues_versions(key->files, key->copy_epoch);
+}
+
+/* A location is also needed for shared storage, and for the rollback to a state directory. */
+static bool is_only_for_files(const Brood__DataLocation *data)
+{
+    return data != NULL && data->n_paths == 0;
+}
+
+void child_forget_unsaved_files(struct child_record *next)
+{
+    Brood__ChildRare *rare = next->rare;
+    string_set(&rare->files_on, NULL);
+    string_set(&rare->save_error, NULL);
+    if (!next->spec->saved || next->spec->has_shared || rare->data == NULL) return;
+    rare->data->rebind = false;
+    if (is_only_for_files(rare->data)) g_clear_pointer(&rare->data, message_free);
+}
+
+void key_forget_unsaved_files(struct key_record *next)
+{
+    next->has_files = false;
+    if (next->rare != NULL) string_set(&next->rare->save_error, NULL);
+    if (is_only_for_files(next->data) && next->data->n_marks == 0)
+        g_clear_pointer(&next->data, message_free);
+}
+
+struct files_owner child_as_files_owner(const struct child_record *child)
+{
+    return (struct files_owner){
+        .child = child,
+        .files = child->files,
+        .copy_epoch = child->copy_epoch,
+        .copy_on = child->rare->copy_on,
+        .unsaved_on = child_has_unsaved_files(child) ? child->rare->files_on : NULL,
+        .save_error = child->rare->save_error,
+        .data = child->rare->data,
+    };
+}
+
+static bool find_in_table(struct key_table *table, const char *name, uint64_t files_id,
+                          struct files_owner *owner)
+{
+    const struct key_record *key = key_table_get(table, name);
+    if (key == NULL || key_files_id(key) != files_id) return false;
+    if (key->files == NULL && !table->head->on_demand) return false; /* it has only a state */
+    *owner = (struct files_owner){
+        .key = key,
+        .table = table,
+        .files = key->files,
+        .copy_epoch = key->copy_epoch,
+        .copy_on = key->copy_epoch != 0 ? key->node : NULL,
+        .unsaved_on = key_has_unsaved_files(key) ? key->node : NULL,
+        .save_error = key->rare != NULL ? key->rare->save_error : NULL,
+        .data = key->data,
+    };
+    return true;
+}
+
+static bool find_in_workload(const struct state *state, char *workload, const char *name,
+                             uint64_t files_id, struct files_owner *owner)
+{
+    if (find_in_table(state_key_table(state, workload), name, files_id, owner)) return true;
+    GTreeNode *at =
+        g_tree_lower_bound(state->keys->removed, &(Brood__KeyTable){.workload = workload});
+    for (; at != NULL; at = g_tree_node_next(at)) {
+        struct key_table *table = g_tree_node_value(at);
+        if (strcmp(table->head->workload, workload) != 0) break;
+        if (find_in_table(table, name, files_id, owner)) return true;
+    }
+    return false;
+}
+
+bool state_find_files(const struct state *state, const char *name, uint64_t files_id,
+                      struct files_owner *owner)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child != NULL && !child->removing && child_files_id(child) == files_id) {
+        *owner = child_as_files_owner(child);
+        return true;
+    }
+    g_autofree char *workload = worker_name_service(name);
+    if (workload != NULL) return find_in_workload(state, workload, name, files_id, owner);
+    /* The name of a replica is that of its service, a '-' and a suffix. */
+    workload = g_strdup(name);
+    while (!find_in_workload(state, workload, name, files_id, owner)) {
+        char *dash = strrchr(workload, '-');
+        if (dash == NULL) return false;
+        *dash = '\0';
+    }
+    return true;
+}
+
+bool files_copy_is_valid(const struct state *state, const struct files_owner *owner,
+                         const char *node, uint64_t copy_epoch)
+{
+    const struct node_record *record = state_node(state, node);
+    if (record == NULL || copy_epoch == 0 || copy_epoch != owner->copy_epoch ||
+        g_strcmp0(owner->copy_on, node) != 0)
+        return false;
+    /* An agent with another id gets a new record, and its disk may hold an old copy. */
+    if (record->create_index <= copy_epoch) return true;
+    /* A recovered state may have learned of the node only after the copy was made. */
+    if (owner->child != NULL && g_strcmp0(owner->child->node, node) == 0) return true;
+    return owner->unsaved_on != NULL && data_is_on(owner->data, record);
+}
+
+bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,
+                                uint64_t object_id)
+{
+    struct files_owner owner;
+    return state_find_files(state, name, files_id, &owner) &&
+           saved_files_has_object(owner.files, object_id);
+}
+
+bool files_may_read(const struct state *state, const char *node, const char *name,
+                    uint64_t files_id, uint64_t object_id)
+{
+    struct files_owner owner;
+    return state_find_files(state, name, files_id, &owner) &&
+           files_copy_is_valid(state, &owner, node, owner.copy_epoch) &&
+           saved_files_has_object(owner.files, object_id);
+}
+
+/* -------------------------------------------------------------------- pages */
+
+/* The children, or one table of keys. */
+struct source {
+    struct record_walk walk;
+    bool has_keys;
+    const char *name; /* of its current record */
+    const struct saved_files *files;
+};
+
+static int compare_sources(const void *a, const void *b)
+{
+    const struct source *left = a, *right = b;
+    int order = strcmp(left->name, right->name);
+    return order != 0 ? order : (left > right) - (left < right);
+}
+
+/* Moves the source to its next record, and adds it to `queue` unless it has ended. */
+static void advance_source(struct source *source, GTree *queue)
+{
+    if (source->has_keys) {
+        const struct key_record *key = key_of_name(name_cursor_next(&source->walk.names));
+        if (key == NULL) return;
+        source->name = key->name;
+        source->files = key->files;
+    } else {
+        const struct child_record *child = source->walk.next(&source->walk);
+        if (child == NULL) return;
+        source->name = child->name;
+        source->files = child->files;
+    }
+    g_tree_insert(queue, source, source);
+}
+
+static void add_tables(GArray *sources, GTree *tables, const char *after)
+{
+    EACH_TREE_VALUE (const struct key_table, table, tables) {
+        struct source source = {.walk.names = name_set_after(table->keys, after), .has_keys = true};
+        g_array_append_val(sources, source);
+    }
+}
+
+static void named_files_free(void *data)
+{
+    struct named_files *named = data;
+    saved_files_unref(named->files);
+    g_free(named->name);
+    g_free(named);
+}
+
+GPtrArray *state_files_page(const struct state *state, char **after, size_t limit)
+{
+    g_autofree char *first = g_steal_pointer(after);
+    g_autoptr(GArray) sources = g_array_new(FALSE, FALSE, sizeof(struct source));
+    struct source children = {.walk = walk_children(state, first)};
+    g_array_append_val(sources, children);
+    add_tables(sources, state->keys->tables, first);
+    add_tables(sources, state->keys->removed, first);
+    g_autoptr(GTree) queue = g_tree_new(compare_sources);
+    EACH_ELEMENT (struct source, source, sources)
+        advance_source(source, queue);
+
+    GPtrArray *page = g_ptr_array_new_with_free_func(named_files_free);
+    const char *last = NULL;
+    for (size_t examined = 0; g_tree_nnodes(queue) > 0; examined++) {
+        struct source *source = g_tree_node_value(g_tree_node_first(queue));
+        if (examined >= limit && last != NULL && strcmp(last, source->name) != 0) {
+            *after = g_strdup(last);
+            break;
+        }
+        last = source->name;
+        if (saved_files_has_versions(source->files)) {
+            struct named_files named = {g_strdup(last), saved_files_ref(source->files)};
+            g_ptr_array_add(page, g_memdup2(&named, sizeof named));
+        }
+        g_tree_remove(queue, source);
+        advance_source(source, queue);
+    }
+    return page;
+}
+
+/* ----------------------------------------------------------- recent changes */
+
+struct journal_entry {
+    uint64_t index, files_id, object_id;
+    char name[];
+};
+
+struct files_journal {
+    GQueue entries;        /* struct journal_entry, oldest first */
+    uint64_t known_after;  /* it has all changes after this index */
+    uint64_t erased_index; /* see state_files_erased_index */
+};
+
+struct files_journal *files_journal_new(void)
+{
+    return g_new0(struct files_journal, 1);
+}
+
+void files_journal_free(struct files_journal *journal)
+{
+    g_queue_clear_full(&journal->entries, g_free);
+    g_free(journal);
+}
+
+void files_journal_restart(struct state *state)
+{
+    struct files_journal *journal = state->files_journal;
+    g_queue_clear_full(&journal->entries, g_free);
+    journal->known_after = journal->erased_index = state->index;
+}
+
+/* Records the objects of `files` that `other` lacks. */
+static void record_objects(struct state *state, const char *name, const struct saved_files *files,
+                           const struct saved_files *other)
+{
+    struct files_journal *journal = state->files_journal;
+    uint64_t ids[2 * SAVED_FILES_MAX];
+    size_t count = saved_files_objects(files, ids), size = strlen(name) + 1;
+    for (size_t i = 0; i < count; i++) {
+        if (saved_files_has_object(other, ids[i])) continue;
+        struct journal_entry *entry = g_malloc(sizeof *entry + size);
+        *entry = (struct journal_entry){state->index, saved_files_id(files), ids[i]};
+        memcpy(entry->name, name, size);
+        g_queue_push_tail(&journal->entries, entry);
+        if (journal->entries.length <= JOURNAL_ENTRIES) continue;
+        g_autofree struct journal_entry *oldest = g_queue_pop_head(&journal->entries);
+        journal->known_after = oldest->index;
+    }
+}
+
+void files_record_change(struct state *state, const char *name, const struct saved_files *old,
+                         const struct saved_files *next)
+{
+    record_objects(state, name, next, old);
+    record_objects(state, name, old, next);
+}
+
+void files_record_release(struct state *state, const char *name, const struct saved_files *files,
+                          uint64_t copy_epoch)
+{
+    if (files == NULL && copy_epoch == 0) return;
+    state->files_journal->erased_index = state->index;
+    record_objects(state, name, files, NULL);
+}
+
+void files_record_dropped_table(struct state *state, const struct key_table *table)
+{
+    if (name_set_count(table->keys) > JOURNAL_TABLE_KEYS) {
+        files_journal_restart(state);
+        return;
+    }
+    struct name_cursor names = name_set_after(table->keys, NULL);
+    for (const struct key_record *key; (key = key_of_name(name_cursor_next(&names))) != NULL;)
+        files_record_release(state, key->name, key->files, key->copy_epoch);
+}
+
+static void object_change_free(void *data)
+{
+    struct object_change *change = data;
+    g_free(change->name);
+    g_free(change);
+}
+
+GPtrArray *state_object_changes(const struct state *state, uint64_t index)
+{
+    const struct files_journal *journal = state->files_journal;
+    if (index < journal->known_after) return NULL;
+    const GList *first = NULL;
+    for (const GList *at = journal->entries.tail; at != NULL; at = at->prev) {
+        if (((const struct journal_entry *)at->data)->index <= index) break;
+        first = at;
+    }
+    GPtrArray *changes = g_ptr_array_new_with_free_func(object_change_free);
+    for (const GList *at = first; at != NULL; at = at->next) {
+        const struct journal_entry *entry = at->data;
+        struct object_change change = {
+            g_strdup(entry->name), entry->files_id, entry->object_id,
+            state_object_is_referenced(state, entry->name, entry->files_id, entry->object_id)};
+        g_ptr_array_add(changes, g_memdup2(&change, sizeof change));
+    }
+    return changes;
+}
+
+uint64_t state_files_erased_index(const struct state *state)
+{
+    return state->files_journal->erased_index;
+}

@@ -1,0 +1,96 @@
+/* child_files.h — finds the saved files of children (docs/design/files.md). Pure; the state's lock
+ * guards it.
+ *
+ * A name and a files_id identify a list of versions. One record owns it: a child, a sleeper, or
+ * what is kept of a removed child (keys_internal.h). A child that is being removed owns none.
+ *
+ * The owner has a *copy epoch*, which was issued to one node, or else 0. Only that node's copy is
+ * valid, and only that node may save. The owner has *unsaved files* if its last node has files that
+ * no version has, and no process whose saves will cover them. A child with saved files is then
+ * bound to that node (data_locations.h). */
+#ifndef BROOD_RAFT_FSM_STORE_CHILD_FILES_H
+#define BROOD_RAFT_FSM_STORE_CHILD_FILES_H
+
+#include "lib/model/saved_files.h"
+#include "raft_fsm/store/keys.h"
+
+/* The index at which the child was created, unless it has inherited or was given its files. */
+uint64_t child_files_id(const struct child_record *child);
+bool child_has_unsaved_files(const struct child_record *child);
+bool key_has_unsaved_files(const struct key_record *key);
+
+/* A view of the record that owns some files. Its pointers are borrowed until the state changes. */
+struct files_owner {
+    const struct child_record *child; /* exactly one of these two is set */
+    const struct key_record *key;
+    struct key_table *table; /* of `key` */
+    const struct saved_files *files;
+    uint64_t copy_epoch;
+    const char *copy_on;    /* the node to which that was issued, or NULL */
+    const char *unsaved_on; /* the node that has its unsaved files, or NULL */
+    const char *save_error;
+    const Brood__DataLocation *data;
+};
+struct files_owner child_as_files_owner(const struct child_record *child);
+/* Returns false if the files are gone for good, or never existed. Cost: O(log n). */
+bool state_find_files(const struct state *state, const char *name, uint64_t files_id,
+                      struct files_owner *owner);
+/* Whether the copy that `node` made under `copy_epoch` is the valid one. */
+bool files_copy_is_valid(const struct state *state, const struct files_owner *owner,
+                         const char *node, uint64_t copy_epoch);
+
+/* Whether a version has the object, even one of a removed child that may come back. */
+bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,
+                                uint64_t object_id);
+/* Whether the object is referenced, and the node has the valid copy of those files. */
+bool files_may_read(const struct state *state, const char *node, const char *name,
+                    uint64_t files_id, uint64_t object_id);
+
+/* ---- All lists, in pages. */
+
+struct named_files {
+    char *name;
+    struct saved_files *files; /* it has versions */
+};
+/* Examines about `limit` names after `*after` (NULL: from the beginning), and returns their lists
+ * as struct named_files, in the order of names. The caller unrefs the array, which stays valid
+ * without the lock. Replaces `*after`, for g_free, with the cursor of the next page, or with NULL
+ * after the last. A list that exists throughout is visited once, even if its key wakes or is
+ * removed. Cost: O((limit + tables of keys) · log n). */
+GPtrArray *state_files_page(const struct state *state, char **after, size_t limit);
+
+/* ---- Recent changes. They are local to one server. */
+
+struct object_change {
+    char *name;
+    uint64_t files_id, object_id;
+    bool is_referenced; /* as of the call; otherwise it has been released */
+};
+/* Returns the objects that commands after `index` have added or released, as struct object_change,
+ * oldest first. The caller unrefs the array, and passes state_index the next time. Returns NULL if
+ * some are no longer known, as after a snapshot was restored or a large service was deleted. The
+ * caller must then compare all its objects with the state. Cost: O(changes · log n). */
+GPtrArray *state_object_changes(const struct state *state, uint64_t index);
+/* An index at or after which no files were deleted: see Assignments.sweep_index. */
+uint64_t state_files_erased_index(const struct state *state);
+
+/* ---- For raft_fsm/ alone. */
+
+struct files_journal *files_journal_new(void);
+void files_journal_free(struct files_journal *journal);
+/* Declares that the changes up to the present index are unknown. */
+void files_journal_restart(struct state *state);
+/* Records that a list, which may be NULL, is replaced by `next`. */
+void files_record_change(struct state *state, const char *name, const struct saved_files *old,
+                         const struct saved_files *next);
+/* Records that the owner of these files, if there are any, is deleted or gives them up. */
+void files_record_release(struct state *state, const char *name, const struct saved_files *files,
+                          uint64_t copy_epoch);
+/* The same for all keys of a table. */
+void files_record_dropped_table(struct state *state, const struct key_table *table);
+
+/* Edits a copy: its unsaved files have been saved, or are abandoned. */
+void child_forget_unsaved_files(struct child_record *next);
+void key_forget_unsaved_files(struct key_record *next);
+
+#endif
