@@ -52,6 +52,7 @@ endif
 include lib/base/local.mk
 include lib/tls/local.mk
 include lib/model/local.mk
+include lib/pack/local.mk
 include raft_fsm/local.mk
 include lib/client/local.mk
 include lib/httpd/local.mk

@@ -33,6 +33,12 @@ agent_libagent_a_SOURCES = \
 	agent/checks/probe.c agent/checks/probe.h \
 	agent/exec/exec_process.c agent/exec/exec_process.h \
 	agent/exec/exec_session.c agent/exec/exec_session.h \
+	agent/files/file_capture.c agent/files/file_capture.h \
+	agent/files/file_changes.c agent/files/file_changes.h \
+	agent/files/file_index.c agent/files/file_index.h agent/files/file_index_internal.h \
+	agent/files/file_restore.c agent/files/file_restore.h \
+	agent/files/file_spool.c agent/files/file_spool.h \
+	agent/files/file_walk.c agent/files/file_walk.h \
 	agent/decide/assignment_events.c agent/decide/assignment_events.h \
 	agent/decide/check_policy.c agent/decide/check_policy.h \
 	agent/decide/environment.c agent/decide/environment.h \
@@ -114,4 +120,6 @@ agent_libagent_a_SOURCES = \
 agent_libagent_a_SOURCES += agent/warden/kernel/spawn.c agent/warden/kernel/process_tag.c agent/warden/kernel/notify_bind.c
 # The agent reports the memory that the warden leaves to children.
 agent_libagent_a_SOURCES += agent/warden/kernel/node_memory.c
-AGENT_LIBS = agent/libagent.a $(HTTPD_LIBS) $(CLIENT_LIBS)
+# So that a program need list only libagent.a among its dependencies.
+EXTRA_agent_libagent_a_DEPENDENCIES = lib/pack/libpack.a
+AGENT_LIBS = agent/libagent.a lib/pack/libpack.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(ZSTD_LIBS) $(XXHASH_LIBS)

@@ -4,125 +4,32 @@
  *
  * A program of its own, because libarchive is large and its input may be hostile. It prints errors
  * to stderr, and exits with ENOSPC if the disk is full. The agent does not trust the
- * result: see agent/artifacts/tree.h. */
+ * result: see agent/artifacts/tree.h.
+ *
+ * It is also a filter for the objects of saved files: see filter.h. */
+#include "agent/unpack/confine.h"
+#include "agent/unpack/filter.h"
 #include "lib/base/files/disk_space.h"
 #include "lib/model/limits.h"
 #include <archive.h>
 #include <archive_entry.h>
-#include <err.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <grp.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <linux/capability.h>
-#include <linux/landlock.h>
 #include <locale.h>
-#include <sched.h>
-#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/prctl.h>
-#include <sys/resource.h>
-#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
-
-#ifndef LANDLOCK_ACCESS_FS_REFER /* since the headers of Linux 5.19 */
-#define LANDLOCK_ACCESS_FS_REFER (1ULL << 13)
-#endif
 
 #define BLOCK_BYTES 65536
 /* The agent prepends its cache's path, and could not remove a path longer than PATH_MAX. */
 #define PATH_BYTES_MAX (PATH_MAX / 2)
 /* The size charged for each path component, because directories and empty files use space too. */
 #define NAME_BYTES 256
-#define NOBODY 65534
-#define MEMORY_BYTES ((rlim_t)1 << 30) /* xz -9 needs 65 MiB, zstd --long 128 */
-
-/* ---------------------------------------------------------------- confinement */
-
-/* A container may deny a step even to root, or have no other user mapped. */
-static void where_allowed(int result, const char *step)
-{
-    if (result != 0 && errno != EPERM && errno != EINVAL && errno != ENOSPC) err(1, "%s", step);
-}
-
-static void lower_limit(int resource, rlim_t most)
-{
-    struct rlimit limit;
-    if (getrlimit(resource, &limit) == 0 && limit.rlim_max < most) most = limit.rlim_max;
-    if (setrlimit(resource, &(struct rlimit){most, most}) != 0) err(1, "setrlimit");
-}
-
-/* Counted from what is mapped now, which is terabytes under a sanitizer. */
-static void limit_memory(void)
-{
-    unsigned long pages;
-    FILE *file = fopen("/proc/self/statm", "re");
-    if (file == NULL || fscanf(file, "%lu", &pages) != 1) err(1, "cannot read /proc/self/statm");
-    fclose(file);
-    lower_limit(RLIMIT_AS, pages * (rlim_t)getpagesize() + MEMORY_BYTES);
-}
-
-static void leave_root(void)
-{
-    where_allowed(unshare(CLONE_NEWNET | CLONE_NEWIPC), "unshare");
-    where_allowed(chroot("."), "chroot");
-    where_allowed(setgroups(0, NULL), "setgroups");
-    int given = chown(".", NOBODY, NOBODY);
-    where_allowed(given, "chown");
-    if (given != 0) return;
-    if (setgid(NOBODY) != 0) err(1, "cannot switch to the group of user nobody");
-    if (setuid(NOBODY) != 0) err(1, "cannot switch to user nobody");
-}
-
-static void drop_capabilities(void)
-{
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {{0}};
-    if (syscall(SYS_capset, &header, none) != 0) err(1, "capset");
-    if (prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0 || prctl(PR_SET_DUMPABLE, 0L) != 0)
-        err(1, "prctl");
-}
-
-/* Landlock needs no privilege. Its first version would forbid hard links between directories. */
-static void restrict_files(void)
-{
-    if (syscall(SYS_landlock_create_ruleset, NULL, 0L, LANDLOCK_CREATE_RULESET_VERSION) < 2) return;
-    struct landlock_ruleset_attr all = {.handled_access_fs = (LANDLOCK_ACCESS_FS_REFER << 1) - 1};
-    struct landlock_path_beneath_attr here = {.allowed_access = all.handled_access_fs &
-                                                                ~LANDLOCK_ACCESS_FS_EXECUTE,
-                                              .parent_fd = open(".", O_PATH | O_CLOEXEC)};
-    long rules = syscall(SYS_landlock_create_ruleset, &all, sizeof all, 0);
-    if (rules < 0 ||
-        syscall(SYS_landlock_add_rule, rules, LANDLOCK_RULE_PATH_BENEATH, &here, 0) != 0 ||
-        syscall(SYS_landlock_restrict_self, rules, 0) != 0)
-        err(1, "Landlock");
-    close(here.parent_fd);
-    close((int)rules);
-}
-
-/* Confines this process to its working directory, as far as its privileges and the kernel allow,
- * and limits its memory. If it runs as root, it changes the directory's owner and its own user to
- * `nobody`. Exits with a message if a step fails unexpectedly. */
-static void confine(void)
-{
-    pid_t agent = getppid();
-    limit_memory();
-    if (geteuid() == 0) leave_root();
-    drop_capabilities();
-    restrict_files();
-    lower_limit(RLIMIT_NPROC, 0); /* no subprocess can run while the agent inspects the files */
-    /* After the change of user, which resets it. */
-    if (prctl(PR_SET_PDEATHSIG, (long)SIGKILL) != 0 || getppid() != agent)
-        errx(1, "the agent has exited");
-}
-
-/* ---------------------------------------------------------------- unpacking */
 
 struct unpacking {
     struct archive *in, *out;
@@ -236,13 +143,14 @@ static struct archive *open_archive(void)
 
 int main(int argc, char **argv)
 {
+    if (argc > 3 && strcmp(argv[1], "--filter") == 0) filter_run(argc - 2, argv + 2);
     struct stat archive;
     if (argc != 3 || fstat(STDIN_FILENO, &archive) != 0 || !S_ISREG(archive.st_mode))
         fail(2, "usage: brood-unpack DIRECTORY RESERVE_BYTES < ARCHIVE\n");
     setlocale(LC_CTYPE, "C.UTF-8"); /* of names */
     tzset();                        /* zip has local times */
     umask(022);
-    confine();
+    confine_to_directory();
 
     struct unpacking unpacking = {
         .in = open_archive(),

@@ -114,3 +114,9 @@ tests_fuzz_fuzz_proxy_SOURCES = tests/fuzz/fuzz_proxy.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_proxy_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_proxy_LDADD = $(PROXY_LIBS)
 tests_fuzz_fuzz_proxy_DEPENDENCIES = cli/proxy/libproxy.a lib/base/libbase.a
+
+check_PROGRAMS += tests/fuzz/fuzz_files
+tests_fuzz_fuzz_files_SOURCES = tests/fuzz/fuzz_files.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_files_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
+tests_fuzz_fuzz_files_LDADD = agent/libagent.a lib/pack/libpack.a $(BASE_LIBS) $(XXHASH_LIBS)
+tests_fuzz_fuzz_files_DEPENDENCIES = agent/libagent.a lib/base/libbase.a

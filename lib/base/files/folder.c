@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define DEPTH_MAX 256 /* each level holds a descriptor */
@@ -16,6 +17,8 @@ static int remove_tree(int parent, const char *name, unsigned depth)
         if (unlinkat(parent, name, AT_REMOVEDIR) == 0) return 0;
     }
     if (errno != ENOTEMPTY || depth == DEPTH_MAX) return errno;
+    /* Unlike root, an ordinary user needs permission to empty a directory of its own. */
+    if (geteuid() != 0) fchmodat(parent, name, S_IRWXU, AT_SYMLINK_NOFOLLOW);
     int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) return errno;
     int cause = 0;

@@ -59,3 +59,16 @@ tests_unit_agent_test_agent_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=job_pool_wait
 tests_unit_agent_test_agent_LDADD = $(AGENT_LIBS) $(CHECK_LIBS)
 endif
 EXTRA_DIST += tests/unit/agent/decide/endings.txt
+
+if HAVE_CHECK
+check_PROGRAMS += tests/unit/agent/files/test_files
+tests_unit_agent_files_test_files_SOURCES = \
+	tests/lib/cases.c tests/lib/cases.h \
+	tests/unit/agent/files/files_rig.c tests/unit/agent/files/files_rig.h \
+	tests/unit/agent/files/test_hostile.c \
+	tests/unit/agent/files/test_versions.c
+EXTRA_tests_unit_agent_files_test_files_DEPENDENCIES = brood-unpack
+tests_unit_agent_files_test_files_CPPFLAGS = $(AM_CPPFLAGS) -DUNPACKER_PATH=\"$(abs_top_builddir)/brood-unpack\"
+tests_unit_agent_files_test_files_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_gettime
+tests_unit_agent_files_test_files_LDADD = $(AGENT_LIBS) $(CHECK_LIBS)
+endif

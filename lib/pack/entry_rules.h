@@ -1,0 +1,41 @@
+/* entry_rules.h — what the entries of a version must satisfy together. Saving, uploading and
+ * restoring apply the same limits, so whatever was stored can be restored. Pure. */
+#ifndef BROOD_PACK_ENTRY_RULES_H
+#define BROOD_PACK_ENTRY_RULES_H
+
+#include "lib/pack/entry_stream.h"
+
+#define ENTRY_DEPTH_MAX 128                    /* names in a path; as deep as ownership.h goes */
+#define ENTRY_NAMES_BYTES (UINT64_C(64) << 20) /* of all paths and targets, which stay in memory   \
+                                                */
+
+/* Set `max_bytes`, and zero the rest. */
+struct entry_totals {
+    uint64_t max_bytes;
+    uint64_t size_bytes, names_bytes, count;
+};
+
+/* Validates and counts an entry other than ENTRY_END and ENTRY_REMOVED. A limit is reported as
+ * ERROR_TOO_LARGE, in words for users. */
+bool entry_totals_add(struct entry_totals *totals, const struct entry *entry, GError **error);
+/* Sets that error for more than LIMIT_FILES_ENTRIES entries. Returns false. */
+bool entry_fail_count(GError **error);
+
+/* The entries of a stream so far. If each is accepted before it is created in an empty directory,
+ * no path leads through a symbolic link, and nothing outside is reached. */
+struct entry_tree {
+    struct entry_totals totals;
+    GHashTable *types;      /* path → enum entry_type */
+    uint64_t removed_count; /* of ENTRY_REMOVED */
+};
+
+void entry_tree_init(struct entry_tree *tree, uint64_t max_bytes);
+void entry_tree_clear(struct entry_tree *tree);
+/* ENTRY_END if there is no such entry. */
+enum entry_type entry_tree_type(const struct entry_tree *tree, const char *path);
+/* Accepts an entry within the limits, if its path is new, its parent is a directory, and the target
+ * of a hard link is a file. Otherwise ERROR_INVALID or ERROR_TOO_LARGE. ENTRY_REMOVED is only
+ * counted. */
+bool entry_tree_add(struct entry_tree *tree, const struct entry *entry, GError **error);
+
+#endif

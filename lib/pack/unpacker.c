@@ -1,0 +1,193 @@
+#include "lib/pack/unpacker.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/pack/entry_stream.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define POLL_MS 100 /* between looks at `cancelled` */
+#define WAIT_MS (60 * 60 * 1000)
+
+struct unpacker {
+    pid_t pid; /* 0 once it has been reaped, and `status` and `report` are set */
+    int status;
+    int channel;      /* the socket for UNPACKER_CALLER, or -1; a pipe would raise SIGPIPE */
+    int errors;       /* its standard error, which ends when it exits */
+    char report[256]; /* the size after a success, and otherwise the reason */
+    uint64_t max_bytes;
+    const atomic_bool *cancelled;
+};
+
+/* ---------------------------------------------------------------- starting */
+
+const char *unpacker_mode_name(enum unpacker_mode mode)
+{
+    static const char *const names[] = {
+        [UNPACKER_PACK] = "pack", [UNPACKER_READ] = "read", [UNPACKER_REWRITE] = "rewrite"};
+    return names[mode];
+}
+
+/* Unlike fork, posix_spawn does not copy the page tables of a large server. Returns an errno. */
+static int spawn(const struct unpacker_options *options, int channel, int errors, pid_t *pid)
+{
+    bool has_difference = options->difference >= 0;
+    g_autofree char *max_bytes = g_strdup_printf("%" G_GUINT64_FORMAT, options->max_bytes);
+    const char *arguments[] = {options->program,
+                               "--filter",
+                               unpacker_mode_name(options->mode),
+                               max_bytes,
+                               has_difference ? "difference" : NULL,
+                               NULL};
+    const int descriptors[] = {
+        [STDIN_FILENO] = options->input == UNPACKER_CALLER ? channel : options->input,
+        [STDOUT_FILENO] = options->output == UNPACKER_CALLER ? channel : options->output,
+        [STDERR_FILENO] = errors,
+        [UNPACKER_DIFFERENCE_FILENO] = has_difference ? options->difference : errors,
+    };
+    posix_spawn_file_actions_t actions;
+    int cause = posix_spawn_file_actions_init(&actions);
+    if (cause != 0) return cause;
+    for (int i = 0; cause == 0 && i < (int)G_N_ELEMENTS(descriptors); i++)
+        cause = posix_spawn_file_actions_adddup2(&actions, descriptors[i], i);
+    if (cause == 0)
+        cause = posix_spawn(pid, options->program, &actions, NULL, (char **)arguments,
+                            (char *[]){NULL});
+    posix_spawn_file_actions_destroy(&actions);
+    return cause;
+}
+
+static void close_if_open(int descriptor)
+{
+    if (descriptor >= 0) close(descriptor);
+}
+
+struct unpacker *unpacker_start(const struct unpacker_options *options, GError **error)
+{
+    g_assert(options->input != UNPACKER_CALLER || options->output != UNPACKER_CALLER);
+    int errors[2] = {-1, -1}, channel[2] = {-1, -1}, cause = 0;
+    pid_t pid = 0;
+    if (pipe2(errors, O_CLOEXEC) != 0) cause = errno;
+    if (cause == 0 && (options->input == UNPACKER_CALLER || options->output == UNPACKER_CALLER)) {
+        if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, channel) != 0) cause = errno;
+    }
+    if (cause == 0) cause = spawn(options, channel[1], errors[1], &pid);
+    close_if_open(errors[1]);
+    close_if_open(channel[1]);
+    if (cause != 0) {
+        close_if_open(errors[0]);
+        close_if_open(channel[0]);
+        error_set(error, ERROR_FAILED, "cannot run '%s': %s", options->program, g_strerror(cause));
+        return NULL;
+    }
+    struct unpacker *unpacker = g_new(struct unpacker, 1);
+    *unpacker = (struct unpacker){.pid = pid,
+                                  .channel = channel[0],
+                                  .errors = errors[0],
+                                  .max_bytes = options->max_bytes,
+                                  .cancelled = options->cancelled};
+    return unpacker;
+}
+
+/* ---------------------------------------------------------------- ending */
+
+/* A hang-up ends the wait whatever `events` is. */
+static bool await(const struct unpacker *unpacker, int descriptor, short events, GError **error)
+{
+    struct pollfd wanted = {.fd = descriptor, .events = events};
+    for (uint64_t deadline_ms = clock_boot_ms() + WAIT_MS; clock_boot_ms() < deadline_ms;) {
+        if (unpacker->cancelled != NULL && *unpacker->cancelled)
+            return error_set(error, ERROR_AGAIN, "the operation was cancelled");
+        if (poll(&wanted, 1, POLL_MS) > 0) return true;
+    }
+    return error_set(error, ERROR_AGAIN, "brood-unpack does not respond");
+}
+
+static void reap(struct unpacker *unpacker)
+{
+    kill(unpacker->pid, SIGKILL); /* a process that is exiting keeps its status */
+    unpacker->status = -1;
+    while (waitpid(unpacker->pid, &unpacker->status, 0) < 0 && errno == EINTR) {}
+    unpacker->pid = 0;
+}
+
+static bool fail_as_reported(const struct unpacker *unpacker, GError **error)
+{
+    if (!WIFEXITED(unpacker->status) || unpacker->report[0] == '\0')
+        return error_set(error, ERROR_FAILED, "brood-unpack failed with wait status %d",
+                         unpacker->status);
+    enum error_code code = ERROR_FAILED;
+    switch (WEXITSTATUS(unpacker->status)) {
+    case EINVAL: code = ERROR_INVALID; break;
+    case EFBIG: code = ERROR_TOO_LARGE; break;
+    case ENOSPC: code = ERROR_NO_SPACE; break;
+    }
+    return error_set(error, code, "%s", printable(unpacker->report).text);
+}
+
+bool unpacker_finish(struct unpacker *unpacker, uint64_t *size_bytes, GError **error)
+{
+    if (unpacker->pid != 0) {
+        if (unpacker->channel >= 0) shutdown(unpacker->channel, SHUT_WR);
+        if (!await(unpacker, unpacker->errors, 0, error)) return false;
+        reap(unpacker);
+        if (read(unpacker->errors, unpacker->report, sizeof unpacker->report - 1) > 0)
+            g_strchomp(unpacker->report);
+    }
+    if (unpacker->status != 0) return fail_as_reported(unpacker, error);
+    guint64 size;
+    if (!g_ascii_string_to_unsigned(unpacker->report, 10, 0, unpacker->max_bytes, &size, NULL))
+        return error_set(error, ERROR_FAILED, "brood-unpack reported an invalid size");
+    if (size_bytes != NULL) *size_bytes = size;
+    return true;
+}
+
+void unpacker_free(struct unpacker *unpacker)
+{
+    if (unpacker == NULL) return;
+    if (unpacker->pid != 0) reap(unpacker);
+    close_if_open(unpacker->channel);
+    close(unpacker->errors);
+    g_free(unpacker);
+}
+
+/* ---------------------------------------------------------------- the caller's end */
+
+ssize_t unpacker_read(void *data, void *bytes, size_t size, GError **error)
+{
+    struct unpacker *unpacker = data;
+    while (await(unpacker, unpacker->channel, POLLIN, error)) {
+        ssize_t count = recv(unpacker->channel, bytes, size, MSG_DONTWAIT);
+        if (count > 0) return count;
+        if (count == 0) return unpacker_finish(unpacker, NULL, error) ? 0 : -1;
+        if (errno == EAGAIN || errno == EINTR) continue;
+        fail_errno(error, "read from", "brood-unpack");
+        break;
+    }
+    return -1;
+}
+
+bool unpacker_write(void *data, const void *bytes, size_t size, GError **error)
+{
+    struct unpacker *unpacker = data;
+    for (size_t done = 0; done < size;) {
+        if (!await(unpacker, unpacker->channel, POLLOUT, error)) return false;
+        ssize_t count = send(unpacker->channel, (const uint8_t *)bytes + done, size - done,
+                             MSG_DONTWAIT | MSG_NOSIGNAL);
+        if (count >= 0) {
+            done += (size_t)count;
+        } else if (errno == EPIPE || errno == ECONNRESET) {
+            /* An archive may be followed by padding, which is not needed. */
+            return unpacker_finish(unpacker, NULL, error);
+        } else if (errno != EAGAIN && errno != EINTR) {
+            return fail_errno(error, "write to", "brood-unpack");
+        }
+    }
+    return true;
+}

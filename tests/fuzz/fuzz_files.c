@@ -1,0 +1,108 @@
+/* fuzz_files.c — any bytes as a decompressed difference of saved files, and as an index. What is
+ * accepted stays inside the directory, and survives being encoded again. */
+#include "agent/files/file_index_internal.h"
+#include "lib/base/each.h"
+#include "lib/pack/entry_rules.h"
+#include "tests/fuzz/fuzz.h"
+#include <string.h>
+
+static void expect_inside(const char *path)
+{
+    g_autofree char *enclosed = g_strconcat("/", path, "/", NULL);
+    g_assert(strstr(enclosed, "//") == NULL && strstr(enclosed, "/../") == NULL);
+}
+
+static bool read_file(struct byte_source *source, const struct entry *entry)
+{
+    g_autoptr(GArray) runs = g_array_new(false, false, sizeof(struct run));
+    if (!runs_read(source, entry, runs, NULL)) return false;
+    uint64_t end = 0;
+    EACH_ELEMENT (const struct run, run, runs) {
+        g_assert(run->offset == end && end % ENTRY_BLOCK_BYTES == 0 && run->size > 0);
+        end += run->size;
+        uint8_t block[ENTRY_BLOCK_BYTES];
+        for (uint64_t done = 0; run->kind == RUN_NEW && done < run->size; done += sizeof block)
+            if (!byte_source_read(source, block, (size_t)MIN(sizeof block, run->size - done), NULL))
+                return false;
+    }
+    g_assert(end == entry->size);
+    return true;
+}
+
+static void read_stream(const uint8_t *data, size_t size)
+{
+    struct byte_range range = {data, size};
+    struct byte_source source = {.read = byte_range_read, .data = &range};
+    if (!entry_stream_read_start(&source, NULL)) return;
+    struct entry_tree tree;
+    struct entry entry = {0};
+    g_autoptr(GError) error = NULL;
+    entry_tree_init(&tree, 1 << 20);
+    while (entry_read(&source, &entry, &error) && entry.type != ENTRY_END) {
+        expect_inside(entry.path);
+        if (!entry_tree_add(&tree, &entry, &error)) break;
+        if (entry.type == ENTRY_HARD_LINK) expect_inside(entry.target);
+        if (!read_file(&source, &entry)) break;
+    }
+    g_assert(tree.totals.size_bytes <= 1 << 20);
+    g_assert(error == NULL || g_utf8_validate(error->message, -1, NULL));
+    entry_clear(&entry);
+    entry_tree_clear(&tree);
+}
+
+static void read_index(const uint8_t *data, size_t size)
+{
+    struct file_index *index = file_index_decode(data, size, NULL);
+    if (index == NULL) return;
+    g_autoptr(GByteArray) bytes = file_index_encode(index);
+    struct file_index *again = file_index_decode(bytes->data, bytes->len, NULL);
+    g_assert(again != NULL && bytes->len == size);
+    g_assert(file_index_difference_cost(again) == file_index_difference_cost(index));
+    g_assert(file_index_needs_base(again) == file_index_needs_base(index));
+    file_index_free(again);
+    file_index_free(index);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    read_stream(data, size);
+    read_index(data, size);
+    return 0;
+}
+
+void fuzz_seed(GPtrArray *corpus)
+{
+    static const struct entry entries[] = {
+        {.type = ENTRY_DIRECTORY, .path = "d", .mode = 0755},
+        {.type = ENTRY_FILE,
+         .path = "d/..f",
+         .size = 2 * ENTRY_BLOCK_BYTES + 3,
+         .is_changed = true},
+        {.type = ENTRY_HARD_LINK, .path = "h", .target = "d/..f"},
+        {.type = ENTRY_SYMBOLIC_LINK, .path = "l", .target = "/etc"},
+        {.type = ENTRY_FIFO, .path = "p"},
+        {.type = ENTRY_REMOVED, .path = "r", .is_changed = true},
+    };
+    GByteArray *stream = g_byte_array_new();
+    struct byte_sink sink = {.write = byte_array_write, .data = stream};
+    struct file_index *index = file_index_new();
+    index->seed = 1;
+    entry_stream_write_start(&sink);
+    EACH_IN (const struct entry, entry, entries, G_N_ELEMENTS(entries)) {
+        struct indexed_file file = {entry_copy(entry), .blocks = g_new0(uint64_t, 3)};
+        g_array_append_val(index->files, file);
+        entry_write(&sink, entry);
+        if (entry->type != ENTRY_FILE) continue;
+        g_autoptr(GArray) runs = g_array_new(false, false, sizeof(struct run));
+        runs_extend(runs, RUN_OLD, ENTRY_BLOCK_BYTES);
+        runs_extend(runs, RUN_HOLE, 2 * ENTRY_BLOCK_BYTES);
+        runs_extend(runs, RUN_NEW, entry->size);
+        runs_write(&sink, runs);
+        byte_sink_write(&sink, "new", 3);
+    }
+    entry_write(&sink, &(struct entry){.type = ENTRY_END});
+    byte_sink_flush(&sink, NULL);
+    g_ptr_array_add(corpus, g_byte_array_free_to_bytes(stream));
+    g_ptr_array_add(corpus, g_byte_array_free_to_bytes(file_index_encode(index)));
+    file_index_free(index);
+}
