@@ -11,6 +11,9 @@
 #define NS_PER_SECOND 1000000000
 /* Shorter holes are stored as zeros, because not every tar program supports sparse files. */
 #define HOLE_BYTES_MIN 65536
+/* libarchive may shorten a longer path of a sparse file: findings/libarchive-sparse-long-path.sh.
+ */
+#define SPARSE_PATH_BYTES_MAX 99
 
 /* ---------------------------------------------------------------- reading */
 
@@ -229,7 +232,7 @@ bool tar_writer_add(struct archive *writer, const struct entry *entry, const GAr
     archive_entry_set_size(header, (la_int64_t)entry->size);
     if (entry->type == ENTRY_SYMBOLIC_LINK) archive_entry_copy_symlink(header, entry->target);
     if (entry->type == ENTRY_HARD_LINK) archive_entry_copy_hardlink(header, entry->target);
-    describe_holes(header, entry->size, runs);
+    if (strlen(entry->path) <= SPARSE_PATH_BYTES_MAX) describe_holes(header, entry->size, runs);
     int result = archive_write_header(writer, header);
     archive_entry_free(header);
     /* There is a warning for each name that is not ASCII, which is then stored as it is. */

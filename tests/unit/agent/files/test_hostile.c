@@ -175,8 +175,8 @@ static const struct {
 } bad_archives[] = {
     {"echo text >base", ERROR_INVALID, "cannot read the archive"},
     {": >base", ERROR_INVALID, "cannot read the archive"},
-    {"tar -cf - f | head -c 3000 >base", ERROR_INVALID, "cannot read the archive"},
-    {"tar --zstd -cf - f | head -c 3000 >base", ERROR_INVALID, "cannot read the archive"},
+    {"tar -cf base f && truncate -s 3000 base", ERROR_INVALID, "cannot read the archive"},
+    {"tar --zstd -cf base f && truncate -s 3000 base", ERROR_INVALID, "cannot read the archive"},
     {"tar -Pcf base --transform s,f,../outside/f, f", ERROR_INVALID, "not inside"},
     {"tar -Pcf base --transform s,f,$PWD/outside/f, f", ERROR_INVALID, "not inside"},
     {"tar -cf base --transform s,^f,l/f, l f", ERROR_INVALID, "not a directory"},
@@ -299,7 +299,7 @@ END_TEST
 START_TEST(the_helper_is_confined_before_it_reads)
 {
     static const char bytes[4 << 20];
-    shell("truncate -s 8M f && tar -cf - f | head -c 512 >header");
+    shell("truncate -s 5M f && tar -cf header f && truncate -s 512 header");
     g_autofree char *header = NULL;
     ck_assert(g_file_get_contents("header", &header, NULL, NULL));
     shell("printf '#!/bin/sh\\necho $$ >pid; exec %s \"$@\"' >helper && chmod +x helper",

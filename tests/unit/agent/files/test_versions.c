@@ -238,6 +238,15 @@ START_TEST(holes_take_no_space)
 }
 END_TEST
 
+START_TEST(a_sparse_file_keeps_a_long_path)
+{
+    shell("cd data && long=$(printf %%0200d 0) && mkdir $long && truncate -s 1M $long/sparse");
+    ck_assert(rig_save());
+    expect_restorable();
+    expect_tar_unpacks("base");
+}
+END_TEST
+
 /* ---------------------------------------------------------------- writes that leave no trace */
 
 /* Returns a mapping of "data/db" whose page is dirty, so that further writes change no time. */
@@ -398,6 +407,7 @@ static TCase *case_versions(void)
     tcase_add_test(tests, a_tiny_directory_gets_a_new_base_but_rarely);
     tcase_add_test(tests, old_files_are_not_read_again);
     tcase_add_test(tests, holes_take_no_space);
+    tcase_add_test(tests, a_sparse_file_keeps_a_long_path);
     tcase_add_test(tests, a_write_through_a_mapping_is_noticed_after_it_is_unmapped);
     tcase_add_loop_test(
         tests, a_write_that_changes_no_time_is_noticed_in_a_recent_file_or_by_a_thorough_check, 0,
