@@ -152,6 +152,10 @@ static Brood__SnapshotEra *era_new(const struct state *state)
     MESSAGE_SET(era, settling, state->era.settling);
     MESSAGE_SET(era, tokens_confirmed, state->era.tokens_confirmed);
     MESSAGE_SET(era, nodes_confirmed, state->era.nodes_confirmed);
+    MESSAGE_SET(era, files_index, state->era.files_index);
+    MESSAGE_SET(era, files_era_id, state->era.files_era_id);
+    MESSAGE_SET(era, store_reviewed, state->era.store_reviewed);
+    MESSAGE_SET(era, files_known_index, state->era.files_known_index);
     g_autoptr(GPtrArray) strays = state_strays(state, NULL, NULL);
     era->strays = (Brood__Stray **)g_ptr_array_steal(strays, &era->n_strays);
     return era;
@@ -328,6 +332,8 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     MESSAGE_SET(&message, wanted_index, kept->wanted_index);
     MESSAGE_SET(&message, report_sequence, kept->report_sequence);
     if (node->claims_ignored) MESSAGE_SET(&message, claims_ignored, true);
+    if (node->files_report != FILES_REPORT(DONE))
+        MESSAGE_SET(&message, files_report, node->files_report);
     if (node_is_avoided(node)) MESSAGE_SET(&message, condition, node->condition);
     if (node->losses > 0) {
         MESSAGE_SET(&message, losses, node->losses);

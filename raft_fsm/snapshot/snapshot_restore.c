@@ -28,6 +28,10 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
                               .copied_index = message->copied_index,
                               .settling = message->settling,
                               .nodes_confirmed = message->nodes_confirmed,
+                              .files_index = message->files_index,
+                              .files_era_id = message->files_era_id,
+                              .store_reviewed = message->store_reviewed,
+                              .files_known_index = message->files_known_index,
                               .tokens_confirmed = message->tokens_confirmed};
     EACH_REPEATED (const char, address, message, former_servers)
         g_ptr_array_add(state->former_servers, g_strdup(address));
@@ -164,6 +168,7 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     node->leaving = message->leaving;
     node->awaits_surge = message->awaits_surge;
     node->claims_ignored = message->claims_ignored;
+    node->files_report = message->files_report;
     node->condition = message->condition;
     node->losses = message->losses;
     node->lost_at_ms = message->lost_at_ms;

@@ -23,8 +23,15 @@ struct era {
     bool taken_over;       /* a node of the copy has returned, so this is not a rehearsal */
     bool tokens_confirmed; /* an admin has reviewed the tokens of the copy */
     bool nodes_confirmed;  /* an admin has confirmed that the state lacks no node */
+    /* The adoption of files. */
+    uint64_t files_index;       /* files that were written from this index on may be unknown */
+    uint64_t files_era_id;      /* the era of that index */
+    bool store_reviewed;        /* the leader has compared the store with the state */
+    uint64_t files_known_index; /* when the adoption ended; 0: it has not */
 };
 struct era state_era(const struct state *state);
+
+#define FILES_REPORT(name) BROOD__SNAPSHOT_NODE__FILES_REPORT__##name
 
 /* The ids of eras that begin a millisecond apart differ by this much. */
 #define ERA_IDS_PER_MS 1024

@@ -217,6 +217,7 @@ struct node_record {
     bool awaits_surge;   /* with `leaving`: the children serve until surge replicas are ready */
     bool claims_ignored; /* `reason` is about labels or a weight that its agent was not granted */
     Brood__Machine__Condition condition; /* unless NONE, the node is avoided */
+    Brood__SnapshotNode__FilesReport files_report;
     /* See penalties.h. These are steady times. */
     uint32_t losses;            /* in quick succession */
     uint64_t lost_at_ms;        /* the last of them, or its return from that */
