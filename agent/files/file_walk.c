@@ -120,8 +120,10 @@ static bool unlock(const struct walk_position *at, GError **error)
 
 static void lock_again(const struct walk_position *at)
 {
-    if (is_locked(&at->status))
-        fchmodat(at->parent, at->name, at->status.stx_mode & ALLPERMS, AT_SYMLINK_NOFOLLOW);
+    if (!is_locked(&at->status)) return;
+    if (fchmodat(at->parent, at->name, at->status.stx_mode & ALLPERMS, AT_SYMLINK_NOFOLLOW) != 0)
+        g_warning("cannot restore the mode of '%s': %s", printable(at->name).text,
+                  g_strerror(errno));
 }
 
 /* The name may have come to mean something else since it was examined. */

@@ -11,9 +11,7 @@
 #define NS_PER_SECOND 1000000000
 /* Shorter holes are stored as zeros, because not every tar program supports sparse files. */
 #define HOLE_BYTES_MIN 65536
-/* libarchive may shorten a longer path of a sparse file: findings/libarchive-sparse-long-path.sh.
- */
-#define SPARSE_PATH_BYTES_MAX 99
+#define USTAR_NAME_BYTES 100
 
 /* ---------------------------------------------------------------- reading */
 
@@ -199,6 +197,12 @@ struct archive *tar_writer_open(int descriptor, GError **error)
     return NULL;
 }
 
+/* libarchive would shorten other paths; see findings/libarchive-sparse-long-path.sh. */
+static bool may_be_sparse(const char *path)
+{
+    return g_str_is_ascii(path) || strlen(path) < USTAR_NAME_BYTES;
+}
+
 /* libarchive wants the parts that have data, and at least one. */
 static void describe_holes(struct archive_entry *header, uint64_t size, const GArray *runs)
 {
@@ -232,7 +236,7 @@ bool tar_writer_add(struct archive *writer, const struct entry *entry, const GAr
     archive_entry_set_size(header, (la_int64_t)entry->size);
     if (entry->type == ENTRY_SYMBOLIC_LINK) archive_entry_copy_symlink(header, entry->target);
     if (entry->type == ENTRY_HARD_LINK) archive_entry_copy_hardlink(header, entry->target);
-    if (strlen(entry->path) <= SPARSE_PATH_BYTES_MAX) describe_holes(header, entry->size, runs);
+    if (may_be_sparse(entry->path)) describe_holes(header, entry->size, runs);
     int result = archive_write_header(writer, header);
     archive_entry_free(header);
     /* There is a warning for each name that is not ASCII, which is then stored as it is. */

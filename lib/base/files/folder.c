@@ -18,7 +18,11 @@ static int remove_tree(int parent, const char *name, unsigned depth)
     }
     if (errno != ENOTEMPTY || depth == DEPTH_MAX) return errno;
     /* Unlike root, an ordinary user needs permission to empty a directory of its own. */
-    if (geteuid() != 0) fchmodat(parent, name, S_IRWXU, AT_SYMLINK_NOFOLLOW);
+    if (geteuid() != 0) {
+        /* Other errors do not matter, because the directory may be writable already. */
+        if (fchmodat(parent, name, S_IRWXU, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT)
+            return ENOENT;
+    }
     int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) return errno;
     int cause = 0;

@@ -240,7 +240,8 @@ END_TEST
 
 START_TEST(a_sparse_file_keeps_a_long_path)
 {
-    shell("cd data && long=$(printf %%0200d 0) && mkdir $long && truncate -s 1M $long/sparse");
+    shell("cd data && long=$(printf %%0200d 0) && mkdir $long && "
+          "truncate -s 1M $long/ascii $long/café café");
     ck_assert(rig_save());
     expect_restorable();
     expect_tar_unpacks("base");
