@@ -41,7 +41,8 @@
 
 /* ---------------------------------------------------------------- the registration */
 
-static Brood__LiveChild *live_child_new(const struct manager_child_view *view)
+static Brood__LiveChild *live_child_new(const struct agent *agent,
+                                        const struct manager_child_view *view)
 {
     Brood__LiveChild *child = message_new(&brood__live_child__descriptor);
     child->name = g_strdup(view->name);
@@ -53,6 +54,7 @@ static Brood__LiveChild *live_child_new(const struct manager_child_view *view)
     if (view->assignment->has_key_index) MESSAGE_SET(child, key_index, view->assignment->key_index);
     const Brood__DynamicUser *user = view->assignment->dynamic_user;
     if (user != NULL && user->has_key_number) MESSAGE_SET(child, key_number, user->key_number);
+    child->files = saves_describe(agent->saves, view->assignment);
     MESSAGE_SET(child, partition, spec_partition(view->spec));
     if (view->spec->limits != NULL)
         MESSAGE_SET(child, memory_bytes, view->spec->limits->memory_bytes);
@@ -68,8 +70,8 @@ static void describe_children(const struct agent *agent, Brood__AgentRegistratio
     uint64_t newest_index = session_newest_index(agent->session);
     Brood__AgentPast *past = registration->past = message_new(&brood__agent_past__descriptor);
     EACH_LOCAL_CHILD (view, agent->manager) {
-        if (view->live) g_ptr_array_add(children, live_child_new(view));
-        if (view->idle) g_ptr_array_add(idle, live_child_new(view));
+        if (view->live) g_ptr_array_add(children, live_child_new(agent, view));
+        if (view->idle) g_ptr_array_add(idle, live_child_new(agent, view));
         newest_index = MAX(newest_index, view->epoch);
     }
     registration->n_children = children->len;
@@ -317,6 +319,7 @@ static void on_measured(uv_work_t *work, int status)
     if (status != 0 || agent->link == NULL) return; /* the agent is exiting */
     renewer_set_resources(session_renewer(agent->session), &agent->measurement.result);
     eviction_review_memory(agent->eviction);
+    saves_review_disk(agent->saves, &agent->measurement.result);
     /* An avoided node may never have another download that would make room. */
     Brood__Machine__Condition condition =
         machine_condition(&agent->measurement.result, MACHINE(NONE));
@@ -581,16 +584,32 @@ static bool open_link(struct agent *agent, GError **error)
     return agent->link != NULL;
 }
 
+static bool open_http(struct agent *agent, GError **error)
+{
+    const struct agent_options *options = agent->options;
+    const struct agent_http_hooks hooks = {.data = agent,
+                                           .knows = knows_child,
+                                           .runs = runs_child,
+                                           .keep_awake = agent_keep_awake,
+                                           .ended = has_ended,
+                                           .channels = agent->channels,
+                                           .states = agent->states,
+                                           .eviction = agent->eviction,
+                                           .exposure = agent->exposure,
+                                           .execs = agent->execs,
+                                           .usage = agent->usage,
+                                           .saves = agent->saves,
+                                           .instance = store_identity(agent->store)->instance,
+                                           .files = agent->files};
+    const char *address = options->http != NULL ? options->http : HTTP_DEFAULT;
+    agent->http = agent_http_open(&agent->loop, address, options->tls, agent->logs, &hooks, error);
+    return agent->http != NULL;
+}
+
 /* Each part depends on those before it. After a failure, agent_close closes what was opened. */
 bool agent_open(struct agent *agent, const struct agent_options *options, GError **error)
 {
     g_autofree char *logs_dir = g_build_filename(options->data_dir, "logs", NULL);
-    struct agent_http_hooks http_hooks = {.data = agent,
-                                          .knows = knows_child,
-                                          .runs = runs_child,
-                                          .keep_awake = agent_keep_awake,
-                                          .ended = has_ended};
-    const char *http = options->http != NULL ? options->http : HTTP_DEFAULT;
     agent->options = options;
     open_timers(agent);
     manager_effects_open(&agent->effects);
@@ -601,7 +620,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->starts = starts_new(agent, agent_finish_turn);
     agent->data_watch =
         data_watch_open(&agent->loop, options->data_dir, agent->manager, on_files_found, agent);
-    http_hooks.files = agent->files = child_files_open(agent);
+    agent->files = child_files_open(agent);
     open_usage(agent);
     notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir, options->ports);
@@ -625,19 +644,12 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     }
     if (!write_pid(agent, error)) return false;
     if (!agent_recall(agent, error)) return false;
+    agent->saves = saves_open(agent, error);
+    if (agent->saves == NULL) return false;
     agent->logs = logs_open(&agent->loop, logs_dir, options->logs, error);
     if (agent->logs == NULL) return false;
     open_cleanups(agent);
-    http_hooks.channels = agent->channels;
-    http_hooks.states = agent->states;
-    http_hooks.eviction = agent->eviction;
-    http_hooks.exposure = agent->exposure;
-    http_hooks.instance = store_identity(agent->store)->instance;
-    http_hooks.execs = agent->execs;
-    http_hooks.usage = agent->usage;
-    agent->http =
-        agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
-    if (agent->http == NULL) return false;
+    if (!open_http(agent, error)) return false;
     if (!open_session(agent, error)) return false;
     agent->api_files = api_files_open(&agent->loop, options->runtime_dir, options->tls,
                                       agent->session, agent->manager);
@@ -670,6 +682,7 @@ void agent_close(struct agent *agent)
     exec_sessions_close(agent->execs);
     usage_close(agent->usage);
     process_watch_close(agent->process_watch);
+    saves_close(agent->saves);       /* after the links that request saves */
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */
     states_close(agent->states);
     channels_close(agent->channels);
@@ -691,6 +704,7 @@ void agent_close(struct agent *agent)
     manager_free(agent->manager);
     manager_effects_close(&agent->effects);
     starts_free(agent->starts);
+    saves_free(agent->saves);
     if (agent->unsaved != NULL) g_hash_table_unref(agent->unsaved);
     if (agent->worker_uses != NULL) g_hash_table_unref(agent->worker_uses);
     if (agent->silences != NULL) g_hash_table_unref(agent->silences);

@@ -271,8 +271,11 @@ static enum MHD_Result respond_metrics(const struct agent_http *http,
     bool each_worker = MHD_lookup_connection_value_n(connection, MHD_GET_ARGUMENT_KIND, "workers",
                                                      strlen("workers"), &value, NULL) == MHD_YES;
     if (g_strcmp0(value, "0") == 0 || g_strcmp0(value, "false") == 0) each_worker = false;
-    g_autofree char *text = usage_metrics(http->hooks.usage, each_worker);
-    return respond_text(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text);
+    g_autofree char *usage = usage_metrics(http->hooks.usage, each_worker);
+    g_autoptr(GString) text = g_string_new(usage);
+    saves_format_metrics(http->hooks.saves, text);
+    return respond_text(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",
+                        text->str);
 }
 
 static uint64_t thread_cpu_us(void)

@@ -25,6 +25,7 @@
 #include "agent/exposure.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
+#include "agent/saves.h"
 #include "agent/usage/usage.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
@@ -46,6 +47,7 @@ struct agent_http_hooks {
     struct exposed_ports *exposure;
     struct exec_sessions *execs;
     struct usage *usage;
+    const struct saves *saves;
     const char *instance; /* only its servers know it, which protects the data even without TLS */
     struct child_files *files; /* none of its callbacks may follow agent_http_close */
 };

@@ -1,8 +1,9 @@
 /* agent_internal.h — the state that the files of the agent's shell share. Loop thread only.
  *
  * Each of these files calls only the ones before it: child_records.c, starts.c, child_reports.c,
- * idle.c, effects.c, leave.c, warden_events.c and agent.c. child_files.c is outside this order: a
- * start waits while it removes the child's files, and it then resumes that start. */
+ * idle.c, effects.c, leave.c, warden_events.c and agent.c. child_files.c and saves.c are outside
+ * this order: a start or a report waits while they work on the child's files, and they then resume
+ * it. */
 #ifndef BROOD_AGENT_AGENT_INTERNAL_H
 #define BROOD_AGENT_AGENT_INTERNAL_H
 
@@ -17,6 +18,7 @@
 #include "agent/logs/logs.h"
 #include "agent/messages/handoff.h"
 #include "agent/messages/outbound.h"
+#include "agent/saves.h"
 #include "agent/session/certificate.h"
 #include "agent/session/session.h"
 #include "agent/start/account.h"
@@ -60,6 +62,7 @@ struct agent {
     struct logs *logs;
     struct child_files *files;
     struct data_watch *data_watch;
+    struct saves *saves;
     struct certificate_renewal *certificate; /* NULL without --tls-dir */
     struct usage *usage;
     struct channels *channels;

@@ -23,7 +23,6 @@
 #define MEASURE_MS 2000  /* after this time, a listing leaves out the sizes */
 #define STEP_MS 60000    /* a smaller change of the clock is followed at once */
 #define THREADS 4
-#define DELETED ".deleted-" /* before the name of a data directory whose deletion has begun */
 
 struct child_files {
     struct agent *agent;
@@ -110,7 +109,8 @@ static void scan(void *data)
             fault_set(&job->fault, FAULT_INTERNAL, "", "%s", error->message);
         EACH_FILE_NAME (name, names) {
             g_autofree char *path = g_build_filename(parent, name, NULL);
-            if (job->done == NULL && g_str_has_prefix(name, DELETED)) folder_remove(path, NULL);
+            if (job->done == NULL && g_str_has_prefix(name, DELETED_DATA_PREFIX))
+                folder_remove(path, NULL);
             bool is_listed = job->done != NULL || (is_logs ? has_expired(job, path)
                                                            : !directory_has_files(AT_FDCWD, path));
             g_autofree char *owner = is_listed ? files_name_of_entry(name) : NULL;
@@ -129,7 +129,7 @@ static void remove_directories(void *argument)
     g_autofree char *entry = files_name_to_entry(job->name);
     g_autofree char *data = g_build_filename(job->top, "data", entry, NULL);
     g_autofree char *logs = g_build_filename(job->top, "logs", entry, NULL);
-    g_autofree char *deleted = g_strconcat(job->top, "/data/" DELETED, entry, NULL);
+    g_autofree char *deleted = g_strconcat(job->top, "/data/" DELETED_DATA_PREFIX, entry, NULL);
     g_autofree char *mark = launch_owner_mark(data);
     g_autoptr(GError) error = NULL;
     if (job->done == NULL) {
@@ -190,6 +190,8 @@ static void on_finished(void *data, bool abandoned)
         else if (job->fault.code != FAULT_NONE) g_warning("%s", job->fault.detail);
         if (job->name != NULL) {
             g_hash_table_remove(job->files->busy, job->name);
+            if (job->done != NULL && job->fault.code == FAULT_NONE)
+                saves_forget_directory(job->files->agent->saves, job->name);
             starts_resume(job->files->agent->starts, job->name);
         } else if (job->done == NULL) {
             job->files->is_scanning = false;
@@ -220,8 +222,9 @@ static int64_t advance_expiry(struct child_files *files)
 bool child_files_begin(struct child_files *files, const char *name, child_files_done *done,
                        void *data)
 {
-    if (name != NULL && (!files_name_is_valid(name) || may_be_on_node(files->agent, name) ||
-                         child_files_are_busy(files, name)))
+    if (name != NULL &&
+        (!files_name_is_valid(name) || may_be_on_node(files->agent, name) ||
+         child_files_are_busy(files, name) || saves_are_busy(files->agent->saves, name)))
         return false;
     const struct agent_options *options = files->agent->options;
     struct job *job = g_new(struct job, 1);

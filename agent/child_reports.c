@@ -12,6 +12,7 @@
 #define BURST_REPORT_MS 50
 #define WAKING_REPORT_MS 250
 #define SLEEP_REPORT_MS 250
+#define SAVING_REPORT_MS 250
 
 /* Report the end of an epoch only after it is on disk. The leader may place the child elsewhere
  * immediately, and with the old record the next agent would start it here too. */
@@ -33,9 +34,12 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     if (start == START_AWAITS_CLEANUP)
         reported.reason = (char *)"waiting for the clean-up of an earlier start";
     artifact_refs_show(agent->artifacts, &reported);
-    data_watch_review(agent->data_watch, status);
-    reported.has_keeps_files = reported.keeps_files =
-        data_watch_has_files(agent->data_watch, status);
+    Brood__SaveStatus saves;
+    if (!saves_show(agent->saves, &reported, &saves)) {
+        data_watch_review(agent->data_watch, status);
+        reported.has_keeps_files = reported.keeps_files =
+            data_watch_has_files(agent->data_watch, status);
+    }
     reported.replaced_file = (char *)process_watch_replaced_file(agent->process_watch, status);
     const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
     g_autoptr(GPtrArray) texts = g_ptr_array_new_with_free_func(g_free);
@@ -45,18 +49,23 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     reports_put(agent->reports, &reported);
 }
 
-/* Like put_report, but a child whose end cannot be reported yet is shown as `stopping`. */
-static void put_recorded_report(struct agent *agent, const Brood__ChildStatus *status)
+/* Like put_report, but a child whose end cannot be reported yet is shown as `stopping`. Returns
+ * whether the end waits for the final save. */
+static bool put_recorded_report(struct agent *agent, const Brood__ChildStatus *status)
 {
     Brood__ChildStatus reported = *status;
-    if (!may_report(agent, status)) {
+    bool is_saving = saves_hold_end(agent->saves, status);
+    if (is_saving || !may_report(agent, status)) {
         reported.state = BROOD__CHILD_STATE__STOPPING;
         reported.reason =
-            (char *)"exited, but the node cannot record the exit: check the node's disk";
+            is_saving
+                ? (char *)"exited; saving its files"
+                : (char *)"exited, but the node cannot record the exit: check the node's disk";
         reported.ended = reported.limit_reached = reported.has_failure = FALSE;
         reported.last_exit = NULL; /* it is counted with the end */
     }
     put_report(agent, &reported);
+    return is_saving;
 }
 
 /* Visitors learn of a worker from its offer, so a series of wake-ups can share reports. Their
@@ -105,8 +114,9 @@ void agent_report(struct agent *agent, const char *name)
     g_message("child name=%s epoch=%" PRIu64 " state=%s incarnation=%u pid=%d reason=%s", name,
               status->epoch, state, status->incarnation, reports_shown_pid(status),
               status->reason != NULL ? status->reason : "");
-    put_recorded_report(agent, status);
-    session_report(agent->session, choose_report_wait_ms(agent, status));
+    bool is_saving = put_recorded_report(agent, status);
+    session_report(agent->session,
+                   is_saving ? SAVING_REPORT_MS : choose_report_wait_ms(agent, status));
 }
 
 void agent_report_unwanted(struct agent *agent, const char *name, uint64_t epoch, bool dead)
@@ -132,7 +142,7 @@ void agent_save_again(void *data)
     EACH_POINTER (const char, saved, names) {
         const Brood__ChildStatus *status = manager_status(agent->manager, saved);
         if (status == NULL) agent_forget_record(agent, saved);
-        else if (agent_save_or_retry(agent, saved)) put_report(agent, status);
+        else if (agent_save_or_retry(agent, saved)) put_recorded_report(agent, status);
     }
     renewer_set_records_stale(session_renewer(agent->session), agent->records_stale);
     session_report(agent->session, 0);

@@ -4,6 +4,7 @@
 #include "lib/base/handles.h"
 #include "lib/model/file_name.h"
 #include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/spec.h"
 #include <fcntl.h>
 
 #define SWEEP_MS 2000
@@ -70,6 +71,11 @@ static bool may_get_files(const struct data_watch *watch, const Brood__ChildStat
            !g_hash_table_contains(watch->with_files, status->name);
 }
 
+static bool is_saved(const struct manager_child_view *view)
+{
+    return view->assignment != NULL && view->assignment->files != NULL && spec_is_saved(view->spec);
+}
+
 static bool has_unfilled_mark(const Brood__ChildStatus *status)
 {
     const Brood__DataMark *mark =
@@ -90,7 +96,8 @@ void data_watch_review(struct data_watch *watch, const Brood__ChildStatus *statu
 static void add_next_children(struct data_watch *watch)
 {
     EACH_LOCAL_CHILD_AFTER (view, watch->manager, watch->after) {
-        if (may_get_files(watch, view->status) && !g_hash_table_contains(watch->marked, view->name))
+        if (may_get_files(watch, view->status) && !is_saved(view) &&
+            !g_hash_table_contains(watch->marked, view->name))
             g_ptr_array_add(watch->batch, g_strdup(view->name));
         if (watch->batch->len == SWEEP_CHILDREN) break;
     }

@@ -1,7 +1,7 @@
-/* data_watch.h — detects which children keep files in their BROOD_DATA_DIR. The servers need to
- * know this in advance, to report which data is left behind when the node is lost. Every two
- * seconds a pool thread examines a batch of running children. All calls, and `found`, run in the
- * loop thread. */
+/* data_watch.h — detects which children keep unsaved files in their BROOD_DATA_DIR. The servers
+ * need to know this in advance, to report which data is left behind when the node is lost. Every
+ * two seconds a pool thread examines a batch of running children. All calls, and `found`, run in
+ * the loop thread. */
 #ifndef BROOD_AGENT_DATA_WATCH_H
 #define BROOD_AGENT_DATA_WATCH_H
 

@@ -112,6 +112,7 @@ static void carry_out_forget(struct agent *agent, const char *name, uint64_t epo
     g_hash_table_remove(agent->worker_uses, name);
     api_files_forget(agent->api_files, name);
     data_watch_forget(agent->data_watch, name);
+    saves_forget_child(agent->saves, name);
     child_files_sweep_soon(agent->files);
     artifact_refs_update(agent->artifacts, name);
     agent_forget_record(agent, name);
@@ -265,6 +266,7 @@ void agent_on_registered(const Brood__AgentRegistered *response, void *data)
     feed_all(agent, &batch);
     assignment_events_close(&batch);
     agent_report_all(agent);
+    saves_on_registered(agent->saves);
     EACH_REPEATED (const Brood__LiveChild, killed, response, kill) {
         if (killed->name != NULL && !manager_is_alive(agent->manager, killed->name, killed->epoch))
             agent_report_unwanted(agent, killed->name, killed->epoch,
@@ -278,6 +280,7 @@ void agent_on_assignments(const Brood__Assignments *response, bool whole, void *
     struct assignment_events batch;
     assignment_events_open(&batch);
     states_load(agent->states, response);
+    saves_on_sweep_index(agent->saves, response->sweep_index);
     assignment_events_from_assignments(&batch, agent->manager, response, whole);
     feed_all(agent, &batch);
     assignment_events_close(&batch);

@@ -1,6 +1,6 @@
 /* leave.c — a node's clean leave. The agent announces the leave, so that the children are removed
- * from discovery. It then stops them, hands over the witness role, releases the lease, reports to
- * the servers, and lets the warden exit. */
+ * from discovery. It then stops them, saves their files, hands over the witness role, releases the
+ * lease, reports to the servers, and lets the warden exit. */
 #include "agent/agent_internal.h"
 #include "lib/base/clock.h"
 
@@ -34,6 +34,7 @@ void agent_leave_check(struct agent *agent)
     if (!agent->stops_all || agent->finished || agent->reporting_leave ||
         manager_any_alive(agent->manager) || cleanups_are_running(agent->cleanups))
         return;
+    if (saves_delay_leave(agent->saves)) return;
     agent->reporting_leave = true;
     deadline_set(&agent->leave_limit, UINT64_MAX);
     session_hand_over(agent->session, HANDOVER_MS);
@@ -99,8 +100,11 @@ void agent_stop_all(void *data)
 void agent_on_leave_limit(void *data)
 {
     struct agent *agent = data;
-    /* Both have time limits of their own. */
-    if (cleanups_are_running(agent->cleanups) || manager_awaits_dependents(agent->manager)) {
+    /* All have time limits of their own. */
+    if (cleanups_are_running(agent->cleanups) || manager_awaits_dependents(agent->manager) ||
+        !manager_any_alive(agent->manager)) {
+        agent_leave_check(agent);
+        if (agent->reporting_leave) return;
         deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
         return;
     }

@@ -10,6 +10,7 @@ agent_libagent_a_SOURCES = \
 	agent/child_records.c \
 	agent/child_reports.c \
 	agent/effects.c \
+	agent/saves.c agent/saves.h \
 	agent/starts.c agent/starts.h \
 	agent/eviction.c agent/eviction.h \
 	agent/freeze.c agent/freeze.h \
@@ -31,6 +32,14 @@ agent_libagent_a_SOURCES = \
 	agent/checks/port_listener.c agent/checks/port_listener.h \
 	agent/checks/notify_socket.c agent/checks/notify_socket.h \
 	agent/checks/probe.c agent/checks/probe.h \
+	agent/copies/copy_job.c agent/copies/copy_job.h \
+	agent/copies/copy_operations.c \
+	agent/copies/copy_records.c agent/copies/copy_records.h \
+	agent/copies/copy_save.c \
+	agent/copies/copy_start.c \
+	agent/copies/copy_sweep.c \
+	agent/copies/copy_table.c agent/copies/saves_internal.h \
+	agent/copies/save_client.c agent/copies/save_client.h \
 	agent/exec/exec_process.c agent/exec/exec_process.h \
 	agent/exec/exec_session.c agent/exec/exec_session.h \
 	agent/files/file_capture.c agent/files/file_capture.h \
@@ -41,6 +50,7 @@ agent_libagent_a_SOURCES = \
 	agent/files/file_walk.c agent/files/file_walk.h \
 	agent/decide/assignment_events.c agent/decide/assignment_events.h \
 	agent/decide/check_policy.c agent/decide/check_policy.h \
+	agent/decide/copy_rules.c agent/decide/copy_rules.h \
 	agent/decide/environment.c agent/decide/environment.h \
 	agent/decide/exit_reason.c agent/decide/exit_reason.h \
 	agent/decide/error_line.c agent/decide/error_line.h \

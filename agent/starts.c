@@ -19,7 +19,8 @@ struct start {
         struct account_lookup *user;     /* in START_AWAITS_USER */
         struct owner_change *owner;      /* in START_AWAITS_OWNER */
     } job;
-    GList link; /* in starts->queue, while start_state_is_queued */
+    struct account *account; /* from START_AWAITS_FILES on; else NULL */
+    GList link;              /* in starts->queue, while start_state_is_queued */
 };
 
 struct starts {
@@ -53,6 +54,8 @@ static void start_free(void *data)
 {
     struct start *start = data;
     if (start_state_is_queued(start->state)) g_queue_unlink(&start->starts->queue, &start->link);
+    if (start->account != NULL) account_clear(start->account);
+    g_free(start->account);
     g_free(start->name);
     g_free(start);
 }
@@ -279,6 +282,43 @@ static bool is_part_of_burst(const struct start *start)
     return start->incarnation == 1 && starts_have_backlog(start->starts);
 }
 
+/* ---------------------------------------------------------------- saved files */
+
+static void continue_after_files(struct start *start, const struct account *account)
+{
+    bool may_share_batch = spec_uses_default_user(assignment_of(start)->spec) &&
+                           launch_known_default(start->starts->agent->launch) != NULL;
+    if (needs_owner_change(start, account)) await_owner(start, account);
+    else if (may_share_batch && is_part_of_burst(start)) enter(start, START_AWAITS_BATCH);
+    else finish_alone(start, account);
+}
+
+static void on_files(void *data)
+{
+    struct start *start = data;
+    struct starts *starts = start->starts;
+    g_assert(start->state == START_AWAITS_FILES);
+    if (starts->agent->warden_lost) return;
+    continue_after_files(start, start->account);
+    starts->on_progress(starts->agent);
+}
+
+/* Returns false if there is nothing to wait for. */
+static bool await_files(struct start *start, const struct account *account)
+{
+    if (!saves_prepare(start->starts->agent->saves, start->name, account, on_files, start))
+        return false;
+    enter(start, START_AWAITS_FILES);
+    start->account = g_new(struct account, 1);
+    account_copy(start->account, account);
+    return true;
+}
+
+static void continue_after_user(struct start *start, const struct account *account)
+{
+    if (!await_files(start, account)) continue_after_files(start, account);
+}
+
 /* ---------------------------------------------------------------- the user */
 
 static void look_up_default_user(uv_work_t *work)
@@ -299,6 +339,7 @@ static void on_default_user(uv_work_t *work, int status)
         struct start *start = link->data;
         link = link->next;
         if (account == NULL) finish_with_failure(start, &starts->default_lookup.failure);
+        else if (await_files(start, account)) continue;
         else if (needs_owner_change(start, account)) await_owner(start, account);
         else enter(start, START_AWAITS_BATCH);
     }
@@ -323,8 +364,7 @@ static void on_user(const struct account *account, const struct start_failure *f
     g_assert(start->state == START_AWAITS_USER);
     if (starts->agent->warden_lost) return;
     if (account == NULL) finish_with_failure(start, failure);
-    else if (needs_owner_change(start, account)) await_owner(start, account);
-    else finish_alone(start, account);
+    else continue_after_user(start, account);
     starts->on_progress(starts->agent);
 }
 
@@ -344,9 +384,7 @@ static void continue_after_artifacts(struct start *start)
     }
     const struct account *account = launch_known_default(start->starts->agent->launch);
     if (account == NULL) await_default_user(start);
-    else if (needs_owner_change(start, account)) await_owner(start, account);
-    else if (is_part_of_burst(start)) enter(start, START_AWAITS_BATCH);
-    else finish_alone(start, account);
+    else continue_after_user(start, account);
 }
 
 /* ---------------------------------------------------------------- artifacts */
@@ -415,6 +453,7 @@ bool starts_cancel(struct starts *starts, const char *name)
         [START_AWAITS_ARTIFACTS] = "artifacts to be fetched",
         [START_AWAITS_USER] = "the user lookup",
         [START_AWAITS_DEFAULT_USER] = "the user lookup",
+        [START_AWAITS_FILES] = "its saved files",
         [START_AWAITS_BATCH] = "its turn to start",
         [START_AWAITS_OWNER] = "the owner of the data directory to be changed",
     };
@@ -424,6 +463,7 @@ bool starts_cancel(struct starts *starts, const char *name)
     switch (start->state) {
     case START_AWAITS_ARTIFACTS: artifact_wait_cancel(start->job.artifacts); break;
     case START_AWAITS_USER: account_lookup_cancel(start->job.user); break;
+    case START_AWAITS_FILES: saves_cancel_prepare(starts->agent->saves, name); break;
     case START_AWAITS_OWNER: owner_change_cancel(start->job.owner); break;
     case START_AWAITS_CLEANUP:
     case START_AWAITS_DEFAULT_USER:

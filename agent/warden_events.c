@@ -112,6 +112,7 @@ static void on_ready(void *data)
                                               .lease = lease_of_message(&agent->inherited_lease)});
     cleanups_begin(agent->cleanups, agent->link, agent->weak);
     agent_feed(agent, &(struct manager_event){.kind = EVENT_LISTED});
+    saves_begin(agent->saves);
     session_raise_era(agent->session, store_identity(agent->store)->era_id);
     session_start(agent->session, store_identity(agent->store)->cluster_id, &agent->inherited_lease,
                   agent_http_address(agent->http), agent->options->advertise);

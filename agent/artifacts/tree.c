@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #define OPEN_FOLDERS 16
+#define SYNC_FLAGS (O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
 
 /* nftw has no argument for user data. */
 static _Thread_local struct {
@@ -66,9 +67,9 @@ bool tree_sanitize(const char *root, GError **error)
 
 static int begin_sync(const char *path, const struct stat *status, int kind, struct FTW *place)
 {
-    (void)status, (void)place;
-    if (kind != FTW_F) return 0;
-    int file = open(path, O_RDONLY | O_CLOEXEC);
+    (void)place;
+    if (kind != FTW_F || !S_ISREG(status->st_mode)) return 0;
+    int file = open(path, SYNC_FLAGS);
     if (file < 0) return failed("open", path);
     sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WRITE);
     close(file);
@@ -77,9 +78,9 @@ static int begin_sync(const char *path, const struct stat *status, int kind, str
 
 static int finish_sync(const char *path, const struct stat *status, int kind, struct FTW *place)
 {
-    (void)status, (void)place;
-    if (kind == FTW_SL) return 0;
-    int file = open(path, O_RDONLY | O_CLOEXEC);
+    (void)place;
+    if (kind != FTW_NS && !S_ISREG(status->st_mode) && !S_ISDIR(status->st_mode)) return 0;
+    int file = open(path, SYNC_FLAGS);
     if (file < 0) return failed("open", path);
     int result = fsync(file) == 0 ? 0 : failed("sync", path);
     close(file);

@@ -305,9 +305,7 @@ static bool make_with_parents(const char *path)
     return mkdir(path, 0700) == 0;
 }
 
-/* Sets aside the files of a deleted key. `key_index` is 0 unless the child is a worker. */
-static bool data_directory_claim_for_key(const char *path, uint64_t key_index,
-                                         struct start_failure *failure)
+bool launch_claim_for_key(const char *path, uint64_t key_index, struct start_failure *failure)
 {
     if (key_index == 0) return true;
     g_autofree char *parent = g_path_get_dirname(path);
@@ -323,6 +321,18 @@ static bool is_of_workload(const char *path, const Brood__Assignment *assignment
     char text[24] = "";
     if (getxattr(path, WORKLOAD_ATTRIBUTE, text, sizeof text - 1) <= 0) return false;
     return g_ascii_strtoull(text, NULL, 10) == assignment->create_index;
+}
+
+bool launch_guards_owners(const struct launch *launch)
+{
+    return launch->secured && geteuid() == 0;
+}
+
+bool launch_is_foreign(const char *path, uint32_t uid, const Brood__Assignment *assignment)
+{
+    struct stat status;
+    if (uid == 0 || stat(path, &status) != 0) return false;
+    return status.st_uid != uid && !is_of_workload(path, assignment);
 }
 
 /* If this fails, data_directory_claim refuses a later change of user, and says what to do. */
@@ -343,7 +353,7 @@ bool launch_needs_owner_change(const struct launch *launch, const Brood__Assignm
         g_autofree char *own = tenancy_find(path, assignment->key_index);
         if (own == NULL) return false;
         struct start_failure failure; /* launch_prepare reports it */
-        if (!data_directory_claim_for_key(path, assignment->key_index, &failure)) return false;
+        if (!launch_claim_for_key(path, assignment->key_index, &failure)) return false;
     }
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
@@ -578,7 +588,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     request->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
     if (spec->dynamic_user || is_another(spec->user ?: launch->default_user, account))
         copy_account(start, account);
-    if (!data_directory_claim_for_key(data_dir, assignment->key_index, failure)) return false;
+    if (!launch_claim_for_key(data_dir, assignment->key_index, failure)) return false;
     bool made = true;
     if (launch->secured) made = data_directory_claim(data_dir, start, failure);
     if (made) made = data_directory_make(data_dir, start, failure);

@@ -12,6 +12,9 @@
 #include <glib.h>
 #include <stdbool.h>
 
+/* Precedes the name of a data directory whose deletion has begun. */
+#define DELETED_DATA_PREFIX ".deleted-"
+
 struct launch;
 /* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. `ports` is the range of
  * dynamic ports. */
@@ -51,6 +54,13 @@ char *launch_data_directory(const struct launch *launch, const char *name);
 const char *launch_agent_directory(const struct launch *launch);
 /* The file that records a change of owner of the data directory `path`. For g_free. */
 char *launch_owner_mark(const char *path);
+/* Sets aside the files of a deleted key in the data directory `path`, and brings back those of this
+ * one. `key_index` is 0 unless the child is a worker. Any thread. */
+bool launch_claim_for_key(const char *path, uint64_t key_index, struct start_failure *failure);
+/* Whether a child must be kept from the files that another one has left under its name. */
+bool launch_guards_owners(const struct launch *launch);
+/* Whether the data directory `path` is such a one, for a child of the user `uid`. Any thread. */
+bool launch_is_foreign(const char *path, uint32_t uid, const Brood__Assignment *assignment);
 /* Returns the required owner of that directory. */
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);
 /* Whether the directory exists and needs an owner_change before the start. After

@@ -2,11 +2,13 @@
 #include "lib/base/compare.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
 #include "lib/base/files/small_file.h"
 #include "lib/base/hash.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define MAGIC 0x32526462u           /* "bdR2" */
@@ -21,7 +23,8 @@ struct record_file {
     size_t size;    /* the end of the last intact record */
     size_t live;    /* bytes in the newest records */
     size_t old_max; /* obsolete bytes that trigger the next compaction */
-    GTree *places;  /* name → struct place, of those that have a record */
+    bool syncs_compactions;
+    GTree *places; /* name → struct place, of those that have a record */
 };
 
 /* Of a name's newest record. */
@@ -146,6 +149,20 @@ bool record_file_find(struct record_file *file, const char *name, record_file_vi
 
 /* ---------------------------------------------------------------- writing */
 
+void record_file_sync_compactions(struct record_file *file)
+{
+    file->syncs_compactions = true;
+}
+
+/* Returns whether the path names the new file, which it may even if the flush has failed. */
+static bool replace_file(const struct record_file *file, const uint8_t *text)
+{
+    if (!file->syncs_compactions) return small_file_replace(file->path, text, file->live, NULL);
+    if (new_file_replace(file->path, text, file->live, NULL)) return true;
+    struct stat status;
+    return fstat(file->fd, &status) == 0 && status.st_nlink == 0;
+}
+
 /* A failure costs only space, and is not repeated before the file has grown some more. */
 static void compact_if_due(struct record_file *file)
 {
@@ -154,7 +171,7 @@ static void compact_if_due(struct record_file *file)
     file->old_max = old + OLD_BYTES_MAX;
     g_autofree uint8_t *text = read_live(file, NULL);
     if (text == NULL) return;
-    if (!small_file_replace(file->path, text, file->live, NULL)) return;
+    if (!replace_file(file, text)) return;
     close(file->fd);
     file->fd = -1;
     scan(file, text, file->live);

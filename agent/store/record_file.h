@@ -1,6 +1,6 @@
 /* record_file.h — an append-only file of named, checksummed records; the newest of a name counts.
  * It is compacted into a new file, which replaces it by rename, so no failure loses a record.
- * Nothing is fsynced. One thread at a time. Why it exists: docs/design/processes.md. */
+ * No append is fsynced. One thread at a time. Why it exists: docs/design/processes.md. */
 #ifndef BROOD_AGENT_STORE_RECORD_FILE_H
 #define BROOD_AGENT_STORE_RECORD_FILE_H
 
@@ -13,6 +13,9 @@ struct record_file;
 /* Creates the file if needed, and truncates it after its last intact record. */
 struct record_file *record_file_open(const char *path, GError **error);
 void record_file_close(struct record_file *file);
+/* From now on a compaction is flushed, so that a loss of power cannot take the records away that
+ * the caller has flushed. */
+void record_file_sync_compactions(struct record_file *file);
 
 /* Appends 1 byte to 4 MiB in one write. After an error the previous record still counts. */
 bool record_file_append(struct record_file *file, const char *name, const uint8_t *bytes,

@@ -1,4 +1,5 @@
 #include "agent/store/store.h"
+#include "agent/copies/copy_records.h"
 #include "agent/decide/formats/end_mark.h"
 #include "agent/session/waits.h"
 #include "agent/store/record_file.h"
@@ -66,7 +67,7 @@ struct store {
     GError *error;
 };
 
-/* The children and the lease of another agent must not be adopted. */
+/* The children, the lease and the copies of another agent must not be adopted. */
 static bool remove_foreign(const char *directory, GError **error)
 {
     static const char *const names[] = {"children.records", "lease"};
@@ -75,7 +76,9 @@ static bool remove_foreign(const char *directory, GError **error)
         if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
     }
     g_autofree char *cleanups = g_build_filename(directory, CLEANUPS, NULL);
-    return folder_remove(cleanups, error);
+    g_autofree char *copies = g_build_filename(directory, COPIES_DIRECTORY, NULL);
+    if (!folder_remove(cleanups, error)) return false;
+    return folder_remove(copies, error);
 }
 
 static bool open_identity(struct store *store, GError **error)

@@ -3,6 +3,7 @@
 #include "cli/setup/host_erase.h"
 #include "cli/setup/host_start.h"
 #include "controlplane/server/removal_watch.h"
+#include "lib/base/each.h"
 #include <stdio.h>
 
 static bool force;
@@ -39,7 +40,12 @@ static int run_leave(const struct invocation *call)
             "which erases the server's copy of the state and the key of the backups",
             host.name);
     if (!host_stop(&host, &error)) return host_fail(error);
-    if (!host_erase(&host, &error)) return host_fail(error);
+    g_autoptr(GPtrArray) unsaved = g_ptr_array_new_with_free_func(g_free);
+    bool is_erased = host_erase(&host, unsaved, &error);
+    EACH_POINTER (const char, path, unsaved)
+        fprintf(stderr, "warning: '%s' may have the only copy of changes that were not saved\n",
+                path);
+    if (!is_erased) return host_fail(error);
     printf(
         "This machine has left its cluster, and its keys are erased. The children's data is kept.\n"
         "If 'brood machine ls' still lists it, run this on another machine:\n"

@@ -1,12 +1,16 @@
 #include "cli/setup/host_erase.h"
+#include "agent/copies/copy_records.h"
 #include "cli/options/config_file.h"
 #include "cli/setup/host_context.h"
 #include "controlplane/server/identity_file.h"
 #include "controlplane/server/removal_watch.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/new_file.h"
+#include "lib/base/message.h"
+#include "lib/model/manifest/key_files.h"
 #include "lib/tls/managed.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -21,8 +25,8 @@ static const char *const server_entries[] = {
     "raft",        "blobs",       "damaged-*", "former-*",   "local-token", "tls",
     "rejoin.json", IDENTITY_FILE, "raft.mark", REMOVAL_FILE, NULL};
 static const char *const agent_entries[] = {
-    "api",     "secrets", "cleanups", "children.records", "lease", "reload.settings",
-    "servers", "tls",     "era",      "cluster-id",       NULL};
+    "api",     "secrets", "cleanups", "children.records", "lease",          "reload.settings",
+    "servers", "tls",     "era",      "cluster-id",       COPIES_DIRECTORY, NULL};
 static const char *const runtime_entries[] = {"api", NULL};
 static const char *const tls_entries[] = {TLS_DIRECTORY_KEY,
                                           TLS_DIRECTORY_AUTHORITY,
@@ -98,12 +102,32 @@ static bool lock_daemon(const struct daemon *daemon, int *lock, GError **error)
                      daemon->data_dir);
 }
 
-bool host_erase(struct host *host, GError **error)
+static void add_if_unsaved(const char *name, Brood__CopyRecord *record, void *names)
+{
+    if (record->state == BROOD__COPY_RECORD__STATE__IN_USE ||
+        record->state == BROOD__COPY_RECORD__STATE__FLUSHED)
+        g_ptr_array_add(names, files_name_to_entry(name));
+    message_free(record);
+}
+
+static void find_unsaved(const struct daemon *agent, GPtrArray *paths)
+{
+    AS_OWNER(agent);
+    g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func(g_free);
+    copy_records_close(copy_records_open(agent->data_dir, add_if_unsaved, entries, NULL));
+    EACH_POINTER (const char, entry, entries) {
+        g_autofree char *path = g_build_filename(agent->data_dir, "data", entry, NULL);
+        if (directory_has_files(AT_FDCWD, path)) g_ptr_array_add(paths, g_steal_pointer(&path));
+    }
+}
+
+bool host_erase(struct host *host, GPtrArray *unsaved, GError **error)
 {
     int server_lock = -1;
     int agent_lock = -1;
     bool done = lock_daemon(&host->agent, &agent_lock, error);
     if (done) done = lock_daemon(&host->server, &server_lock, error);
+    if (done) find_unsaved(&host->agent, unsaved);
     if (done) done = erase_files(host, error);
     if (server_lock >= 0) close(server_lock);
     if (agent_lock >= 0) close(agent_lock);

@@ -315,8 +315,10 @@ Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
     response->copy_epoch = copy->copy_epoch;
     if (copy->set_aside) MESSAGE_SET(response, set_aside, true);
     MESSAGE_SET(response, verdict, find_verdict(state, node, copy, &owner));
-    if (response->verdict != VERDICT(CURRENT)) return response;
+    if (response->verdict != VERDICT(CURRENT) && response->verdict != VERDICT(STALE))
+        return response;
     response->version = newest_version_new(owner.files);
+    if (response->verdict == VERDICT(STALE)) return response;
     message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
     if (spec != NULL) MESSAGE_SET(response, max_size_bytes, spec_saves(spec)->max_size_bytes);
     return response;
@@ -345,7 +347,7 @@ static enum copy_news find_news(const struct state *state, const char *node,
 {
     Brood__FilesCopy__Verdict verdict = find_verdict(state, node, copy, owner);
     if (verdict == VERDICT(STALE))
-        return copy->unsaved && lacks_incident(state, owner, node) ? NEWS_SET_ASIDE : NEWS_NONE;
+        return copy->set_aside && lacks_incident(state, owner, node) ? NEWS_SET_ASIDE : NEWS_NONE;
     if (verdict != VERDICT(CURRENT) || is_assigned_to(owner, node)) return NEWS_NONE;
     if (copy->epoch < unsaved_epoch(owner) || copy->epoch > state->index) return NEWS_NONE;
     if (copy->unsaved && copy->error != NULL) {

@@ -159,6 +159,7 @@ static void keep_own_user(const struct manager *manager, Brood__Assignment *assi
     const Brood__Assignment *own = manager_assignment(manager, assignment->spec->name);
     if (own == NULL || own->epoch != assignment->epoch) return;
     assignment->dynamic_user = own->dynamic_user;
+    if (assignment->files == NULL) assignment->files = own->files;
     if (own->has_create_index) MESSAGE_SET(assignment, create_index, own->create_index);
 }
 

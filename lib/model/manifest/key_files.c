@@ -5,13 +5,14 @@
 
 char *key_files_parse(const char *text, uint64_t *key_index)
 {
-    g_autofree char *head = worker_name_service(text);
-    char *separator = head != NULL ? strchr(head, '@') : NULL;
+    const char *key = worker_name_key(text);
+    g_autofree char *head = key != NULL ? worker_name_service(text) : g_strdup(text);
+    char *separator = strchr(head, '@');
     if (separator == NULL) return NULL;
     *separator = '\0';
     if (!g_ascii_string_to_unsigned(separator + 1, 10, 1, G_MAXUINT64, key_index, NULL))
         return NULL;
-    g_autofree char *name = worker_name(head, worker_name_key(text));
+    g_autofree char *name = key != NULL ? worker_name(head, key) : g_strdup(head);
     return child_name_is_valid(name) ? g_steal_pointer(&name) : NULL;
 }
 
@@ -37,7 +38,8 @@ char *files_name_of_entry(const char *entry)
     g_autofree char *name = child_name_of_file(file);
     if (name == NULL || *index == '\0') return g_steal_pointer(&name);
     g_autofree char *service = worker_name_service(name);
-    if (service == NULL) return NULL;
-    g_autofree char *text = g_strconcat(service, index, "/", worker_name_key(name), NULL);
+    g_autofree char *text = service != NULL
+                                ? g_strconcat(service, index, "/", worker_name_key(name), NULL)
+                                : g_strdup(entry);
     return files_name_is_valid(text) ? g_steal_pointer(&text) : NULL;
 }

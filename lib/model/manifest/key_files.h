@@ -13,7 +13,8 @@
 
 /* Parses SERVICE@INDEX/KEY, which cannot be the name of a child; the index precedes the key,
  * because a key may contain '@'. Returns the worker's name, for g_free, and sets `*key_index`.
- * Returns NULL if the text has another form. */
+ * Returns NULL if the text has another form. Saved files that were set aside have such a name too,
+ * which is NAME@INDEX for a child that is not a worker. */
 char *key_files_parse(const char *text, uint64_t *key_index);
 /* Whether the text names files on a node: it is a child's name, or SERVICE@INDEX/KEY. */
 bool files_name_is_valid(const char *text);

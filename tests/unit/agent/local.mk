@@ -29,6 +29,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/decide/test_assignment_events.c \
 	tests/unit/agent/decide/test_channel_line.c \
 	tests/unit/agent/decide/test_check_policy.c \
+	tests/unit/agent/decide/test_copy_rules.c \
 	tests/unit/agent/decide/test_environment.c \
 	tests/unit/agent/decide/test_exit_reason.c \
 	tests/unit/agent/decide/test_handoff.c \

@@ -45,5 +45,6 @@ Suite *suite_agent_http(void);
 Suite *suite_channel_line(void);
 Suite *suite_channel(void);
 Suite *suite_stop_signal(void);
+Suite *suite_copy_rules(void);
 
 #endif

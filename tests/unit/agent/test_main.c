@@ -24,7 +24,7 @@ int main(void)
         suite_use_order,      suite_vouches,
         suite_witness_packet, suite_agent_http,
         suite_channel_line,   suite_channel,
-        suite_stop_signal,
+        suite_stop_signal,    suite_copy_rules,
     };
     return suites_run(suites, sizeof suites / sizeof suites[0]);
 }

@@ -189,8 +189,8 @@ END_TEST
 
 START_TEST(no_key_names_the_files_of_a_deleted_key)
 {
-    static const char *const pairs[][2] = {{"room@25/a", "room-KEY-a@25"},
-                                           {"room/a@25", "room-KEY-a_4025"}};
+    static const char *const pairs[][2] = {
+        {"room@25/a", "room-KEY-a@25"}, {"room/a@25", "room-KEY-a_4025"}, {"db@25", "db@25"}};
     for (size_t i = 0; i < G_N_ELEMENTS(pairs); i++) {
         g_autofree char *entry = files_name_to_entry(pairs[i][0]);
         g_autofree char *name = files_name_of_entry(pairs[i][1]);
