@@ -1,6 +1,7 @@
 #include "agent/agent_internal.h"
 #include "agent/decide/local_status.h"
 #include "agent/freeze.h"
+#include "agent/saves.h"
 #include "agent/start/notify_path.h"
 #include "agent/start/runner_request.h"
 #include "agent/stop_signal.h"
@@ -477,16 +478,26 @@ static uint64_t cluster_date_ms(void *data)
     return session_date_ms(agent->session);
 }
 
+static void save_files(const char *name, uint64_t epoch, saves_done *done, void *done_data,
+                       void *agent)
+{
+    saves_commit_now(agent, name, epoch, done, done_data);
+}
+
 static void open_channels(struct agent *agent)
 {
-    struct states_hooks hooks = {
-        .data = agent, .report = report_states, .date_ms = cluster_date_ms, .feed = feed_event};
+    struct states_hooks hooks = {.data = agent,
+                                 .report = report_states,
+                                 .date_ms = cluster_date_ms,
+                                 .feed = feed_event,
+                                 .save_files = save_files};
     agent->channels = channels_open(&agent->loop);
     agent->states = states_open(&agent->loop, agent->channels, agent->manager, &hooks);
     agent->eviction = eviction_open(&agent->loop, agent->manager, agent->states,
                                     &(struct eviction_hooks){agent, unused_since_ms, begin_sleep});
-    agent->exposure = exposure_open(&agent->loop, agent->options->name, agent->manager,
-                                    &(struct exposure_hooks){agent, record_use, agent_await_proxy});
+    agent->exposure =
+        exposure_open(&agent->loop, agent->options->name, agent->manager,
+                      &(struct exposure_hooks){agent, record_use, agent_await_proxy, save_files});
     agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->manager,
                                     feed_event, agent);
 }

@@ -5,21 +5,26 @@
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
 #include "lib/httpd/route_message.h"
+#include "lib/model/spec/spec.h"
 #include <string.h>
 
 /* A link needs no certificate, so its memory is bounded. */
 #define LINKS_MAX 128
 #define SUBSCRIPTIONS_MAX (2 * LIMIT_SERVICES)
+#define LINK_SAVES_MAX (2 * LIMIT_NODE_CHILDREN) /* a proxy requests one for each process */
+#define ORPHANED_SAVES_MAX (4 * LINK_SAVES_MAX)
 #define SUBSCRIBE_PAUSE_MS 20 /* so that a burst of subscriptions costs one search */
+#define FENCES_PER_EPOCH 65536
 
 struct exposed_ports {
     uv_loop_t *loop;
     const char *node;
     const struct manager *manager;
     struct exposure_hooks hooks;
-    GPtrArray *links;    /* struct proxy_link, borrowed */
-    GHashTable *changed; /* the names that `timer` will review */
-    uint64_t search_ms;  /* when it will review all names; UINT64_MAX: never */
+    GPtrArray *links;      /* struct proxy_link, borrowed */
+    GHashTable *changed;   /* the names that `timer` will review */
+    uint64_t search_ms;    /* when it will review all names; UINT64_MAX: never */
+    GQueue orphaned_saves; /* struct proxy_save, whose link has ended */
     struct deadline timer;
 };
 
@@ -31,6 +36,7 @@ struct proxy_link {
     void *data;
     GTree *proofs;      /* not a hash table, because the peer chooses the keys */
     GHashTable *offers; /* name → struct offer */
+    GQueue saves;       /* struct proxy_save */
     uint64_t heard_ms;
     bool is_outdated; /* it has an offer whose secret has been replaced */
 };
@@ -42,6 +48,15 @@ struct offer {
     char secret[ROUTE_PROOF_SIZE + 1]; /* that the proxy has proved to know */
     bool is_busy;
     bool was_busy; /* at any time, so the proxy may have a confirmed connection */
+};
+
+/* A SAVE in progress. It cannot be cancelled, so it may outlive its link and the module. */
+struct proxy_save {
+    struct proxy_link *link; /* NULL: it has ended */
+    GQueue *queue;           /* that has `place`, or NULL */
+    GList place;
+    uint64_t number;
+    char name[LIMIT_CHILD_NAME_SIZE + 1];
 };
 
 /* ------------------------------------------------------------------ offers */
@@ -76,6 +91,8 @@ static void send_offer(struct proxy_link *link, const char *name, uint64_t fence
     message.key = assignment->key;
     MESSAGE_SET(&message, fence, fence);
     MESSAGE_SET(&message, port, port);
+    if (spec_saves(assignment->spec)->durable_responses)
+        MESSAGE_SET(&message, durable_responses, true);
     route_message_send(link->link, &message);
 
     struct offer *offer = g_hash_table_lookup(link->offers, name);
@@ -98,7 +115,7 @@ static void review_child(struct exposed_ports *exposure, const char *name)
     uint32_t port = open_port(exposure, name);
     const Brood__ChildStatus *status = manager_status(exposure->manager, name);
     const Brood__Assignment *assignment = manager_assignment(exposure->manager, name);
-    uint64_t fence = port != 0 ? status->epoch * 65536 + status->incarnation : 0;
+    uint64_t fence = port != 0 ? status->epoch * FENCES_PER_EPOCH + status->incarnation : 0;
     EACH_POINTER (struct proxy_link, link, exposure->links) {
         struct offer *offer = g_hash_table_lookup(link->offers, name);
         if (offer != NULL && has_other_secret(assignment, offer)) link->is_outdated = true;
@@ -156,6 +173,59 @@ bool exposure_is_in_use(const struct exposed_ports *exposure, const char *name)
     return false;
 }
 
+/* ------------------------------------------------------------------ durable responses */
+
+static void send_saved(struct proxy_link *link, const char *name, uint64_t number,
+                       const char *error)
+{
+    Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
+    message.kind = ROUTE_MESSAGE(SAVED);
+    message.name = (char *)name;
+    message.error = (char *)error;
+    MESSAGE_SET(&message, number, number);
+    route_message_send(link->link, &message);
+}
+
+static void on_saved(const char *error, void *data)
+{
+    g_autofree struct proxy_save *save = data;
+    if (save->queue != NULL) g_queue_unlink(save->queue, &save->place);
+    if (save->link != NULL) send_saved(save->link, save->name, save->number, error);
+}
+
+/* An offer proves the subscription, and stays after its withdrawal while the proxy uses it. */
+static void begin_save(struct proxy_link *link, const Brood__RouteMessage *request)
+{
+    const struct exposed_ports *exposure = link->exposure;
+    if (!g_hash_table_contains(link->offers, request->name)) {
+        send_saved(link, request->name, request->number, "the process is not offered");
+        return;
+    }
+    if (link->saves.length >= LINK_SAVES_MAX ||
+        exposure->orphaned_saves.length >= ORPHANED_SAVES_MAX) {
+        send_saved(link, request->name, request->number, "too many saves are in progress");
+        return;
+    }
+    struct proxy_save *save = g_new(struct proxy_save, 1);
+    *save = (struct proxy_save){
+        .link = link, .queue = &link->saves, .place.data = save, .number = request->number};
+    g_strlcpy(save->name, request->name, sizeof save->name);
+    g_queue_push_tail_link(save->queue, &save->place);
+    exposure->hooks.save_files(save->name, request->fence / FENCES_PER_EPOCH, on_saved, save,
+                               exposure->hooks.data);
+}
+
+/* Moves the saves to `orphans`, which may be NULL. */
+static void orphan_saves(GQueue *saves, GQueue *orphans)
+{
+    while (!g_queue_is_empty(saves)) {
+        struct proxy_save *save = g_queue_pop_head_link(saves)->data;
+        save->link = NULL;
+        save->queue = orphans;
+        if (orphans != NULL) g_queue_push_tail_link(orphans, &save->place);
+    }
+}
+
 /* ------------------------------------------------------------------ a proxy's messages */
 
 static void subscribe(struct proxy_link *link, const char *proof)
@@ -205,6 +275,7 @@ static void on_received(const struct link_frame *frame, void *data)
     switch (message->kind) {
     case ROUTE_MESSAGE(PING): answer_ping(link, message->number); break;
     case ROUTE_MESSAGE(SUBSCRIBE): subscribe(link, message->proof); break;
+    case ROUTE_MESSAGE(SAVE): begin_save(link, message); break;
     case ROUTE_MESSAGE(BUSY):
     case ROUTE_MESSAGE(QUIET):
     case ROUTE_MESSAGE(WITHDRAWN): update_offer(link, message); break;
@@ -255,6 +326,7 @@ void proxy_link_end(struct proxy_link *link)
         const struct offer *offer = g_hash_table_lookup(link->offers, name);
         if (offer->is_busy) hooks->may_have_streams(name, hooks->data);
     }
+    orphan_saves(&link->saves, &link->exposure->orphaned_saves);
     g_ptr_array_remove_fast(link->exposure->links, link);
     call_link_close(g_steal_pointer(&link->link));
     MHD_resume_connection(link->connection);
@@ -285,6 +357,7 @@ struct exposed_ports *exposure_open(uv_loop_t *loop, const char *node,
 void exposure_close(struct exposed_ports *exposure)
 {
     g_assert(exposure->links->len == 0);
+    orphan_saves(&exposure->orphaned_saves, NULL);
     g_ptr_array_unref(exposure->links);
     g_hash_table_unref(exposure->changed);
     deadline_close_and_free(&exposure->timer);

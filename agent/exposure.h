@@ -5,6 +5,7 @@
 #define BROOD_AGENT_EXPOSURE_H
 
 #include "agent/decide/manager/manager.h"
+#include "agent/saves.h"
 #include <microhttpd.h>
 #include <uv.h>
 
@@ -14,6 +15,9 @@ struct exposure_hooks {
     void (*used)(const char *name, void *data);
     /* The link of a proxy that was using the child has ended. */
     void (*may_have_streams)(const char *name, void *data);
+    /* saves_commit_now. */
+    void (*save_files)(const char *name, uint64_t epoch, saves_done *done, void *done_data,
+                       void *data);
 };
 
 struct exposed_ports;

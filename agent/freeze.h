@@ -1,5 +1,5 @@
 /* freeze.h — has the warden hold all processes of a child still, so that its files can be read as
- * they are at one instant (agent/warden/freeze.h). Loop thread only, except where noted. */
+ * they are at one instant (agent/warden/freezes.h). Loop thread only, except where noted. */
 #ifndef BROOD_AGENT_FREEZE_H
 #define BROOD_AGENT_FREEZE_H
 

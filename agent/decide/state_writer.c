@@ -45,7 +45,7 @@ struct state_writer {
 const char *write_outcome_describe(enum write_outcome outcome)
 {
     static const char *const texts[] = {
-        [WRITE_UNKNOWN] = "no leader has confirmed that the state is stored",
+        [WRITE_UNKNOWN] = "no leader has confirmed that the state or the files are stored",
         [WRITE_NO_QUORUM] = "the state was not stored, because no leader is reachable",
         [WRITE_TOO_LARGE] = "the state was not stored, because it or the reply exceeds 64 KiB",
         [WRITE_INVALID] = "the state was not stored, because its JSON or its 'alarm_at' is invalid",

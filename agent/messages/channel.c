@@ -53,8 +53,9 @@ struct connection {
     bool closing;
     unsigned own_calls; /* made by the child, and in progress */
     bool warned;
-    int events;   /* that `poll` watches */
-    bool blocked; /* the socket is full */
+    bool is_suspended; /* see channel_suspend_reading */
+    int events;        /* that `poll` watches */
+    bool blocked;      /* the socket is full */
     uint64_t written_bytes;
     uint64_t unread_bytes; /* at least so many of the last ones will never be read */
     GQueue outgoing;       /* struct outgoing */
@@ -459,8 +460,17 @@ void channels_hold(struct channels *channels)
     channels->holding = true;
 }
 
+void channel_suspend_reading(struct channels *channels, const char *name, bool is_suspended)
+{
+    struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    if (connection == NULL) return;
+    connection->is_suspended = is_suspended;
+    watch(connection);
+}
+
 static bool is_held(const struct connection *connection)
 {
+    if (connection->is_suspended) return true;
     return connection->channels->holding && connection->calls.length == 0 &&
            connection->reader.rest->len == 0;
 }

@@ -111,6 +111,9 @@ bool channels_have_own_calls(const struct channels *channels);
 /* From now on, reads only from children that owe a response. The others' new calls stay in their
  * sockets, for the next agent. */
 void channels_hold(struct channels *channels);
+/* Suspends or resumes reading from the child. What an ended process has left is read in any case.
+ */
+void channel_suspend_reading(struct channels *channels, const char *name, bool is_suspended);
 /* Writes newly queued lines now, as far as the sockets accept them. May invoke `done` callbacks. */
 void channels_flush(struct channels *channels);
 

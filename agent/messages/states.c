@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -19,6 +20,7 @@ struct states {
     GQueue unsent;       /* struct entry: those that have a request, the oldest first */
     GPtrArray *requests; /* Brood__StateRequest, of the report in flight */
     bool has_leader;     /* the last report or registration has succeeded */
+    GHashTable *unsaved; /* set of struct entry whose last save of files has failed */
     GQueue finished;     /* struct commit_wait, to be called back by `timer` */
     struct deadline timer;
 };
@@ -36,6 +38,13 @@ struct entry {
     GQueue waits;      /* struct commit_wait, by position */
     struct deadline timer;
 
+    /* With durable responses. Saves of its files are numbered. */
+    bool is_durable;
+    uint64_t save_needed, save_begun, save_succeeded;
+    uint64_t state_save;           /* the one that the pending changes need */
+    uint64_t save_ms;              /* the earliest time for the next one */
+    struct files_save *files_save; /* in progress, or NULL */
+
     /* Its latest process. */
     uint32_t incarnation; /* 0: none yet */
     bool state_is_queued, restart_is_requested;
@@ -43,7 +52,18 @@ struct entry {
     struct channel_call *delivery, *alarm; /* in progress, or NULL */
 };
 
+/* It cannot be cancelled, so it may outlive its entry. */
+struct files_save {
+    struct entry *entry; /* NULL: it is gone */
+};
+
 static void update(struct entry *entry);
+static void update_and_report(struct entry *entry);
+
+static bool has_pending_changes(const struct entry *entry)
+{
+    return state_writer_committed(entry->writer) < state_writer_position(entry->writer);
+}
 
 /* ------------------------------------------------------------------ waits */
 
@@ -61,6 +81,13 @@ void commit_wait_cancel(struct commit_wait *wait)
     wait->queue = NULL;
 }
 
+static void finish_wait(struct entry *entry, struct commit_wait *wait, enum write_outcome outcome)
+{
+    wait->outcome = outcome;
+    wait_in(wait, &entry->states->finished);
+    deadline_set(&entry->states->timer, 0);
+}
+
 /* Finishes the waits up to `position`, and, unless all is well, those that time out. */
 static void finish_waits(struct entry *entry, uint64_t position, enum write_outcome outcome)
 {
@@ -69,9 +96,8 @@ static void finish_waits(struct entry *entry, uint64_t position, enum write_outc
         next = link->next;
         bool times_out = wait->times_out && outcome != WRITE_COMMITTED;
         if (wait->position > position && !times_out) continue;
-        wait->outcome = outcome;
-        wait_in(wait, &entry->states->finished);
-        deadline_set(&entry->states->timer, 0);
+        if (outcome == WRITE_COMMITTED && wait->files_save > entry->save_succeeded) continue;
+        finish_wait(entry, wait, outcome);
     }
 }
 
@@ -85,16 +111,92 @@ static void call_back(void *data)
     }
 }
 
+/* The current line may depend on the files, so it needs a save that has not begun yet. */
+static void require_files_save(struct entry *entry)
+{
+    entry->save_needed = entry->save_begun + 1;
+}
+
 enum write_outcome states_await_commit(struct states *states, const char *name,
                                        struct commit_wait *wait)
 {
     struct entry *entry = g_hash_table_lookup(states->entries, name);
     if (entry == NULL) return WRITE_DISCARDED;
-    if (entry->line_outcome == WRITE_PENDING && wait != NULL) {
-        wait->position = state_writer_position(entry->writer);
-        wait_in(wait, &entry->waits);
+    enum write_outcome outcome = entry->line_outcome;
+    if (outcome == WRITE_COMMITTED && entry->is_durable) outcome = WRITE_PENDING;
+    if (outcome != WRITE_PENDING || wait == NULL) return outcome;
+    wait->position = state_writer_position(entry->writer);
+    wait_in(wait, &entry->waits);
+    if (entry->is_durable) {
+        require_files_save(entry);
+        wait->files_save = entry->save_needed;
+        deadline_set(&entry->timer, 0);
     }
-    return entry->line_outcome;
+    return WRITE_PENDING;
+}
+
+/* ------------------------------------------------------------------ saves of files */
+
+static bool awaits_files_save(const struct entry *entry)
+{
+    return entry->save_needed > entry->save_succeeded;
+}
+
+/* When the next save must begin; UINT64_MAX: none is needed, or one is in progress. */
+static uint64_t files_save_due_ms(const struct entry *entry)
+{
+    return awaits_files_save(entry) && entry->files_save == NULL ? entry->save_ms : UINT64_MAX;
+}
+
+/* Changes of the state are merged, so a new one would make the earlier ones wait for another save,
+ * and that could go on forever. So it stays in the socket until they are on their way. */
+static void follow_reading(struct entry *entry)
+{
+    if (!entry->is_durable) return;
+    bool is_saving = entry->files_save != NULL && has_pending_changes(entry);
+    bool is_about_to_send = entry->unsent.data != NULL && entry->states->has_leader;
+    channel_suspend_reading(entry->states->channels, entry->name, is_saving || is_about_to_send);
+}
+
+/* The waits that do not time out, and the changes, are served by a later save. */
+static void fail_files_save(struct entry *entry)
+{
+    g_hash_table_add(entry->states->unsaved, entry);
+    entry->save_ms = clock_boot_ms() + REFUSED_RETRY_MS;
+    for (GList *link = entry->waits.head, *next = NULL; link != NULL; link = next) {
+        struct commit_wait *wait = link->data;
+        next = link->next;
+        if (wait->times_out && wait->files_save > entry->save_succeeded &&
+            wait->files_save <= entry->save_begun)
+            finish_wait(entry, wait, WRITE_UNKNOWN);
+    }
+    if (entry->waits.length > 0 || has_pending_changes(entry)) return;
+    entry->save_needed = entry->state_save = entry->save_succeeded;
+}
+
+static void on_files_saved(const char *error, void *data)
+{
+    g_autofree struct files_save *save = data;
+    struct entry *entry = save->entry;
+    if (entry == NULL) return;
+    entry->files_save = NULL;
+    if (error != NULL) {
+        fail_files_save(entry);
+    } else {
+        g_hash_table_remove(entry->states->unsaved, entry);
+        entry->save_succeeded = entry->save_begun;
+        finish_waits(entry, state_writer_committed(entry->writer), WRITE_COMMITTED);
+    }
+    update_and_report(entry);
+}
+
+static void begin_files_save(struct entry *entry)
+{
+    const struct states_hooks *hooks = &entry->states->hooks;
+    entry->save_begun++;
+    entry->files_save = g_new(struct files_save, 1);
+    entry->files_save->entry = entry;
+    hooks->save_files(entry->name, entry->epoch, on_files_saved, entry->files_save, hooks->data);
 }
 
 /* ------------------------------------------------------------------ lines to the process */
@@ -222,11 +324,15 @@ static void update(struct entry *entry)
     if (mark == MARK_NEW && entry->incarnation != 0 && !entry->state_is_queued &&
         state_writer_is_loaded(entry->writer))
         deliver_state(entry);
-    set_unsent(entry, state_writer_has_request(entry->writer) && entry->retry_ms == UINT64_MAX);
+    /* A stored state or receipt would reveal the writes to the files, just like a reply. */
+    bool may_send = entry->retry_ms == UINT64_MAX && entry->state_save <= entry->save_succeeded;
+    set_unsent(entry, state_writer_has_request(entry->writer) && may_send);
+    follow_reading(entry);
+    uint64_t due_ms = MIN(timeout_ms, files_save_due_ms(entry));
     uint64_t alarm_ms = follow_alarm(entry);
     bool is_failure;
     bool must_restart = find_restart(entry, &is_failure) != NULL;
-    deadline_set(&entry->timer, must_restart ? 0 : MIN(entry->retry_ms, MIN(timeout_ms, alarm_ms)));
+    deadline_set(&entry->timer, must_restart ? 0 : MIN(entry->retry_ms, MIN(due_ms, alarm_ms)));
 }
 
 /* The same outside a report, at whose end the session would look for requests by itself. */
@@ -246,6 +352,7 @@ static void on_timer(void *data)
     const char *reason = find_restart(entry, &is_failure);
     if (reason != NULL) entry->restart_is_requested = true;
     if (clock_boot_ms() >= entry->retry_ms) entry->retry_ms = UINT64_MAX;
+    if (clock_boot_ms() >= files_save_due_ms(entry)) begin_files_save(entry);
     update_and_report(entry);
     if (reason == NULL) return;
     Brood__ChildStatus__Failure class = is_failure ? BROOD__CHILD_STATUS__FAILURE__CRASH
@@ -270,6 +377,8 @@ static void entry_free(void *data)
     cancel_calls(entry);
     finish_waits(entry, UINT64_MAX, WRITE_UNKNOWN);
     set_unsent(entry, false);
+    g_hash_table_remove(entry->states->unsaved, entry);
+    if (entry->files_save != NULL) entry->files_save->entry = NULL;
     state_writer_free(entry->writer);
     deadline_close_and_free(&entry->timer);
 }
@@ -346,15 +455,10 @@ enum alarm_progress states_alarm_progress(const struct states *states, const cha
     return entry->has_handled_alarm ? ALARM_HANDLED : ALARM_NONE;
 }
 
-static bool has_pending_changes(const struct entry *entry)
-{
-    return state_writer_committed(entry->writer) < state_writer_position(entry->writer);
-}
-
 bool states_has_changes(const struct states *states, const char *name)
 {
     const struct entry *entry = g_hash_table_lookup(states->entries, name);
-    return entry != NULL && has_pending_changes(entry);
+    return entry != NULL && (has_pending_changes(entry) || awaits_files_save(entry));
 }
 
 bool states_come_with_replies(const struct states *states, const char *name)
@@ -366,7 +470,7 @@ bool states_come_with_replies(const struct states *states, const char *name)
 bool states_are_busy(const struct states *states)
 {
     EACH_HASH_VALUE (const struct entry, entry, states->entries)
-        if (has_pending_changes(entry)) return true;
+        if (has_pending_changes(entry) || awaits_files_save(entry)) return true;
     return states->finished.length > 0;
 }
 
@@ -394,6 +498,10 @@ static void on_attached(const struct channel_origin *origin, enum channel_mark m
     struct entry *entry = find_or_add_entry(data, origin->name, origin->epoch);
     if (entry == NULL) return;
     cancel_calls(entry);
+    const struct manager *manager = entry->states->manager;
+    const Brood__Assignment *assignment = manager_assignment(manager, origin->name);
+    if (assignment != NULL && spec_saves(assignment->spec)->durable_responses)
+        entry->is_durable = true;
     entry->incarnation = origin->incarnation;
     entry->state_is_queued = false;
     entry->restart_is_requested = false;
@@ -406,7 +514,12 @@ static void on_line(const struct channel_origin *origin, const struct channel_li
 {
     struct entry *entry = find_entry(data, origin->name, origin->epoch);
     if (entry == NULL) return;
+    uint64_t position = state_writer_position(entry->writer);
     entry->line_outcome = state_writer_take_line(entry->writer, line, role, clock_boot_ms());
+    if (entry->is_durable && state_writer_position(entry->writer) > position) {
+        require_files_save(entry);
+        entry->state_save = entry->save_needed;
+    }
     if (role == LINE_SAVE && line->id != 0) begin_save(entry, origin);
     if (entry->line_outcome == WRITE_COMMITTED) return; /* nothing has changed */
     update_and_report(entry);
@@ -446,6 +559,7 @@ static bool add_requests(struct states *states, bool only_urgent, size_t *bytes)
         g_ptr_array_add(states->requests, request);
         entry->is_in_flight = true;
         set_unsent(entry, false);
+        follow_reading(entry);
     }
     return true;
 }
@@ -453,6 +567,12 @@ static bool add_requests(struct states *states, bool only_urgent, size_t *bytes)
 bool states_begin_report(struct states *states, Brood__AgentReport *report)
 {
     g_assert(states->requests->len == 0);
+    /* Files that cannot be saved stay on the node, so the state must not be lost either. */
+    EACH_HASH_KEY (struct entry, entry, states->unsaved) {
+        const Brood__ChildStatus *status = manager_status(states->manager, entry->name);
+        if (status != NULL && status->ended && state_writer_has_request(entry->writer))
+            set_unsent(entry, true);
+    }
     size_t bytes = 0;
     bool allows_statuses = add_requests(states, true, &bytes);
     add_requests(states, false, &bytes);
@@ -530,6 +650,7 @@ struct states *states_open(uv_loop_t *loop, struct channels *channels,
     *states =
         (struct states){.loop = loop, .channels = channels, .manager = manager, .hooks = *hooks};
     states->entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, entry_free);
+    states->unsaved = g_hash_table_new(NULL, NULL);
     states->requests = g_ptr_array_new_with_free_func(message_free);
     deadline_open(&states->timer, loop, call_back, states);
     channels_set_observer(channels, &(struct channel_observer){states, on_attached, on_line});
@@ -539,6 +660,7 @@ struct states *states_open(uv_loop_t *loop, struct channels *channels,
 void states_close(struct states *states)
 {
     g_hash_table_unref(states->entries);
+    g_hash_table_unref(states->unsaved);
     call_back(states); /* frees the saves */
     g_ptr_array_unref(states->requests);
     deadline_close_and_free(&states->timer);

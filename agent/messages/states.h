@@ -1,6 +1,7 @@
 /* states.h — the stored states of this node's children. Gives each process its state, puts its
  * changes into the agent's reports, holds its replies until these are committed (the "output gate"
  * of Cloudflare's Durable Objects), and fires its alarm. agent/decide/state_writer.h has the rules.
+ * With durable responses, replies and changes also wait for a save of the child's files.
  * Loop thread only. */
 #ifndef BROOD_AGENT_MESSAGES_STATES_H
 #define BROOD_AGENT_MESSAGES_STATES_H
@@ -8,6 +9,7 @@
 #include "agent/decide/manager/manager.h"
 #include "agent/decide/state_writer.h"
 #include "agent/messages/channel.h"
+#include "agent/saves.h"
 
 struct states_hooks {
     void *data;
@@ -15,6 +17,9 @@ struct states_hooks {
     uint64_t (*date_ms)(void *data); /* the cluster's time of day, in ms since 1970 */
     /* Called from the loop, never from one of these functions. */
     void (*feed)(const struct manager_event *event, void *data);
+    /* saves_commit_now. */
+    void (*save_files)(const char *name, uint64_t epoch, saves_done *done, void *done_data,
+                       void *data);
 };
 
 struct states;
@@ -63,6 +68,7 @@ struct commit_wait {
     GQueue *queue;  /* NULL: it is not waiting */
     GList link;
     uint64_t position;
+    uint64_t files_save; /* the number of the save of files that it needs; 0: none */
     enum write_outcome outcome;
 };
 /* For a callback of the channel that handles a line from the child: returns the outcome of the

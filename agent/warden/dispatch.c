@@ -1,6 +1,6 @@
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
-#include "agent/warden/freeze.h"
+#include "agent/warden/freezes.h"
 #include "agent/warden/process.h"
 #include "agent/warden/request_check.h"
 #include "agent/warden/start.h"

@@ -1,5 +1,5 @@
 #include "agent/warden/link.h"
-#include "agent/warden/freeze.h"
+#include "agent/warden/freezes.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/limits.h"
 #include "agent/warden/loop.h"

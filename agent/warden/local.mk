@@ -6,7 +6,7 @@ WARDEN_SOURCES = $(PROC_SOURCES) lib/base/log/log_format.c lib/base/log/trace.c 
 	agent/warden/dispatch.c agent/warden/dispatch.h \
 	agent/warden/fence.c agent/warden/fence.h \
 	agent/warden/files.c agent/warden/files.h \
-	agent/warden/freeze.c agent/warden/freeze.h \
+	agent/warden/freezes.c agent/warden/freezes.h \
 	agent/warden/guardian.c agent/warden/guardian.h \
 	agent/warden/lease_clock.c agent/warden/lease_clock.h \
 	agent/warden/link.c agent/warden/link.h \

@@ -1,5 +1,5 @@
 #include "agent/warden/process.h"
-#include "agent/warden/freeze.h"
+#include "agent/warden/freezes.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/limits.h"

@@ -124,7 +124,7 @@ enum warden_message_kind {
     /* warden → agent */
     WARDEN_CONTROLLERS, /* struct warden_controllers: directly after HELLO */
     /* agent → warden */
-    WARDEN_FREEZE, /* struct warden_freeze: see freeze.h. The response is WARDEN_FROZEN */
+    WARDEN_FREEZE, /* struct warden_freeze: see freezes.h. The response is WARDEN_FROZEN */
     WARDEN_THAW,   /* struct warden_freeze: after a successful WARDEN_FROZEN */
     /* warden → agent */
     WARDEN_FROZEN, /* struct warden_freeze: all its processes are held, or the freeze has ended */

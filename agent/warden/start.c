@@ -1,6 +1,6 @@
 #include "agent/warden/start.h"
 #include "agent/warden/fence.h"
-#include "agent/warden/freeze.h"
+#include "agent/warden/freezes.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/limits.h"

@@ -11,7 +11,7 @@
  * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
  * child has ended when its cgroup is empty (process.c) and no process that left it lives
  * (escaped.c).
- * - It freezes a child while the agent reads its files (freeze.c).
+ * - It freezes a child while the agent reads its files (freezes.c).
  * - It holds the children's pipes and sockets, and passes copies to each new agent
  * (output_drain.c).
  * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
@@ -26,7 +26,7 @@
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
 #include "agent/warden/files.h"
-#include "agent/warden/freeze.h"
+#include "agent/warden/freezes.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"

@@ -10,6 +10,7 @@
 #define RECONNECT_MAX_MS 1000
 #define UNRESPONSIVE_MS 2000 /* without a PONG, after which the node gets no new requests */
 #define FAILURE_PAUSE_MS 100
+#define LOG_INTERVAL_MS 10000
 #define TURNS_MIN 4 /* fits the smallest usual listen backlog, which is Python's 5 */
 #define REQUESTS_PER_EXTRA_TURN 4
 
@@ -24,6 +25,7 @@ struct node_link {
     unsigned failures;      /* since it was last open */
     uint64_t ping, pong;    /* the numbers of the last ones; at most one is unanswered */
     uint64_t ping_ms;       /* when the last one was sent */
+    uint64_t last_save;     /* the number of the last SAVE */
     GHashTable *processes;  /* name → struct process */
     GHashTable *busy;       /* set of those that the agent knows to be in use */
     GHashTable *confirming; /* set of those that may have waits */
@@ -42,6 +44,10 @@ struct process {
     GQueue waits;         /* struct route_wait, by ping */
     GQueue awaiting_turn; /* struct route_wait */
     unsigned turns;       /* requests whose connection the process may not have accepted yet */
+    uint64_t save;        /* the number of its unanswered SAVE; 0: there is none */
+    GQueue saving;        /* struct route_wait, for that one */
+    GQueue awaiting_save; /* struct route_wait, for the next one */
+    uint64_t next_log_ms; /* of a failed save */
 };
 
 static uint64_t now_ms_of(const struct node_link *link)
@@ -87,9 +93,23 @@ static void send_withdrawn(struct process *process)
     route_message_send_name(process->link->link, ROUTE_MESSAGE(WITHDRAWN), process->route.name);
 }
 
+static void finish_all(const struct process *process, GQueue *waits, enum route_outcome outcome)
+{
+    while (!g_queue_is_empty(waits))
+        process->links->finish(g_queue_peek_head(waits), outcome, process->links->data);
+}
+
+static void abandon_saves(struct process *process)
+{
+    process->save = 0;
+    finish_all(process, &process->saving, ROUTE_NOT_SAVED);
+    finish_all(process, &process->awaiting_save, ROUTE_NOT_SAVED);
+}
+
 /* For a withdrawn process: settles it with the agent, and removes it from its link. */
 static void detach(struct process *process)
 {
+    abandon_saves(process);
     set_busy(process, false);
     send_withdrawn(process);
     g_hash_table_remove(process->link->processes, process->route.name);
@@ -257,6 +277,45 @@ static void take_pong(struct node_link *link, uint64_t number)
     if (g_hash_table_size(link->confirming) > 0) send_ping(link);
 }
 
+/* ------------------------------------------------------------------ saves */
+
+/* The agent could not begin a second save before the end of the first anyway. */
+static void send_save(struct process *process)
+{
+    if (process->save != 0 || g_queue_is_empty(&process->awaiting_save)) return;
+    while (!g_queue_is_empty(&process->awaiting_save))
+        route_wait_enqueue(g_queue_peek_head(&process->awaiting_save), &process->saving);
+    process->link->last_save += 1;
+    process->save = process->link->last_save;
+    Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
+    message.kind = ROUTE_MESSAGE(SAVE);
+    message.name = process->route.name;
+    MESSAGE_SET(&message, number, process->save);
+    MESSAGE_SET(&message, fence, process->fence);
+    route_message_send(process->link->link, &message);
+}
+
+void route_await_save(struct route *route, struct route_wait *wait)
+{
+    struct process *process = (struct process *)route;
+    route_wait_enqueue(wait, &process->awaiting_save);
+    if (process->link != NULL && process->link->is_open) send_save(process);
+    else abandon_saves(process);
+}
+
+static void take_saved(struct node_link *link, const Brood__RouteMessage *saved)
+{
+    struct process *process = g_hash_table_lookup(link->processes, saved->name);
+    if (process == NULL || process->save == 0 || process->save != saved->number) return;
+    if (saved->error != NULL && now_ms_of(link) >= process->next_log_ms) {
+        process->next_log_ms = now_ms_of(link) + LOG_INTERVAL_MS;
+        g_warning("cannot save the files for a response name=%s: %s", saved->name, saved->error);
+    }
+    process->save = 0;
+    finish_all(process, &process->saving, saved->error == NULL ? ROUTE_SAVED : ROUTE_NOT_SAVED);
+    send_save(process);
+}
+
 /* ------------------------------------------------------------------ offers */
 
 /* A node must not attract the requests of a workload that it has never been assigned. */
@@ -297,6 +356,7 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     if (process == NULL) process = process_add(link, offer);
     set_address(&process->route, &link->address, (uint16_t)offer->port);
     process->route.is_withdrawn = false;
+    if (offer->durable_responses) process->route.is_durable = true;
     send_withdrawn(process);
     set_busy(process, is_used(process));
     link->links->offered(&process->route, process->destination, link->links->data);
@@ -335,6 +395,7 @@ static void disconnect(struct node_link *link)
     g_autoptr(GList) processes = g_hash_table_get_values(link->processes);
     EACH_LINKED (struct process, process, processes) {
         process->owes_withdrawn = false;
+        abandon_saves(process);
         withdraw(process);
     }
 }
@@ -359,6 +420,7 @@ static void on_received(const struct link_frame *frame, void *data)
     else if (call_link_is_congested(link->link)) on_broken("it does not read", link);
     else if (message->kind == ROUTE_MESSAGE(PONG)) take_pong(link, message->number);
     else if (message->kind == ROUTE_MESSAGE(OFFER)) take_offer(link, message);
+    else if (message->kind == ROUTE_MESSAGE(SAVED)) take_saved(link, message);
     else if (message->kind == ROUTE_MESSAGE(WITHDRAW)) take_withdrawal(link, message->name);
 }
 

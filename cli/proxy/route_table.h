@@ -17,6 +17,7 @@ struct route {
     char name[LIMIT_CHILD_NAME_SIZE + 1]; /* of the child */
     struct sockaddr_storage address;
     bool is_withdrawn;       /* it gets no further requests, so its connections must not be kept */
+    bool is_durable;         /* its responses need route_await_save */
     GQueue idle_connections; /* for the user of this module */
 };
 
@@ -64,6 +65,8 @@ enum route_outcome {
     ROUTE_FAILED,    /* the worker has failed to start */
     ROUTE_UNPLACED,  /* no node can run the worker */
     ROUTE_DENIED,    /* the proxy's token may not wake the worker */
+    ROUTE_SAVED,
+    ROUTE_NOT_SAVED,
 };
 
 /* The owner sets the first two fields, zeroes the others, and has its own timeout. */
@@ -90,6 +93,9 @@ void route_end_turn(struct route *route, struct route_wait *wait);
  * asks the agent whether the port still belongs to that process. Ends with ROUTE_CONFIRMED, or with
  * ROUTE_TRY_AGAIN if the connection must be closed. A confirmed connection can be reused. */
 void route_confirm(struct route *route, struct route_wait *wait);
+/* Has the agent of an acquired route commit all that the process has written so far. Ends with
+ * ROUTE_SAVED or ROUTE_NOT_SAVED. */
+void route_await_save(struct route *route, struct route_wait *wait);
 /* Does nothing unless it is waiting. */
 void route_wait_cancel(struct route_wait *wait);
 

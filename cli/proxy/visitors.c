@@ -2,6 +2,7 @@
  * phase, which looks at the state of both sockets and does whatever has become possible. */
 #include "cli/proxy/visitors.h"
 #include "cli/proxy/decide/forwarding.h"
+#include "cli/proxy/decide/response_hold.h"
 #include "cli/proxy/upstream_pool.h"
 #include "lib/base/decimal.h"
 #include "lib/base/each.h"
@@ -28,6 +29,7 @@ enum phase {
     PHASE_CONFIRMING, /* the last phase that may return to PHASE_ROUTING: nothing is sent yet */
     PHASE_RELAYING,
     PHASE_TUNNEL,    /* after a 101 */
+    PHASE_SAVING,    /* a durable response is complete, but its end is still held */
     PHASE_FLUSHING,  /* the response is complete, but the client has not taken all of it */
     PHASE_LINGERING, /* discards input, because closing with unread input would lose the response */
     PHASE_CLOSED,
@@ -41,7 +43,10 @@ struct exchange {
     const char *workload, *host_key; /* the parts of the host name; it may have no key */
     struct route *route;
     struct tcp_socket *upstream;
-    unsigned status; /* 0 until the final response begins */
+    struct response_hold *hold; /* NULL unless the response is durable */
+    unsigned held_status;       /* of the final response, once its head is in the hold */
+    unsigned saving_status;     /* the same when the last save was requested */
+    unsigned status;            /* 0 until the final response begins to reach the client */
     uint64_t body_bytes;
     bool is_stream, keeps_client, keeps_upstream;
 };
@@ -135,6 +140,7 @@ static void return_route(struct visitor *visitor)
     struct exchange *exchange = &visitor->exchange;
     route_wait_cancel(&visitor->wait);
     g_clear_pointer(&exchange->upstream, tcp_socket_close);
+    g_clear_pointer(&exchange->hold, response_hold_free);
     if (exchange->route != NULL) {
         route_end_turn(exchange->route, &visitor->wait);
         route_return(exchange->route, exchange->is_stream);
@@ -205,6 +211,82 @@ static void step_flushing(struct visitor *visitor)
 static void step_lingering(struct visitor *visitor)
 {
     tcp_socket_consume(visitor->client, visitor->client->input->len);
+}
+
+/* ---------------------------------------------------------------- durable responses */
+
+/* Where everything that comes from the program is written. */
+static GString *response_output(const struct visitor *visitor)
+{
+    const struct response_hold *hold = visitor->exchange.hold;
+    return hold != NULL ? hold->collected : visitor->client->output;
+}
+
+static bool takes_response(const struct visitor *visitor)
+{
+    const struct response_hold *hold = visitor->exchange.hold;
+    return visitor->client->pending_writes == 0 && (hold == NULL || !response_hold_is_full(hold));
+}
+
+static bool awaits_save(const struct visitor *visitor)
+{
+    return visitor->exchange.hold != NULL && response_hold_is_saving(visitor->exchange.hold);
+}
+
+static enum hold_rest rest_of_response(const struct visitor *visitor)
+{
+    if (visitor->phase == PHASE_SAVING) return REST_NONE;
+    if (visitor->exchange.is_stream || visitor->exchange.held_status == 0) return REST_STREAM;
+    return visitor->response.framing == FRAMING_LENGTH ? REST_SIZED : REST_UNSIZED;
+}
+
+/* The client's timeout limits a save, and the upstream's the wait for more of the response. */
+static void advance_hold(struct visitor *visitor)
+{
+    struct exchange *exchange = &visitor->exchange;
+    uint64_t wait_ms = 0;
+    if (exchange->hold == NULL) return;
+    if (response_hold_advance(exchange->hold, rest_of_response(visitor), uv_now(visitor->all->loop),
+                              &wait_ms)) {
+        exchange->saving_status = exchange->held_status;
+        tcp_socket_set_timeout(visitor->client, visitor->all->timeout_ms);
+        route_await_save(exchange->route, &visitor->wait);
+    }
+    if (wait_ms > 0) tcp_socket_set_timeout(exchange->upstream, wait_ms);
+}
+
+static void release_piece(struct visitor *visitor)
+{
+    struct exchange *exchange = &visitor->exchange;
+    if (exchange->status == 0 && exchange->saving_status != 0)
+        set_status(visitor, exchange->saving_status);
+    response_hold_release(exchange->hold, visitor->client->output);
+    tcp_socket_flush(visitor->client);
+}
+
+/* Not 503, which invites the client to repeat a request that has been executed. */
+static void fail_save(struct visitor *visitor, unsigned status)
+{
+    visitor->all->traffic.save_failures++;
+    g_autofree char *text = g_strdup_printf(
+        "%u %s\nThe request may have been executed, but its changes are not confirmed as saved.\n",
+        status, http_status_str(status));
+    if (visitor->exchange.status == 0) send_page(visitor, status, text);
+    else enter(visitor, PHASE_CLOSED);
+}
+
+/* The program has sent all of its response. */
+static void complete_response(struct visitor *visitor)
+{
+    g_clear_pointer(&visitor->exchange.upstream, tcp_socket_close);
+    if (visitor->exchange.hold != NULL) enter(visitor, PHASE_SAVING);
+    else finish_response(visitor);
+}
+
+static void step_saving(struct visitor *visitor)
+{
+    advance_hold(visitor);
+    if (visitor->exchange.hold->state == HOLD_FINISHED) finish_response(visitor);
 }
 
 /* ---------------------------------------------------------------- reading a request */
@@ -281,6 +363,7 @@ static void begin_relaying(struct visitor *visitor)
     http_reader_begin(&visitor->response, is_head ? ROLE_RESPONSE_TO_HEAD : ROLE_RESPONSE);
     forwarding_write_request(&visitor->request, &exchange->destination, visitor->peer,
                              visitor->is_trusted, exchange->upstream->output);
+    if (exchange->route->is_durable) exchange->hold = response_hold_new();
     enter(visitor, PHASE_RELAYING);
 }
 
@@ -370,6 +453,8 @@ static void on_route_outcome(enum route_outcome outcome, void *data)
     case ROUTE_FAILED: refuse(visitor, "The program has failed to start."); break;
     case ROUTE_UNPLACED: refuse(visitor, "No node can run the program at present."); break;
     case ROUTE_DENIED: refuse(visitor, "The proxy is not allowed to start the program."); break;
+    case ROUTE_SAVED: release_piece(visitor); break;
+    case ROUTE_NOT_SAVED: fail_save(visitor, HTTP_STATUS_BAD_GATEWAY); break;
     }
     advance(visitor);
 }
@@ -385,11 +470,12 @@ static void begin_response(struct visitor *visitor)
         fail(visitor, HTTP_STATUS_BAD_GATEWAY);
         return;
     }
-    set_status(visitor, response->parser.status_code);
+    if (exchange->hold != NULL) exchange->held_status = response->parser.status_code;
+    else set_status(visitor, response->parser.status_code);
     exchange->keeps_client =
         !switches && !visitor->all->is_draining && forwarding_keeps_client(request, response);
     exchange->keeps_upstream = forwarding_keeps_upstream(request, response);
-    forwarding_write_response(request, response, exchange->keeps_client, visitor->client->output);
+    forwarding_write_response(request, response, exchange->keeps_client, response_output(visitor));
     exchange->is_stream = switches || forwarding_is_event_stream(response);
     if (exchange->is_stream) {
         route_begin_stream(exchange->route);
@@ -413,16 +499,16 @@ static void relay_response_heads(struct visitor *visitor)
             return;
         }
         if (visitor->request.parser.http_minor == 1)
-            forwarding_write_response(&visitor->request, response, true, visitor->client->output);
+            forwarding_write_response(&visitor->request, response, true, response_output(visitor));
         http_reader_begin(response, response->role);
     }
 }
 
 static size_t relay_body(struct http_reader *reader, bool as_chunks, struct tcp_socket *from,
-                         struct tcp_socket *to)
+                         GString *output)
 {
     size_t used =
-        http_reader_read_body(reader, from->input->str, from->input->len, as_chunks, to->output);
+        http_reader_read_body(reader, from->input->str, from->input->len, as_chunks, output);
     tcp_socket_consume(from, used);
     return used;
 }
@@ -436,14 +522,14 @@ static void relay_response(struct visitor *visitor)
     if (visitor->phase != PHASE_RELAYING) return;
 
     bool as_chunks = forwarding_uses_chunks(&visitor->request, response);
-    exchange->body_bytes += relay_body(response, as_chunks, upstream, client);
+    exchange->body_bytes += relay_body(response, as_chunks, upstream, response_output(visitor));
     if (upstream->has_ended && !upstream->has_failed)
-        http_reader_end(response, as_chunks, client->output);
+        http_reader_end(response, as_chunks, response_output(visitor));
     tcp_socket_flush(client);
     if (response->stage == READING_DONE) {
         if (exchange->keeps_upstream)
             upstream_pool_put(exchange->route, g_steal_pointer(&exchange->upstream));
-        finish_response(visitor);
+        complete_response(visitor);
     } else if (response->stage == READING_FAILED || upstream->has_ended) {
         fail(visitor, HTTP_STATUS_BAD_GATEWAY);
     }
@@ -453,6 +539,7 @@ static void relay_response(struct visitor *visitor)
 static void renew_timeout(struct visitor *visitor)
 {
     struct tcp_socket *client = visitor->client;
+    if (awaits_save(visitor)) return;
     bool may_be_silent = visitor->exchange.is_stream && !client->has_ended &&
                          client->pending_writes == 0 &&
                          visitor->exchange.upstream->pending_writes == 0;
@@ -468,35 +555,42 @@ static void step_relaying(struct visitor *visitor)
         route_end_turn(visitor->exchange.route, &visitor->wait);
     }
     if (upstream->pending_writes == 0)
-        relay_body(request, request->framing == FRAMING_CHUNKED, client, upstream);
+        relay_body(request, request->framing == FRAMING_CHUNKED, client, upstream->output);
     if (request->stage == READING_FAILED) {
         fail(visitor, HTTP_STATUS_BAD_REQUEST);
         return;
     }
     /* If this fails, the program may still have sent an early response. */
     tcp_socket_flush(upstream);
-    if (client->pending_writes == 0) relay_response(visitor);
-    if (visitor->phase == PHASE_RELAYING) renew_timeout(visitor);
+    if (takes_response(visitor)) relay_response(visitor);
+    if (visitor->phase != PHASE_RELAYING) return;
+    advance_hold(visitor);
+    renew_timeout(visitor);
 }
 
-static size_t relay_bytes(struct tcp_socket *from, struct tcp_socket *to)
+static size_t relay_bytes(struct tcp_socket *from, GString *output)
 {
-    if (to->pending_writes > 0) return 0;
     size_t size = from->input->len;
-    g_string_append_len(to->output, from->input->str, (gssize)size);
+    g_string_append_len(output, from->input->str, (gssize)size);
     tcp_socket_consume(from, size);
-    tcp_socket_flush(to);
     return size;
 }
 
 static void step_tunnel(struct visitor *visitor)
 {
     struct tcp_socket *client = visitor->client, *upstream = visitor->exchange.upstream;
-    relay_bytes(client, upstream);
-    visitor->exchange.body_bytes += relay_bytes(upstream, client);
+    if (upstream->pending_writes == 0) relay_bytes(client, upstream->output);
+    tcp_socket_flush(upstream);
+    if (takes_response(visitor))
+        visitor->exchange.body_bytes += relay_bytes(upstream, response_output(visitor));
+    tcp_socket_flush(client);
     if (client->has_ended && client->input->len == 0) tcp_socket_shut_down(upstream);
-    if (upstream->has_ended && upstream->input->len == 0) finish_response(visitor);
-    else renew_timeout(visitor);
+    if (upstream->has_ended && upstream->input->len == 0) {
+        complete_response(visitor);
+        return;
+    }
+    advance_hold(visitor);
+    renew_timeout(visitor);
 }
 
 /* ---------------------------------------------------------------- connections */
@@ -506,6 +600,8 @@ static void time_out(struct visitor *visitor)
     if (visitor->phase == PHASE_HEAD) {
         begin_exchange(visitor);
         fail(visitor, HTTP_STATUS_REQUEST_TIMEOUT);
+    } else if (awaits_save(visitor)) {
+        fail_save(visitor, HTTP_STATUS_GATEWAY_TIMEOUT);
     } else if (visitor->exchange.is_open) {
         bool awaits_client = visitor->phase == PHASE_RELAYING &&
                              visitor->request.stage == READING_BODY &&
@@ -521,8 +617,10 @@ static bool must_close(const struct visitor *visitor)
 {
     if (visitor->phase == PHASE_CLOSED || visitor->client->has_failed) return true;
     if (visitor->all->is_draining && visitor->exchange.is_stream) return true;
-    return visitor->client->has_ended && visitor->phase != PHASE_TUNNEL &&
-           visitor->phase != PHASE_FLUSHING;
+    bool is_tunnel = visitor->phase == PHASE_TUNNEL ||
+                     (visitor->phase == PHASE_SAVING &&
+                      visitor->exchange.held_status == HTTP_STATUS_SWITCHING_PROTOCOLS);
+    return visitor->client->has_ended && !is_tunnel && visitor->phase != PHASE_FLUSHING;
 }
 
 static void close_visitor(struct visitor *visitor)
@@ -551,6 +649,7 @@ static void step(struct visitor *visitor)
     case PHASE_CONFIRMING: step_connecting(visitor); break;
     case PHASE_RELAYING: step_relaying(visitor); break;
     case PHASE_TUNNEL: step_tunnel(visitor); break;
+    case PHASE_SAVING: step_saving(visitor); break;
     case PHASE_FLUSHING: step_flushing(visitor); break;
     case PHASE_LINGERING: step_lingering(visitor); break;
     case PHASE_HELD:

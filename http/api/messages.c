@@ -229,8 +229,8 @@ static const struct {
     [FRAME_KEY_REUSED] = {"error", FAULT_CONFLICT,
                           "this Idempotency-Key was used for a call with a different body"},
     [FRAME_STATE_UNKNOWN] = {"error", FAULT_UNKNOWN_OUTCOME,
-                             "the child replied, but no leader has confirmed that its state is "
-                             "stored: the call may or may not take effect"},
+                             "the child replied, but no leader has confirmed that its state or "
+                             "files are stored: the call may or may not take effect"},
     [FRAME_STATE_NO_QUORUM] = {"error", FAULT_UNAVAILABLE, NOT_STORED("no leader is reachable")},
     [FRAME_STATE_TOO_LARGE] = {"error", FAULT_TOO_LARGE,
                                NOT_STORED("the state or the reply exceeds the limit of 64 KiB")},

@@ -5,7 +5,7 @@
  * An input is a row of events: one byte says which, two how long the message is that follows. */
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
-#include "agent/warden/freeze.h"
+#include "agent/warden/freezes.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"

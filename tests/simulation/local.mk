@@ -8,7 +8,7 @@ CLEANFILES += $(SIMULATION)
 tests_simulation_warden_core_so_SOURCES = tests/simulation/warden_core.c tests/simulation/warden_kernel.h \
 	tests/simulation/warden_syscalls.h \
 	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/request_check.c \
-	agent/warden/dispatch.c agent/warden/start.c agent/warden/fence.c agent/warden/freeze.c agent/warden/stop.c agent/warden/process_table.c agent/warden/kernel/notify_bind.c
+	agent/warden/dispatch.c agent/warden/start.c agent/warden/fence.c agent/warden/freezes.c agent/warden/stop.c agent/warden/process_table.c agent/warden/kernel/notify_bind.c
 tests_simulation_warden_core_so_CPPFLAGS = $(AM_CPPFLAGS) -include $(srcdir)/tests/simulation/warden_syscalls.h
 tests_simulation_warden_core_so_CFLAGS = $(AM_CFLAGS) -fPIC
 tests_simulation_warden_core_so_LDFLAGS = $(AM_LDFLAGS) -shared

@@ -2,7 +2,7 @@
  * main loop, cgroup.c, spawn.c, limits.c, loop.c, log.c and output.c. */
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
-#include "agent/warden/freeze.h"
+#include "agent/warden/freezes.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"

@@ -40,6 +40,8 @@ char *traffic_format(const struct traffic *traffic)
                  "Connections that were closed because there were too many.");
     write_metric(text, "connect_failures_total", traffic->connect_failures,
                  "Failed attempts to connect to a process.");
+    write_metric(text, "save_failures_total", traffic->save_failures,
+                 "Durable responses that were withheld because a save failed or timed out.");
 
     describe(text, "requests_total", "counter",
              "Requests by status; 499 if the client left first.");

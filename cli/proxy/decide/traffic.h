@@ -9,7 +9,7 @@
 
 /* Initially zero. The owner maintains the first line of members. */
 struct traffic {
-    uint64_t connections, held, streams, dropped_connections, connect_failures;
+    uint64_t connections, held, streams, dropped_connections, connect_failures, save_failures;
     uint64_t responses[TRAFFIC_STATUSES], buckets[TRAFFIC_BUCKETS], count, total_ms;
 };
 

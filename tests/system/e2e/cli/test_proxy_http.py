@@ -126,11 +126,11 @@ def start_proxy(cluster, *flags, wrapper=()):
 class Site:
     """The service "web" behind a proxy."""
 
-    def __init__(self, cluster, *flags, **options):
+    def __init__(self, cluster, *flags, fields=None, **options):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as mailbox:
             mailbox.bind("\0listener")
             mailbox.settimeout(DEADLINE_S)
-            deploy(cluster, "web", 1, sys.executable, "-Sc", SHARE_LISTENER)
+            deploy(cluster, "web", 1, sys.executable, "-Sc", SHARE_LISTENER, **(fields or {}))
             self.listener = socket.socket(fileno=socket.recv_fds(mailbox, 1, 1)[1][0])
         self.listener.settimeout(DEADLINE_S)
         cluster.wait_all_running(1)

@@ -1,6 +1,6 @@
 /* How the warden stops children, where there are no cgroups; what it asks of others is noted. */
 #include "agent/warden/fence.h"
-#include "agent/warden/freeze.h"
+#include "agent/warden/freezes.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/members.h"

@@ -1,4 +1,4 @@
-/* freeze.h — holds a child's processes still while the agent reads its files.
+/* freezes.h — holds a child's processes still while the agent reads its files.
  *
  * A freeze belongs to a name, so it also covers a child that has no process. It is interrupted by
  * whatever could let a process of that name run, and the response to WARDEN_THAW then says so. No

@@ -1,4 +1,4 @@
-#include "agent/warden/freeze.h"
+#include "agent/warden/freezes.h"
 #include "agent/warden/kernel/freezer.h"
 #include "agent/warden/link.h"
 #include "agent/warden/loop.h"
