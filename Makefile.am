@@ -64,6 +64,7 @@ include agent/local.mk
 include agent/runner/local.mk
 include controlplane/local.mk
 include controlplane/blobs/local.mk
+include controlplane/objects/local.mk
 include controlplane/server/local.mk
 include web/local.mk
 include http/local.mk

@@ -22,6 +22,20 @@ packages_fresh="debootstrap git iproute2"
 packages_deb="build-essential debhelper"
 packages_vm="debootstrap e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils"
 
+# S3 servers, from conda-forge. Debian 12 has no SeaweedFS, and its rclone cannot serve S3.
+conda_s3="rclone=1.73.3 seaweedfs=4.18"
+
+# conda_install DIRECTORY NAME=VERSION...: installs packages from conda-forge in DIRECTORY/bin, if micromamba is available.
+conda_install() {
+    conda_dir=$(pwd)/$1
+    shift
+    [ "$(cat "$conda_dir/installed" 2>/dev/null)" != "$*" ] || return 0
+    command -v micromamba >/dev/null || return 1
+    echo "Installing: $*"
+    rm -rf "$conda_dir"
+    micromamba create --quiet --yes --prefix "$conda_dir" --channel conda-forge "$@" && echo "$*" >"$conda_dir/installed"
+}
+
 # packages_missing NAME...: prints those that are not installed.
 packages_missing() {
     installed=" $(dpkg-query -W -f='${Package}:${db:Status-Status} ' "$@" 2>/dev/null)"

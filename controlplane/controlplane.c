@@ -224,6 +224,7 @@ struct raft_node *controlplane_start(struct controlplane *plane,
                                           .failed = on_failed,
                                           .recovered = on_recovered};
     leader_loop_set_addresses(plane->leader, options->address, plane->options.http);
+    leader_loop_set_secret_keys(plane->leader, plane->options.secret_keys);
     leader_loop_start(plane->leader, plane->options.cluster_name, plane->options.initial_settings,
                       plane->options.lease_ms, options->bootstrap, options->bootstrap_count);
     plane->era_id = options->peers.era_id;

@@ -15,6 +15,7 @@ struct controlplane_options {
     const char *http;         /* its advertised API address; borrowed; NULL: as in the state */
     const char *cluster_name; /* for a cluster that has none; borrowed; may be NULL */
     const Brood__ServerSettings *initial_settings; /* likewise */
+    const struct secret_keys *secret_keys;         /* likewise */
     int64_t lease_ms;                              /* of a new cluster */
     bool lease_given;              /* by the operator; warn if the cluster's lease differs */
     struct loop_watch *watch;      /* may be NULL */

@@ -10,6 +10,7 @@
 #include "controlplane/decide/reconciler.h"
 #include "controlplane/decide/rollout_timers.h"
 #include "controlplane/membership_loop.h"
+#include "controlplane/object_secrets.h"
 #include "controlplane/server_status.h"
 #include "lib/base/clock.h"
 #include "lib/base/log/trace.h"
@@ -19,6 +20,7 @@
 #include "lib/model/lease_parameters.h"
 #include "lib/model/server_settings.h"
 #include "raft_fsm/commands/key_timers.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/tokens.h"
@@ -44,6 +46,7 @@ struct leader_loop {
     bool witnesses_changing;        /* at the last tick */
     Brood__PutCluster *new_cluster; /* all but its id */
     const char *raft, *http;        /* of this server */
+    const struct secret_keys *secret_keys;
     uv_timer_t timer;
     uv_timer_t due_timer; /* for a due time that comes before the next tick */
     bool leads;
@@ -124,16 +127,29 @@ static void propose_membership(void *loop, Brood__Command *command)
     propose(loop, command, NULL);
 }
 
+/* NULL if the kernel has no random bytes. */
+static Brood__ObjectStoreSettings *object_settings_new(const struct leader_loop *loop)
+{
+    Brood__SecretEntry *key = object_secret_new_key(loop->secret_keys);
+    if (key == NULL) return NULL;
+    Brood__ObjectStoreSettings *settings = message_new(&brood__object_store_settings__descriptor);
+    settings->version = 1;
+    settings->key = key;
+    return settings;
+}
+
 static void create_cluster(struct leader_loop *loop)
 {
     g_autofree char *id = random_id_new(NULL);
     g_autofree char *route_key = random_id_new(NULL);
-    if (id == NULL || route_key == NULL) return; /* until the next tick */
+    message_autofree Brood__ObjectStoreSettings *objects = object_settings_new(loop);
+    if (id == NULL || route_key == NULL || objects == NULL) return; /* until the next tick */
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_copy(&loop->new_cluster->base);
     command->put_cluster->cluster_id = g_steal_pointer(&id);
     command->put_cluster->route_key = g_steal_pointer(&route_key);
+    command->put_cluster->object_store = g_steal_pointer(&objects);
     propose(loop, command, &loop->in_flight);
 }
 
@@ -165,7 +181,10 @@ static void complete_cluster(struct leader_loop *loop, const struct state *state
     if (current.name == NULL) put.cluster_name = loop->new_cluster->cluster_name;
     if (server_settings_lack(current.servers, loop->new_cluster->initial_settings))
         put.initial_settings = loop->new_cluster->initial_settings;
-    if (put.cluster_name == NULL && put.initial_settings == NULL) return;
+    message_autofree Brood__ObjectStoreSettings *objects =
+        state_object_settings(state) == NULL ? object_settings_new(loop) : NULL;
+    put.object_store = objects;
+    if (put.cluster_name == NULL && put.initial_settings == NULL && objects == NULL) return;
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_copy(&put.base);
@@ -692,6 +711,11 @@ void leader_loop_set_addresses(struct leader_loop *loop, const char *raft, const
 {
     loop->raft = raft;
     loop->http = http;
+}
+
+void leader_loop_set_secret_keys(struct leader_loop *loop, const struct secret_keys *keys)
+{
+    loop->secret_keys = keys;
 }
 
 void leader_loop_close(struct leader_loop *loop)

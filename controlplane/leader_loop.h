@@ -36,6 +36,9 @@ void leader_loop_start(struct leader_loop *loop, const char *cluster_name,
 /* This server's addresses, which it writes into the state as leader if it has moved. Borrows them.
  * If `http` is NULL, the state is left as it is. */
 void leader_loop_set_addresses(struct leader_loop *loop, const char *raft, const char *http);
+struct secret_keys;
+/* The keys that seal the object key of a new cluster. Borrows them; may be NULL. */
+void leader_loop_set_secret_keys(struct leader_loop *loop, const struct secret_keys *keys);
 /* Takes up or gives up leadership, after the node's role or term has changed. */
 void leader_loop_follow_role(struct leader_loop *loop, struct raft_node *node);
 void leader_loop_step_down(struct leader_loop *loop);

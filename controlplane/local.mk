@@ -5,6 +5,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/controlplane.c controlplane/controlplane.h \
 	controlplane/disk_watch.c controlplane/disk_watch.h \
 	controlplane/peers/guard_switch.h \
+	controlplane/object_secrets.c controlplane/object_secrets.h \
 	controlplane/key_file.c controlplane/key_file.h \
 	controlplane/leader_loop.c controlplane/leader_loop.h \
 	controlplane/consensus/loop_watch.c controlplane/consensus/loop_watch.h \

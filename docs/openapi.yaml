@@ -161,6 +161,65 @@ paths:
           description: "Too many transfers are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/agents/{name}/files/{child}:
+    get:
+      operationId: getAgentObject
+      x-try-query: "files_id=1&object=1"
+      tags: ["agents"]
+      summary: "Download an object of a child’s saved files, decrypted"
+      description: "The node must have the child’s valid copy. The object is verified before the response begins. If every copy of it is damaged, the status is 410."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "child", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes"}
+        - {"name": "files_id", "in": "query", "required": true, "description": "As in the child’s assignment", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}, "example": 17}
+        - {"name": "object", "in": "query", "required": true, "description": "The `base_id` or `difference_id` of a version", "schema": {"type": "integer", "format": "int64", "minimum": 0}, "example": 18874368}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The object"
+          content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+    post:
+      operationId: saveFiles
+      x-try-query: "files_id=1&copy_epoch=1&after=0&size_bytes=1"
+      tags: ["agents"]
+      summary: "Store and commit a version of a child’s saved files"
+      description: "The body is a base, or with `base_id` a difference from that base. Only the leader accepts it; other servers redirect."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "child", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes"}
+        - {"name": "files_id", "in": "query", "required": true, "description": "As in the child’s assignment", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}, "example": 17}
+        - {"name": "copy_epoch", "in": "query", "required": true, "description": "As in the child’s assignment", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}, "example": 18}
+        - {"name": "after", "in": "query", "required": true, "description": "The number of the newest version; 0 if there is none", "schema": {"type": "integer", "format": "int64", "minimum": 0}, "example": 0}
+        - {"name": "size_bytes", "in": "query", "required": true, "description": "The total size of the files", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 17179869184}, "example": 9}
+        - {"name": "base_id", "in": "query", "schema": {"type": "integer", "format": "int64", "minimum": 1}, "example": 18874368}
+        - {"name": "epoch", "in": "query", "description": "The last epoch that has used the copy", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}}
+        - {"name": "final", "in": "query", "description": "The child is no longer assigned to the node", "allowEmptyValue": true, "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {"type": "string", "format": "binary"}
+            example: "an object"
+      responses:
+        "200":
+          description: "Whether the version was committed"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/SaveResponse"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/call:
     post:
       operationId: relayCall
@@ -3014,6 +3073,59 @@ paths:
           description: "Too many transfers are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/objects:
+    get:
+      operationId: checkObjects
+      tags: ["blobs"]
+      summary: "Check that this server has all objects of saved files"
+      description: "Sent by the leader before a server is removed, and while the store is changed. The status is 409 if this server is still copying."
+      parameters:
+        - {"name": "min_index", "in": "query", "description": "The index whose versions it must have", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}}
+      responses:
+        "204":
+          description: "It has them"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/objects/{object}:
+    get:
+      operationId: getObject
+      tags: ["blobs"]
+      summary: "Download an object of saved files, encrypted"
+      description: "For backups. The object is verified, and is fetched from another server or the bucket if necessary. This server then deletes no object for a minute. If every copy is damaged, the status is 410."
+      parameters:
+        - {"name": "object", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes.0000000011.0000000001200000"}
+        - {"name": "local", "in": "query", "description": "Send this server’s own file as it is", "allowEmptyValue": true, "schema": {"type": "boolean"}}
+      responses:
+        "200":
+          description: "The object"
+          content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+    put:
+      operationId: putObject
+      tags: ["blobs"]
+      summary: "Store an encrypted object on this server"
+      description: "Sent by the leader during a save."
+      parameters:
+        - {"name": "object", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes.0000000011.0000000001200000"}
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {"type": "string", "format": "binary"}
+            example: "an object"
+      responses:
+        "204":
+          description: "The object is on this server’s disk"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/logs:
     get:

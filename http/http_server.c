@@ -1,4 +1,5 @@
 #include "http/http_server.h"
+#include "controlplane/objects/object_store.h"
 #include "lib/base/clock.h"
 
 #include "controlplane/blobs/blob_upkeep.h"
@@ -9,11 +10,31 @@
 #include <signal.h>
 #include <unistd.h>
 
+#define OBJECT_PASS_MIN_MS 1000
+#define OBJECT_PASS_MAX_MS (UINT64_C(3600) * 1000)
+
 static void state_changed(void *data)
 {
     struct http_server *server = data;
     for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_notify(&server->threads[i]);
+}
+
+static void open_stores(struct http_server *server, const struct http_options *options)
+{
+    const struct blob_store_options blobs = {.data_dir = options->data_dir,
+                                             .server_id = options->server_id,
+                                             .bytes_max = options->blob_bytes_max,
+                                             .tls = options->tls};
+    const struct object_store_options objects = {
+        .data_dir = options->data_dir,
+        .server_id = options->server_id,
+        .pass_ms = CLAMP(options->blob_grace_ms, OBJECT_PASS_MIN_MS, OBJECT_PASS_MAX_MS),
+        .tls = options->tls,
+        .secret_keys = options->secret_keys};
+    server->blobs = blob_store_open(&blobs, server->plane);
+    server->blob_upkeep = blob_upkeep_open(server->blobs, server->plane, options->blob_grace_ms);
+    server->objects = object_store_open(&objects, server->plane);
 }
 
 struct http_server *http_server_open(const struct http_options *options, struct controlplane *plane,
@@ -45,12 +66,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->opened_ms = clock_wall_ms();
     server->port = port;
     server->audit = audit_open(options->audit);
-    struct blob_store_options blobs = {.data_dir = options->data_dir,
-                                       .server_id = options->server_id,
-                                       .bytes_max = options->blob_bytes_max,
-                                       .tls = options->tls};
-    server->blobs = blob_store_open(&blobs, plane);
-    server->blob_upkeep = blob_upkeep_open(server->blobs, plane, options->blob_grace_ms);
+    open_stores(server, options);
     server->threads = g_new0(struct http_thread, count);
     for (; server->thread_count < count; server->thread_count++) {
         unsigned i = server->thread_count;
@@ -78,6 +94,7 @@ void http_server_close(struct http_server *server)
         http_thread_stop(&server->threads[i]);
     for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_join(&server->threads[i]);
+    object_store_close(server->objects); /* first, because transfers may be waiting for it */
     blob_store_close(server->blobs);
     g_clear_pointer(&server->blob_upkeep, blob_upkeep_close);
 }
@@ -88,6 +105,7 @@ void http_server_free(struct http_server *server)
     for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_clear(&server->threads[i]);
     blob_store_free(server->blobs);
+    object_store_free(server->objects);
     g_free(server->threads);
     agent_facts_free(server->agent_facts);
     overloads_free(server->overloads);

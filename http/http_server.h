@@ -17,7 +17,7 @@ struct http_options {
     const char *listen; /* host:port; port 0: any free one */
     unsigned threads;   /* 0: one */
     uint64_t server_id;
-    const char *data_dir;                   /* for blobs; used only by http_server_open */
+    const char *data_dir; /* for blobs and objects; used only by http_server_open */
     uint64_t blob_bytes_max, blob_grace_ms; /* see blob_store.h and blob_upkeep.h */
     const char *advertise; /* where others reach this server, host:port; NULL: as `listen` */
     const char *version;

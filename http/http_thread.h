@@ -98,6 +98,7 @@ struct http_server {
     struct foreign_agents *foreign_agents;
     struct blob_store *blobs;
     struct blob_upkeep *blob_upkeep;
+    struct object_store *objects;
     unsigned port, thread_count;
     struct http_thread *threads;
     struct audit *audit;

@@ -18,7 +18,6 @@
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
-#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
@@ -292,13 +291,13 @@ static bool probe_blobs(struct request *request, const struct state *state, stru
                         bool is_self)
 {
     const Brood__ServerRecord *server = state_find_server(state, wait->expected.server);
-    if (server == NULL || state_next_blob(state, NULL) == NULL) return true;
+    if (server == NULL || !blob_probe_is_needed(state)) return true;
     GHashTable *missing = wait->probe.missing;
-    if (missing != NULL && !wait->probe.lacks_more &&
+    if (missing != NULL && !wait->probe.lacks_more && !wait->probe.lacks_objects &&
         (is_self ? g_hash_table_size(missing) == 0
                  : g_hash_table_find(missing, is_in_store, request->thread->server->blobs) == NULL))
         return true;
-    blob_probe_send(&wait->probe, request, server);
+    blob_probe_send(&wait->probe, request, state, server);
     return false;
 }
 

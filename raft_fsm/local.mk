@@ -133,6 +133,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/runs.c raft_fsm/store/runs.h \
 	raft_fsm/store/schedules.c raft_fsm/store/schedules.h \
 	raft_fsm/store/key_rotation.c raft_fsm/store/key_rotation.h \
+	raft_fsm/store/object_settings.c raft_fsm/store/object_settings.h \
 	raft_fsm/store/sealed_secrets.c raft_fsm/store/sealed_secrets.h \
 	raft_fsm/store/secret_store.c raft_fsm/store/secret_store.h \
 	raft_fsm/store/selection.c raft_fsm/store/selection.h \

@@ -3,6 +3,7 @@
 #include "cli/command.h"
 #include "cli/options/settings_options.h"
 #include "cli/output/show.h"
+#include "cli/secret_input.h"
 #include "lib/base/message.h"
 #include "lib/model/human.h"
 #include "lib/model/json/json.h"
@@ -97,6 +98,10 @@ static int change(struct api *api, const Brood__ClusterPatch *patch,
 
 /* ------------------------------------------------------------------ cluster set */
 
+static struct {
+    char *url, *region, *access_key_id, *secret_file;
+} store;
+
 static const struct cli_option set_options[] = {
     {"name", 0, OPTION_TEXT(&options.name, "NAME"), "Name of the cluster"},
     {"lease", 0, OPTION_DURATION(&options.lease_ms), "Node lease duration, from 2s to 5m"},
@@ -108,8 +113,44 @@ static const struct cli_option set_options[] = {
      "How long a lost or stopped node without children or data is kept"},
     {"certificate-lifetime", 0, OPTION_DURATION(&options.certificate_ms),
      "Lifetime of the nodes' certificates, up to 365d"},
+    {"files-store", 0, OPTION_TEXT(&store.url, "URL"),
+     "Where saved files are stored: https://HOST/BUCKET[/PREFIX], or 'servers' for their disks"},
+    {"files-region", 0, OPTION_TEXT(&store.region, "REGION"),
+     "Region of that bucket (default: us-east-1)"},
+    {"files-access-key-id", 0, OPTION_TEXT(&store.access_key_id, "ID"),
+     "Access key for that bucket (default: $AWS_ACCESS_KEY_ID)"},
+    {"files-secret-file", 0, OPTION_TEXT(&store.secret_file, "FILE"),
+     "File with that key's secret, or - for standard input (default: $AWS_SECRET_ACCESS_KEY)"},
     {0},
 };
+
+/* Sets patch->files_store, for message_free, if the options select a store. */
+static int read_store_options(Brood__ClusterPatch *patch)
+{
+    bool is_bucket = store.url != NULL && strcmp(store.url, "servers") != 0;
+    if (!is_bucket &&
+        (store.region != NULL || store.access_key_id != NULL || store.secret_file != NULL))
+        return command_fail(EXIT_USAGE, "the options for a bucket require --files-store URL");
+    if (store.url == NULL) return EXIT_DONE;
+    Brood__FilesStore *wanted = patch->files_store = message_new(&brood__files_store__descriptor);
+    wanted->url = g_strdup(is_bucket ? store.url : "");
+    if (!is_bucket) return EXIT_DONE;
+    if (store.region != NULL) wanted->region = g_strdup(store.region);
+    wanted->access_key_id =
+        g_strdup(store.access_key_id != NULL ? store.access_key_id : g_getenv("AWS_ACCESS_KEY_ID"));
+    if (wanted->access_key_id == NULL)
+        return command_fail(EXIT_USAGE,
+                            "a bucket requires --files-access-key-id or $AWS_ACCESS_KEY_ID");
+    g_autoptr(GError) error = NULL;
+    if (store.secret_file != NULL)
+        wanted->secret_access_key = secret_read_file(store.secret_file, &error);
+    else wanted->secret_access_key = secret_read_variable("AWS_SECRET_ACCESS_KEY", &error);
+    if (wanted->secret_access_key != NULL) return EXIT_DONE;
+    return command_fail(
+        EXIT_USAGE,
+        "a bucket requires a secret in --files-secret-file or $AWS_SECRET_ACCESS_KEY: %s",
+        error->message);
+}
 
 static void print_settings(const Brood__Cluster *cluster)
 {
@@ -147,7 +188,11 @@ static int run_cluster_set(const struct invocation *call)
     if (options.retention_ms >= 0) MESSAGE_SET(&patch, retention_ms, options.retention_ms);
     if (options.node_retention_ms >= 0)
         MESSAGE_SET(&patch, node_retention_ms, options.node_retention_ms);
-    if (brood__cluster_patch__get_packed_size(&patch) == 0 && !given->sets_api_names)
+    int exit_code = read_store_options(&patch);
+    message_autofree Brood__FilesStore *selected = patch.files_store;
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (selected == NULL && brood__cluster_patch__get_packed_size(&patch) == 0 &&
+        !given->sets_api_names)
         return command_fail(EXIT_USAGE, "at least one setting is required, such as --lease");
     return change(call->api, &patch, print_settings);
 }
@@ -161,6 +206,7 @@ const struct command cluster_set_command = {
                    "exits with code 7.\n\n"
                    "  brood cluster set --lease 20s\n"
                    "  brood cluster set --snapshot-dir /mnt/backup/brood\n"
+                   "  brood cluster set --files-store https://s3.example.com/brood\n"
                    "  brood cluster set --api-names brood.example.org",
     .options = {set_options, settings_options, wait_options},
     .run = run_cluster_set,

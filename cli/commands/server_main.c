@@ -64,6 +64,7 @@ static struct server_options options_of(const struct config *config)
                                    .disk_reserve = config->disk_reserve,
                                    .cluster_name = config->cluster_name,
                                    .initial_settings = config->initial_settings,
+                                   .secret_keys = config->secret_keys,
                                    .lease_ms = config->lease_ms,
                                    .lease_given = config->lease_given,
                                    .backups = {.data_dir = config->data_dir,

@@ -565,6 +565,10 @@ void show_server_settings(const Brood__Cluster *cluster)
     else
         printf("the leader saves a backup in %s every %s, and keeps %" G_GINT64_FORMAT "\n",
                cluster->snapshot_dir, interval, cluster->snapshot_keep);
+    const Brood__FilesStore *store = cluster->files_store;
+    if (store != NULL)
+        printf("saved files are %s %s\n", store->migrating ? "being moved to" : "stored in",
+               store->url[0] != '\0' ? store->url : "the servers' data directories");
     EACH_REPEATED (const char, name, cluster, api_names)
         printf("API name: %s\n", name);
 }

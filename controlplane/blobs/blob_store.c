@@ -19,8 +19,9 @@
 
 #define ORPHAN_MS (2 * LIMIT_FETCH_MS) /* longer than any push can take */
 #define SCRUB_MS (UINT64_C(24) * 3600 * 1000)
-#define SCRUB_AGAIN_MS 60000 /* after a check that failed */
-#define CALLER_TRANSFERS (LIMIT_BLOB_TRANSFERS / 4)
+#define SCRUB_AGAIN_MS 60000                        /* after a check that failed */
+#define OBJECT_TRANSFERS (4 * LIMIT_BLOB_TRANSFERS) /* most are small, and someone waits for them  \
+                                                     */
 /* The log counts as busy at this many commands per window. A rollout alone produces fewer. */
 #define BUSY_COMMANDS 10
 #define BUSY_WINDOW_MS 250
@@ -126,18 +127,19 @@ bool blob_store_begin_transfer(struct blob_store *store, enum blob_transfer kind
                                const char *caller, struct fault *fault)
 {
     GQueue *transfers = &store->transfers[kind];
-    unsigned own = 0;
+    bool of_objects = kind >= OBJECT_RECEIVE, is_copy = kind == BLOB_COPY || kind == OBJECT_COPY;
+    unsigned limit = of_objects ? OBJECT_TRANSFERS : LIMIT_BLOB_TRANSFERS, own = 0;
     g_mutex_lock(&store->mutex);
     for (const GList *at = transfers->head; at != NULL; at = at->next)
         own += strcmp(at->data, caller) == 0;
-    bool full = transfers->length >= LIMIT_BLOB_TRANSFERS;
-    bool admitted = !full && (kind == BLOB_COPY || own < CALLER_TRANSFERS);
+    bool full = transfers->length >= limit;
+    bool admitted = !full && (is_copy || own < limit / 4);
     if (admitted) g_queue_push_tail(transfers, (char *)caller);
     g_mutex_unlock(&store->mutex);
     if (admitted) return true;
     return fault_set(
-        fault, FAULT_THROTTLED, "", "too many blob transfers: %d%s are already in progress",
-        full ? LIMIT_BLOB_TRANSFERS : CALLER_TRANSFERS, full ? "" : " from this client");
+        fault, FAULT_THROTTLED, "", "too many %s transfers: %u%s are already in progress",
+        of_objects ? "object" : "blob", full ? limit : limit / 4, full ? "" : " from this client");
 }
 
 void blob_store_end_transfer(struct blob_store *store, enum blob_transfer kind, const char *caller)

@@ -25,8 +25,17 @@ void blob_store_free(struct blob_store *store);
 /* Calls `task(data)` in a thread that may block. */
 void blob_store_run(struct blob_store *store, void (*task)(void *data), void *data);
 
-/* Each kind has LIMIT_BLOB_TRANSFERS of its own, because a copy here needs a send elsewhere. */
-enum blob_transfer { BLOB_RECEIVE, BLOB_SEND, BLOB_COPY, BLOB_TRANSFERS };
+/* Each kind has a limit of its own, because a copy here needs a send elsewhere. The transfers of
+ * objects (controlplane/objects/) use the same threads. */
+enum blob_transfer {
+    BLOB_RECEIVE,
+    BLOB_SEND,
+    BLOB_COPY,
+    OBJECT_RECEIVE,
+    OBJECT_SEND,
+    OBJECT_COPY,
+    BLOB_TRANSFERS
+};
 /* Returns false with FAULT_THROTTLED. On success, call blob_store_end_transfer later; `caller` is
  * borrowed until then. One caller may use at most a quarter of the receives and of the sends,
  * because it controls their speed. */

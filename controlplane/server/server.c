@@ -129,6 +129,7 @@ struct server *server_open(const struct server_options *options, GError **error)
                                                .http = options->http,
                                                .cluster_name = options->cluster_name,
                                                .initial_settings = options->initial_settings,
+                                               .secret_keys = options->secret_keys,
                                                .lease_ms = options->lease_ms,
                                                .lease_given = options->lease_given,
                                                .watch = server->watch,

@@ -24,6 +24,7 @@ struct server_options {
     int64_t disk_reserve;     /* bytes that are kept free; see disk_reserve_bytes */
     const char *cluster_name; /* for a cluster that has none; borrowed; may be NULL */
     const Brood__ServerSettings *initial_settings; /* likewise */
+    const struct secret_keys *secret_keys;         /* likewise */
     int64_t lease_ms;                              /* of a new cluster */
     bool lease_given; /* by the operator: report it if the cluster has another */
     struct backup_options backups;

@@ -5,6 +5,7 @@
 #include "http/api/blobs/server_removal.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
+#include "http/api/objects/files_store.h"
 #include "http/api/peer_limits.h"
 #include "http/api/problems.h"
 #include "http/http_thread.h"
@@ -106,6 +107,7 @@ void cluster_get(struct request *request)
     MESSAGE_SET(cluster, known_format, state_known_format(state));
     MESSAGE_SET(cluster, flush_ms, thread->status.flush_ms);
     describe_server_settings(cluster, &settings);
+    cluster->files_store = files_store_describe(state);
     describe_servers(cluster, thread, state);
     cluster_leases_describe(cluster, thread, state);
     authority_describe(cluster, thread, state);
@@ -159,7 +161,9 @@ void cluster_patch(struct request *request)
     message_borrow_fields(&settings.base, &patch->base);
     MESSAGE_SET(&settings, sets_api_names, cJSON_HasObjectItem(fields, "api_names"));
     put.settings = &settings;
-    request_write(request, COMMAND(PUT_CLUSTER, .put_cluster = &put), patch_done);
+    if (patch->files_store != NULL)
+        files_store_select(request, patch->files_store, &put, patch_done);
+    else request_write(request, COMMAND(PUT_CLUSTER, .put_cluster = &put), patch_done);
 }
 
 void cluster_self(struct request *request)

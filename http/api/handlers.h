@@ -65,6 +65,10 @@ route_handler blobs_list, blobs_get, blobs_put, blobs_delete, blobs_content, blo
 bool blobs_receive(struct request *request, struct fault *fault);
 /* Responds with the record of the blob in the path. */
 void blobs_respond(struct request *request, unsigned status);
+/* http/api/objects/ */
+route_handler objects_check, objects_get, objects_put, agents_object, agents_save;
+bool objects_receive(struct request *request, struct fault *fault);
+bool agents_receive_save(struct request *request, struct fault *fault);
 /* problems.c */
 route_handler problems_list;
 route_handler problems_status;

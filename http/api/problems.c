@@ -5,6 +5,7 @@
 #include "controlplane/decide/convergence.h"
 #include "controlplane/decide/key_steps.h"
 #include "controlplane/decide/problems.h"
+#include "controlplane/objects/object_store.h"
 #include "http/api/authority.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
@@ -69,6 +70,7 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
         .later_agent = later,
         .unverified_foreign_agent = unverified};
     server_problems_find(list, &facts);
+    object_store_find_problems(thread->server->objects, list);
 }
 
 static void add_servers(struct problem_list *list, struct http_thread *thread,

@@ -12,6 +12,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/services.h"
 
@@ -32,9 +33,19 @@ static void key_use_free(void *data)
     g_free(use);
 }
 
-/* `uses` maps the id of a key, or "" for plain secrets, to its key_use. */
-static void count_secret(const char *name, const Brood__SecretEntry *secret, void *uses)
+struct tally {
+    GTree *uses; /* the id of a key, or "" for plain secrets → its key_use */
+    bool has_key;
+};
+
+static void count_secret(const char *name, const Brood__SecretEntry *secret, void *data)
 {
+    const struct tally *tally = data;
+    GTree *uses = tally->uses;
+    /* Every cluster has an object key, which alone is no reason to demand a secrets key. */
+    if (!tally->has_key && secret_is_plain(secret->value) &&
+        g_str_equal(secret->key, OBJECT_KEY_NAME))
+        return;
     const char *key = secret->value->sealed_with != NULL ? secret->value->sealed_with : "";
     struct key_use *use = g_tree_lookup(uses, key);
     if (use == NULL) {
@@ -63,7 +74,8 @@ static void reseal_done(struct request *request, struct apply_result *result)
 {
     (void)result;
     g_autoptr(GTree) uses = g_tree_new_full(compare_keys, NULL, g_free, key_use_free);
-    state_each_secret(request_read_lock(request), count_secret, uses);
+    struct tally tally = {uses, request->thread->server->options.secret_keys != NULL};
+    state_each_secret(request_read_lock(request), count_secret, &tally);
     request_read_unlock(request);
 
     g_auto(GStrv) keys = secret_keys_ids(request->thread->server->options.secret_keys);

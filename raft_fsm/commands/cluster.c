@@ -9,6 +9,7 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/machines.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 /* The server with this address, ignoring the one that is being replaced. */
@@ -295,6 +296,7 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
                        struct apply_result *result)
 {
     if (!lease_settings_check(state, command, &result->fault)) return false;
+    if (!state_check_object_settings(state, command->object_store, &result->fault)) return false;
     if (!check_server_settings(command->settings, &result->fault)) return false;
     if (!check_server_settings(command->initial_settings, &result->fault)) return false;
     EACH_REPEATED (const Brood__ServerRecord, server, command, servers) {
@@ -336,6 +338,7 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
     }
     lease_settings_apply(state, command);
     apply_server_settings(state, command);
+    state_put_object_settings(state, command->object_store);
     era_apply_requests(state, command);
     if (command->cluster_name != NULL &&
         g_strcmp0(command->cluster_name, state->cluster_name) != 0) {

@@ -16,6 +16,7 @@
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/machines.h"
+#include "raft_fsm/store/object_settings.h"
 #include <string.h>
 
 static void record_era(struct state *state, const char *type, const char *reason)
@@ -96,6 +97,7 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
     rollouts_pause_all(state);
     schedules_begin_era(state);
     dynamic_users_begin_era(state);
+    object_settings_begin_era(state);
     adoption_begin_era(state);
     result->changed = true;
 }

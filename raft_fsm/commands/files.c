@@ -11,6 +11,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/object_settings.h"
 #include <inttypes.h>
 
 /* The newest spec for the owner's files, for message_free. NULL if their workload is removed. */
@@ -107,6 +108,8 @@ void apply_commit_save(struct state *state, const Brood__CommitSave *command,
 {
     result->save = files_check_save(state, command);
     if (result->save != NULL) return;
+    uint64_t new_id = command->has_difference_id ? command->difference_id : command->base_id;
+    if (!state_check_new_object(state, new_id, &result->fault)) return;
     struct files_owner owner;
     state_find_files(state, command->name, command->files_id, &owner);
     Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
@@ -219,6 +222,9 @@ bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *c
     if (!check_condition(command->condition, newest, fault)) return false;
     if (!check_source(command, child, spec, fault)) return false;
     if (!check_files_id(state, command, child, fault)) return false;
+    if (command->origin != ORIGIN(RESTORE) &&
+        !state_check_new_object(state, command->base_id, fault))
+        return false;
     if (child != NULL && !check_existing(state, command, child, fault)) return false;
     result->created = child == NULL;
     result->changed = true;

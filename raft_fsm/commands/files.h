@@ -1,8 +1,8 @@
 /* files.h — what a server tells an agent about saves and copies, without changing the state. See
  * store/child_files.h for the terms. Pure; the state's lock guards it.
  *
- * CommitSave is never refused with a fault because it is outdated. Its outcome is the `save` of its
- * apply_result. */
+ * CommitSave is never refused with a fault because its copy is outdated. That outcome is the
+ * `save` of its apply_result. */
 #ifndef BROOD_RAFT_FSM_COMMANDS_FILES_H
 #define BROOD_RAFT_FSM_COMMANDS_FILES_H
 

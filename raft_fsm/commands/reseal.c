@@ -7,6 +7,7 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/secret_store.h"
 
@@ -65,6 +66,10 @@ static void reseal_all(struct state *state, const Brood__ResealSecrets *command)
 
     if (state->authority != NULL && replace_value(&reseal, state->authority->key))
         state->authority->version++;
+    Brood__SecretEntry *of_store[OBJECT_SECRETS_MAX];
+    size_t count = object_settings_secrets(state->object_store, of_store);
+    for (size_t i = 0; i < count; i++)
+        if (replace_value(&reseal, of_store[i])) state->object_store->version++;
     g_autoptr(GPtrArray) records = g_ptr_array_new();
     EACH_TREE_VALUE (Brood__SecretRecord, record, state->secrets)
         if (g_strcmp0(record->value->sealed_with, command->key) != 0)

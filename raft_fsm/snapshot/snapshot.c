@@ -7,6 +7,7 @@
 #include "raft_fsm/snapshot/key_snapshot.h"
 #include "raft_fsm/snapshot/rollout_snapshot.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
@@ -186,6 +187,8 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     MESSAGE_SET(header, node_retention_ms, state->node_retention_ms);
     if (brood__server_settings__get_packed_size(state->server_settings) > 0)
         header->server_settings = message_copy(&state->server_settings->base);
+    if (state->object_store != NULL)
+        header->object_store = message_copy(&state->object_store->base);
     if (state->backup_at != 0) MESSAGE_SET(header, backup_at, state->backup_at);
     if (state->backup_steady_ms != 0)
         MESSAGE_SET(header, backup_steady_ms, state->backup_steady_ms);
@@ -273,6 +276,11 @@ struct snapshot *snapshot_take(const struct state *state)
 
 bool snapshot_has_plain_secrets(const struct snapshot *snapshot)
 {
+    /* The first, which is the object key, opens only what a backup contains anyway. */
+    Brood__SecretEntry *of_store[OBJECT_SECRETS_MAX];
+    size_t count = object_settings_secrets(snapshot->header->object_store, of_store);
+    for (size_t i = 1; i < count; i++)
+        if (secret_is_plain(of_store[i]->value)) return true;
     EACH_ELEMENT (const struct entry, entry, snapshot->entries) {
         if (entry->kind != KIND(SECRET)) continue;
         const Brood__SecretRecord *record = entry->record;

@@ -14,6 +14,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/machines.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
@@ -54,6 +55,15 @@ static bool restore_server_settings(struct state *state, const Brood__SnapshotHe
     return true;
 }
 
+static bool restore_object_settings(struct state *state, const Brood__ObjectStoreSettings *settings)
+{
+    if (settings == NULL) return true;
+    if (!object_settings_check(settings, NULL)) return false;
+    message_free(state->object_store);
+    state->object_store = message_copy(&settings->base);
+    return true;
+}
+
 static const char too_new[] = "the snapshot was written by a newer version of brood, in a format "
                               "that this version cannot read: install the newer version";
 
@@ -80,6 +90,8 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->node_retention_ms = header->node_retention_ms;
     if (!restore_server_settings(state, header))
         return "its backup policy or API names are invalid";
+    if (!restore_object_settings(state, header->object_store))
+        return "the settings of its store for saved files are invalid";
     state->maintenance_ms = header->maintenance_ms;
     state->maintenance_until = header->maintenance_until;
     if (header->lease_parameters == NULL) return "its header has no lease parameters";

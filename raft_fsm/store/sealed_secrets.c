@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -36,6 +37,10 @@ void state_record_secrets_key(struct state *state, const char *key)
 void state_each_secret(const struct state *state, secret_visitor visit, void *data)
 {
     if (state->authority != NULL) visit("the cluster's CA", state->authority->key, data);
+    Brood__SecretEntry *of_store[OBJECT_SECRETS_MAX];
+    size_t count = object_settings_secrets(state->object_store, of_store);
+    for (size_t i = 0; i < count; i++)
+        visit("saved files", of_store[i], data);
     EACH_TREE_VALUE (const Brood__SecretRecord, record, state->secrets) {
         Brood__SecretEntry entry = BROOD__SECRET_ENTRY__INIT;
         entry.key = record->name;

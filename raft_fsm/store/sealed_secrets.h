@@ -17,8 +17,8 @@ const Brood__Authority *state_authority(const struct state *state);
  * and never ceases to hold. Authorization relies on it, and assignments tell the nodes. */
 bool state_forbids_root_by_default(const struct state *state);
 
-/* Visits every secret that the state holds: the CA's key, and those of the applications.
- * `name` says whose it is; both arguments are valid only during the call. */
+/* Visits every secret that the state holds: the CA's key, and those of the object store and the
+ * applications. `name` says whose it is; both arguments are valid only during the call. */
 typedef void (*secret_visitor)(const char *name, const Brood__SecretEntry *secret, void *data);
 void state_each_secret(const struct state *state, secret_visitor visit, void *data);
 

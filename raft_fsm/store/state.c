@@ -183,6 +183,7 @@ void state_free(struct state *state)
     g_free(state->route_secrets_key);
     g_free(state->cluster_name);
     message_free(state->server_settings);
+    message_free(state->object_store);
     message_free(state->lease_parameters);
     g_ptr_array_unref(state->servers);
     g_array_unref(state->removed_servers);

@@ -175,6 +175,7 @@ struct state {
     uint64_t maintenance_until;
     int64_t retention_ms, node_retention_ms;
     Brood__ServerSettings *server_settings;
+    Brood__ObjectStoreSettings *object_store; /* see state_object_settings */
     uint64_t backup_at, backup_steady_ms;
     Brood__LeaseParameters *lease_parameters;
     Brood__RebalancePolicy rebalance;

@@ -85,6 +85,12 @@ tests_fuzz_fuzz_batch_SOURCES = tests/fuzz/fuzz_batch.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_batch_LDADD = http/libhttp.a $(BASE_LIBS)
 tests_fuzz_fuzz_batch_DEPENDENCIES = http/libhttp.a lib/base/libbase.a
 
+check_PROGRAMS += tests/fuzz/fuzz_object
+tests_fuzz_fuzz_object_SOURCES = tests/fuzz/fuzz_object.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_object_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=10000
+tests_fuzz_fuzz_object_LDADD = $(OBJECTS_LIBS)
+tests_fuzz_fuzz_object_DEPENDENCIES = controlplane/objects/libobjects.a lib/model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_link
 tests_fuzz_fuzz_link_SOURCES = tests/fuzz/fuzz_link.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_link_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000

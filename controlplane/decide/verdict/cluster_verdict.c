@@ -21,7 +21,8 @@ void evaluate_server_joined(struct evaluation *evaluation)
     else if (!evaluation->expected->server_votes)
         find(evaluation, OUTCOME(PENDING), "is not a voter yet");
     else if (!evaluation->expected->server_has_blobs)
-        find(evaluation, OUTCOME(PENDING), "has not confirmed that it has copied all blobs");
+        find(evaluation, OUTCOME(PENDING),
+             "has not confirmed that it has copied all blobs and saved files");
 }
 
 void evaluate_server_removed(struct evaluation *evaluation)

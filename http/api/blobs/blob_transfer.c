@@ -24,14 +24,14 @@ void *transfer_begin(struct request *request, enum blob_transfer kind, const cha
     struct blob_store *store = request->thread->server->blobs;
     bool named = request->caller.record != NULL || request->certificate.role != TLS_NOBODY;
     g_autofree char *caller = g_strdup(named ? request->caller.name : request->caller.from);
-    if (!sha256_check(sum, "/sha256", fault)) return NULL;
+    if (sum != NULL && !sha256_check(sum, "/sha256", fault)) return NULL;
     if (!blob_store_begin_transfer(store, kind, caller, fault)) return NULL;
     struct transfer *transfer = g_malloc0(size);
     transfer->store = store;
     transfer->kind = kind;
     transfer->caller = g_steal_pointer(&caller);
     transfer->references = 1;
-    g_strlcpy(transfer->sum, sum, sizeof transfer->sum);
+    if (sum != NULL) g_strlcpy(transfer->sum, sum, sizeof transfer->sum);
     request_set_data(request, transfer, transfer_unref);
     request->waited = true;
     return transfer;

@@ -23,8 +23,8 @@ struct transfer {
     struct operation *operation;
 };
 
-/* A zeroed struct of `size` bytes, which becomes request->data. NULL with a fault if the sum is
- * invalid, or too many transfers are in progress. */
+/* A zeroed struct of `size` bytes, which becomes request->data. `sum` is NULL unless it is about a
+ * blob. NULL with a fault if the sum is invalid, or too many transfers are in progress. */
 void *transfer_begin(struct request *request, enum blob_transfer kind, const char *sum, size_t size,
                      struct fault *fault);
 /* Calls `step(request->data)` in another thread, and then `finished` in this one, unless the

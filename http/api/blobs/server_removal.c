@@ -4,7 +4,6 @@
 #include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/blobs.h"
 
 struct holder {
     uint64_t id;
@@ -35,6 +34,7 @@ static gboolean is_not_among(void *sum, void *value, void *sums)
 static bool has_all_of(const struct holder *holder, const struct holder *other)
 {
     return holder->probe.missing != NULL && !holder->probe.lacks_more &&
+           !holder->probe.lacks_objects &&
            g_hash_table_find(holder->probe.missing, is_not_among, other->probe.missing) == NULL;
 }
 
@@ -67,8 +67,8 @@ static void decide(struct request *request)
     }
     fault_set(&fault, FAULT_CONFLICT, "",
               "cannot remove server %" G_GUINT64_FORMAT
-              ", because too few of the other servers have its blobs: server %" G_GUINT64_FORMAT
-              " %s",
+              ", because too few of the other servers have its blobs and saved files: server "
+              "%" G_GUINT64_FORMAT " %s",
               removal->leaving->id, behind->id,
               is_copying ? "has not copied them yet" : "does not respond");
     fault.retryable = is_silent || is_copying;
@@ -81,14 +81,14 @@ static void on_response(struct request *request)
     if (++removal->responses == removal->count) decide(request);
 }
 
-static const struct holder *request_missing(struct request *request,
+static const struct holder *request_missing(struct request *request, const struct state *state,
                                             const Brood__ServerRecord *server)
 {
     struct removal *removal = request->data;
     g_assert(removal->count < G_N_ELEMENTS(removal->holders));
     struct holder *holder = &removal->holders[removal->count++];
     *holder = (struct holder){.id = server->id, .probe.done = on_response};
-    blob_probe_send(&holder->probe, request, server);
+    blob_probe_send(&holder->probe, request, state, server);
     return holder;
 }
 
@@ -101,7 +101,7 @@ void blobs_check_server_removal(struct request *request, uint64_t id,
                                 void (*proceed)(struct request *request))
 {
     const struct state *state = request_read_lock(request);
-    if (state_next_blob(state, NULL) == NULL || !is_member(state_find_server(state, id))) {
+    if (!blob_probe_is_needed(state) || !is_member(state_find_server(state, id))) {
         request_read_unlock(request);
         proceed(request);
         return;
@@ -111,9 +111,9 @@ void blobs_check_server_removal(struct request *request, uint64_t id,
     request_set_data(request, removal, g_free);
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        if (server->id == id) removal->leaving = request_missing(request, server);
+        if (server->id == id) removal->leaving = request_missing(request, state, server);
         else if (is_member(server))
-            request_missing(request, server); /* sent after the lock is released */
+            request_missing(request, state, server); /* sent after the lock is released */
     }
     request_read_unlock(request);
     request->wait.cancel = clear_probes;

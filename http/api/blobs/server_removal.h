@@ -1,13 +1,13 @@
-/* server_removal.h — a server must not leave the cluster with blobs that the others have yet to
- * copy. */
+/* server_removal.h — a server must not leave the cluster with blobs or objects that the others have
+ * yet to copy. */
 #ifndef BROOD_HTTP_API_BLOBS_SERVER_REMOVAL_H
 #define BROOD_HTTP_API_BLOBS_SERVER_REMOVAL_H
 
 #include "http/request.h"
 
-/* On the leader. Calls `proceed` if a majority of the other servers have every blob that server
- * `id` has, or if that one responds to neither HTTP nor Raft. Otherwise responds with 409,
- * retryable. Uses request->data. */
+/* On the leader. Calls `proceed` if a majority of the other servers have all objects, and every
+ * blob that server `id` has, or if that one responds to neither HTTP nor Raft. Otherwise responds
+ * with 409, retryable. Uses request->data. */
 void blobs_check_server_removal(struct request *request, uint64_t id,
                                 void (*proceed)(struct request *request));
 

@@ -77,6 +77,8 @@ def populate(cluster, replicas):
         "servers": "3",
         "tokens": new_token(cluster, "spare", "read all")["id"],
         "blobs": "0" * 64,
+        "objects": "web.0000000001.0000000000100000",
+        "files": "web",
         "": "app.js",
     }
 

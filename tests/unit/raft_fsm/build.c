@@ -6,6 +6,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
@@ -347,6 +348,35 @@ Brood__Command *rebalance_command(const struct state *state, bool done)
     command->rebalance->has_done = command->rebalance->has_request_index = true;
     command->rebalance->done = done;
     command->rebalance->request_index = state_rebalance_index(state);
+    return command;
+}
+
+static Brood__SecretEntry *plain_secret_new(const char *name)
+{
+    Brood__SecretEntry *entry = message_new(&brood__secret_entry__descriptor);
+    entry->key = g_strdup(name);
+    entry->value = message_new(&brood__secret__descriptor);
+    secret_set_value(entry->value, g_strdup("secret"), strlen("secret"));
+    return entry;
+}
+
+Brood__Command *select_store(const struct state *state, const char *url)
+{
+    Brood__Command *command = put_settings("{}");
+    Brood__PutCluster *put = command->put_cluster;
+    const Brood__ObjectStoreSettings *current = state_object_settings(state);
+    if (current == NULL) {
+        put->object_store = message_new(&brood__object_store_settings__descriptor);
+        put->object_store->version = 1;
+        put->object_store->key = plain_secret_new(OBJECT_KEY_NAME);
+        return command;
+    }
+    message_autofree Brood__SecretEntry *secret = plain_secret_new(BUCKET_SECRET_NAME);
+    Brood__Bucket bucket = BROOD__BUCKET__INIT;
+    bucket.url = (char *)url;
+    bucket.region = bucket.access_key_id = (char *)"a";
+    bucket.secret_access_key = secret;
+    put->object_store = object_settings_select(current, url != NULL ? &bucket : NULL, NULL);
     return command;
 }
 

@@ -114,6 +114,10 @@ Brood__Command *put_secrets(const char *name, const char *entries);
 /* Re-seals every secret of the state with this key. */
 Brood__Command *reseal_stored(const struct state *state, const char *key);
 
+/* Selects the bucket, or with NULL the disks, as a leader without a secrets key would. A state that
+ * has no object key gets one, and the disks. If the selection is refused, the command is empty. */
+Brood__Command *select_store(const struct state *state, const char *url);
+
 Brood__Command *put_blob(const char *sum, uint64_t asked_index);
 Brood__Command *forget_data(const char *node, const char *name, bool force);
 Brood__Command *delete_blob(const char *sum);

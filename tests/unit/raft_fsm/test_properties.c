@@ -316,13 +316,15 @@ static void add_live(Brood__Command *command, const struct state *state, const c
     registration->children[0]->epoch = child_overlap_on(child, command->register_node->name);
 }
 
-static Brood__Command *random_server_settings(GRand *random)
+static Brood__Command *random_server_settings(GRand *random, const struct state *state)
 {
     static const char *const changes[] = {
         "{'settings':{'snapshot_dir':'/a'}}", "{'settings':{'snapshot_dir':''}}",
         "{'settings':{'snapshot_dir':'/b','snapshot_keep':0}}",
         "{'settings':{'api_names':['a.example'],'sets_api_names':true}}",
         "{'initial_settings':{'snapshot_dir':'/c','snapshot_keep':2}}"};
+    if (g_rand_int_range(random, 0, 3) == 0)
+        return select_store(state, g_rand_boolean(random) ? "http://s3.example/files" : NULL);
     return put_settings(changes[g_rand_int_range(random, 0, G_N_ELEMENTS(changes))]);
 }
 
@@ -334,7 +336,7 @@ static Brood__Command *random_lease_command(GRand *random, const struct state *s
                                            "retention_ms", "node_retention_ms"};
     static const char *const sets[] = {NULL, "a", "abcde", "ba"};
     if (g_rand_int_range(random, 0, 4) == 0) return sweep_command();
-    if (g_rand_int_range(random, 0, 8) == 0) return random_server_settings(random);
+    if (g_rand_int_range(random, 0, 8) == 0) return random_server_settings(random, state);
     if (g_rand_boolean(random)) {
         const char *setting = settings[g_rand_int_range(random, 0, G_N_ELEMENTS(settings))];
         g_autofree char *text =

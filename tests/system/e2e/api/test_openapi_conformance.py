@@ -11,6 +11,7 @@ from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import ROOT, remark, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import send_request
+from tests.lib.saver import Saver
 from tests.system.e2e import malformed
 from tests.system.e2e.agents.test_stalls import has_sanitizer
 from tests.system.e2e.openapi import JSON, Api, mismatches
@@ -30,6 +31,7 @@ ABSENT = {
     "key": "k",
     "number": "99",
     "child": "nobody",
+    "object": "nobody.0000000001.0000000000100000",
 }
 # Described answers that the first scenario does not provoke, and what each would take. Any other
 # that it misses is a failure.
@@ -65,6 +67,19 @@ def service_manifest(version, **update):
     return {"owner": "git:api", "children": [SLEEP | entry], "update": {"stable_ms": 0, **update}}
 
 
+def furnish_saved_files(api, cluster):
+    """Saves a version in the agent's place. The agent itself does not save an empty directory."""
+    api("putChild", 201, SLEEP | {"files": "saved"}, name="notes", **RUNNING)
+    saver = Saver(cluster, "n1", "notes")
+    base_id = saver.commit(b"an object")["base_id"]
+    api.operations["saveFiles"].usual.update(saver.query)
+    api.operations["getAgentObject"].usual.update(files_id=saver.files_id, object=base_id)
+    api.operations["getObject"].usual.update(object=saver.object_name(base_id))
+    wait_until(
+        "this server has the object", lambda: api("getObject", (200, 404), local=True).status == 200
+    )
+
+
 def furnish(api, cluster):
     """Creates what the examples speak of, and gives them the ids that the server has chosen."""
     wait_until(
@@ -98,6 +113,7 @@ def furnish(api, cluster):
     api("putChildState", 200)
     api("beginRun", 201, NOWHERE | {"restart": "temporary"})
     api("putChild", 201, SLEEP | {"schedule": {"cron": "17 4 29 2 *"}}, name="nightly")
+    furnish_saved_files(api, cluster)
     api("joinGroup", 201)
     api("registerName", 201, {"address": "10.0.0.9", "ttl_ms": 3600000})
     ids = {
@@ -166,7 +182,7 @@ def refusals_that_all_share(api):
         if "index" in operation.query and "409" in operation.responses:
             api(operation.id, 409, index=99999)
         if operation.type:
-            api(operation.id, 413, b"", {"Content-Length": str(5 << 30), "Expect": "100-continue"})
+            api(operation.id, 413, b"", {"Content-Length": str(1 << 40), "Expect": "100-continue"})
     api.come_from("127.0.0.1")
 
 
@@ -213,6 +229,7 @@ def reads(api):
             "getSnapshot",
             "exportManifests",
             "getAuthority",
+            "checkObjects",
         ):
             exercise(api, operation.id, 200)
     exercise(api, "execCommand", 204, key=None)
@@ -240,6 +257,16 @@ def reads(api):
         api(name, 206, headers={"Range": "bytes=3-"})
     api("getDashboardFile", 200, file="style.css")
     exercise(api, "checkFence", 200)
+
+
+def saved_files(api, cluster):
+    api("checkObjects", 204)
+    api("putObject", 204)
+    api("saveFiles", 307)
+    with Api(cluster, cluster.wait_leader()) as leader:
+        leader("saveFiles", 200, **api.operations["saveFiles"].usual)
+    api.seen |= leader.seen
+    api("deleteChild", 200, name="notes", wait="removed")
 
 
 def messages(api):
@@ -587,6 +614,7 @@ def exercise_everything(cluster):
             refusals_that_all_share,
             field_examples_and_defaults,
             reads,
+            lambda api: saved_files(api, cluster),
             messages,
             names_and_groups,
             rollouts,

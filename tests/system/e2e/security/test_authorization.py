@@ -35,7 +35,7 @@ ALLOWED = {
         GET problems, GET status, GET applications""",
     "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
     "metrics read operate admin": "GET /metrics, POST certificates/metrics",
-    "backup admin": "GET cluster/snapshot, GET blobs/{sha256}/content",
+    "backup admin": "GET cluster/snapshot, GET blobs/{sha256}/content, GET objects/{object}",
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
@@ -86,12 +86,13 @@ ALLOWED = {
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
         "POST agents/{name}/reports, POST agents/{name}/call, GET agents/{name}/blobs/{sha256}, "
-        "POST agents/{name}/sweep, POST agents/{name}/certificate"
+        "POST agents/{name}/sweep, POST agents/{name}/certificate, "
+        "GET agents/{name}/files/{child}, POST agents/{name}/files/{child}"
     ),
     "": (
         "PUT cluster/servers/{name}/report, POST tokens/bootstrap, POST tokens/recover, "
         "POST join, PUT cluster/key, PUT blobs/{sha256}/copy, POST cluster/forwarded, "
-        "PUT cluster/era"
+        "PUT cluster/era, GET objects, PUT objects/{object}"
     ),
 }
 
@@ -212,6 +213,8 @@ def test_every_route_requires_its_documented_right(cluster):
         "tokens": new_token(cluster, "spare", "read all")["id"],
         "rollouts": rollout,
         "blobs": "0" * 64,
+        "objects": "web.0000000001.0000000000100000",
+        "files": "web",
         "": "app.js",
     }
     allowed = {
@@ -235,9 +238,9 @@ def test_every_route_requires_its_documented_right(cluster):
         if "x-try-query" in operation and "?" not in path:
             path += "?" + operation["x-try-query"]
         tried = caller in allowed[key] and "parameters/dry_run" in json.dumps(operation)
-        answer = send_request(
-            connection, route["method"], path + "?dry_run" * tried, body, callers[caller]
-        )
+        if tried:
+            path += "&dry_run" if "?" in path else "?dry_run"
+        answer = send_request(connection, route["method"], path, body, callers[caller])
         if caller in allowed[key]:
             assert answer.status not in (400, 401, 403, 500), f"{key} refuses {caller}: {answer}"
         else:

@@ -115,10 +115,12 @@ def test_the_secrets_key_is_replaced_and_no_child_restarts(cluster, by_hand):
         assert done.returncode == 0, done.stderr
     report = reseal(cluster, 0, "--dry-run")
     new = report["key"]
-    assert report["uses"] == [{"key": new, "secrets": 2, "names": ["db", "web"], "name_count": 2}]
+    assert report["uses"] == [
+        {"key": new, "secrets": 3, "names": ["db", "saved files", "web"], "name_count": 3}
+    ]
     done = cluster.run("secret", "reseal", "--dry-run")
     assert done.returncode == 0 and new in done.stdout and old not in done.stdout, f"{done}"
-    assert re.search(rf"{new} +2 +db, web", done.stdout), f"the table: {done.stdout}"
+    assert re.search(rf"{new} +3 +db, saved files, web", done.stdout), f"the table: {done.stdout}"
     assert stored_secrets(cluster, "db")["A"]["sealed_with"] == new, "its key"
     wait_key_alarms(cluster.server(1), [])
     assert cluster.apply(manifest)["changed"] is False, "the same manifest changes something"
@@ -137,7 +139,6 @@ def test_a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(clus
     cluster.restart_with([odd])
     status = cluster.run("status")  # at once, because a server that is ready has reported its keys
     assert status.returncode == 1 and "no secrets key" in status.stdout, f"{status}"
-    wait_key_alarms(cluster.server(odd), [("secrets_keys_differ", odd)])
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "sealed-value"}})
     cluster.apply([SLEEP | NOWHERE | {"name": "api", "count": 1}])
     wait_key_alarms(cluster.server(odd), [("secrets_key_missing", odd)])

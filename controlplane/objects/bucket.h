@@ -1,0 +1,38 @@
+/* bucket.h — a cluster's objects in an S3-compatible bucket, as PREFIX/CLUSTER_ID/NAME. It uses
+ * path-style URLs, and only PUT, GET, DELETE and ListObjectsV2. Any thread; requests block. An
+ * error names the bucket's URL, and never its secret. */
+#ifndef BROOD_OBJECTS_BUCKET_H
+#define BROOD_OBJECTS_BUCKET_H
+
+#include "controlplane/objects/object_http.h"
+#include "lib/model/auth/secret_sealing.h"
+#include "lib/model/schema/storage.pb-c.h"
+
+#define BUCKET_OBJECT_BYTES_MAX (UINT64_C(5) << 30) /* S3's limit for one PUT */
+
+struct bucket;
+/* `settings` must have passed bucket_settings_check. Borrows `http`, and sends no request. NULL
+ * with an error if `keys` (may be NULL) cannot open the secret. */
+struct bucket *bucket_new(struct object_http *http, const Brood__Bucket *settings,
+                          const struct secret_keys *keys, const char *cluster_id, GError **error);
+/* Accepts NULL. */
+void bucket_free(struct bucket *bucket);
+
+bool bucket_put(const struct bucket *bucket, const struct object_name *name,
+                const struct object_file *file, GError **error);
+/* Appends the object to `into`; at least its first `first_bytes`, unless that is 0.
+ * ERROR_NOT_FOUND only if the bucket exists and lacks the object. */
+bool bucket_get(const struct bucket *bucket, const struct object_name *name, uint64_t first_bytes,
+                struct object_file *into, GError **error);
+/* Also succeeds if the object does not exist. */
+bool bucket_delete(const struct bucket *bucket, const struct object_name *name, GError **error);
+/* As object_disk_list. Keys that are not names of objects are left out. */
+bool bucket_list(const struct bucket *bucket, char **cursor, GArray *names, GError **error);
+
+/* Writes, reads, lists and deletes a small object. */
+bool bucket_test(const struct bucket *bucket, GError **error);
+/* Sets whether `other` shows what is written to `bucket`, as when a server has two addresses. */
+bool bucket_compare(const struct bucket *bucket, const struct bucket *other, bool *is_same,
+                    GError **error);
+
+#endif

@@ -1,0 +1,21 @@
+# objects: the encrypted versions of saved files, on the servers' disks or in a bucket.
+noinst_LIBRARIES += controlplane/objects/libobjects.a
+controlplane_objects_libobjects_a_SOURCES = \
+	controlplane/objects/bucket.c controlplane/objects/bucket.h \
+	controlplane/objects/bucket_xml.c controlplane/objects/bucket_xml.h \
+	controlplane/objects/object_batch.c controlplane/objects/object_batch.h \
+	controlplane/objects/object_cipher.c controlplane/objects/object_cipher.h \
+	controlplane/objects/object_collection.c controlplane/objects/object_collection.h \
+	controlplane/objects/object_disk.c controlplane/objects/object_disk.h \
+	controlplane/objects/object_http.c controlplane/objects/object_http.h \
+	controlplane/objects/object_migration.c controlplane/objects/object_migration.h \
+	controlplane/objects/object_name.c controlplane/objects/object_name.h \
+	controlplane/objects/object_read.c \
+	controlplane/objects/object_references.c controlplane/objects/object_references.h \
+	controlplane/objects/object_repair.c controlplane/objects/object_repair.h \
+	controlplane/objects/object_store.c controlplane/objects/object_store.h \
+	controlplane/objects/object_store_internal.h \
+	controlplane/objects/object_troubles.c controlplane/objects/object_troubles.h \
+	controlplane/objects/object_upkeep.c controlplane/objects/object_upkeep.h \
+	controlplane/objects/object_upload.c
+OBJECTS_LIBS = controlplane/objects/libobjects.a $(CONTROLPLANE_LIBS) $(CLIENT_LIBS)

@@ -1,0 +1,18 @@
+/* object_batch.h — works on several objects at once, because each request to a bucket or another
+ * server mostly waits. One thread. */
+#ifndef BROOD_OBJECTS_OBJECT_BATCH_H
+#define BROOD_OBJECTS_OBJECT_BATCH_H
+
+#include "controlplane/objects/object_name.h"
+#include <glib.h>
+
+#define OBJECT_BATCH_NAMES 64 /* a size that keeps the caller responsive */
+
+/* An empty array of struct object_name. */
+GArray *object_batch_new(void);
+
+typedef void object_task(const struct object_name *name, void *data);
+/* Calls `task` for each name in other threads, and returns when all calls have. */
+void object_batch_run(const GArray *names, object_task *task, void *data);
+
+#endif

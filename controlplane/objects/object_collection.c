@@ -1,0 +1,205 @@
+#include "controlplane/objects/object_collection.h"
+#include "controlplane/objects/object_batch.h"
+#include "controlplane/objects/object_references.h"
+#include "lib/base/clock.h"
+#include "lib/base/lock_scope.h"
+
+#define DELAY_MS 5000 /* in which a reader can open the objects of the version that it has seen */
+#define DOOMED_MAX 100000     /* in each place; the next pass finds the others */
+#define PASS_DOOMED_MAX 10000 /* a pass pauses while so many are waiting */
+#define STEP_MS 1000          /* of deleting */
+
+struct doomed {
+    struct object_name name;
+    uint64_t due_ms;
+};
+
+struct place {
+    GQueue doomed; /* by due time */
+    bool is_in_pass;
+    char *cursor;
+};
+
+struct object_collection {
+    struct object_store *store;
+    const struct store_view *view; /* during a step */
+    struct place places[OBJECT_PLACES];
+    bool used_disks;        /* at the last step */
+    bool has_undecided;     /* a pass has found such objects since since_index was last raised */
+    bool should_advance;    /* since_index, because a pass has begun */
+    atomic_bool has_failed; /* to delete from the bucket, in this step */
+};
+
+enum object_fate object_fate_of(const struct state *state, const struct object_name *name,
+                                enum object_place place, bool is_dead)
+{
+    const Brood__ObjectStoreSettings *settings = state_object_settings(state);
+    bool may_delete =
+        place == PLACE_BUCKET ? state_owns_bucket(state) : state_knows_all_versions(state);
+    if (settings == NULL || !may_delete) return FATE_KEEP;
+    if (name->id >> OBJECT_INDEX_SHIFT > state_index(state)) return FATE_KEEP;
+    bool is_needed_here = place == PLACE_BUCKET || object_settings_use_disks(settings);
+    if (is_needed_here && object_is_referenced(state, name)) return FATE_KEEP;
+    return is_dead || !state_accepts_object(state, name->id) ? FATE_DELETE : FATE_UNDECIDED;
+}
+
+struct object_collection *object_collection_new(struct object_store *store)
+{
+    struct object_collection *collection = g_new0(struct object_collection, 1);
+    collection->store = store;
+    collection->places[PLACE_DISK].is_in_pass = true;
+    return collection;
+}
+
+static void place_clear(struct place *place)
+{
+    g_queue_clear_full(&place->doomed, g_free);
+    g_clear_pointer(&place->cursor, g_free);
+    place->is_in_pass = false;
+}
+
+void object_collection_free(struct object_collection *collection)
+{
+    EACH_IN (struct place, place, collection->places, OBJECT_PLACES)
+        place_clear(place);
+    g_free(collection);
+}
+
+void object_collection_begin_pass(struct object_collection *collection)
+{
+    EACH_IN (struct place, place, collection->places, OBJECT_PLACES)
+        place->is_in_pass = true;
+    collection->should_advance = true;
+}
+
+static enum object_fate fate_of(const struct object_collection *collection,
+                                const struct object_name *name, enum object_place place,
+                                bool is_dead)
+{
+    struct shared_state *shared = collection->store->plane->state;
+    enum object_fate fate = object_fate_of(shared_state_read(shared), name, place, is_dead);
+    shared_state_done(shared);
+    return fate;
+}
+
+/* ------------------------------------------------------------------ finding */
+
+static void doom(struct object_collection *collection, enum object_place place,
+                 const struct object_name *name)
+{
+    GQueue *queue = &collection->places[place].doomed;
+    const struct doomed doomed = {*name, clock_boot_ms() +
+                                             MIN(DELAY_MS, collection->store->options.pass_ms)};
+    if (queue->length < DOOMED_MAX) g_queue_push_tail(queue, g_memdup2(&doomed, sizeof doomed));
+}
+
+/* A pass that fails is given up until the next one. */
+static void continue_pass(struct object_collection *collection, enum object_place which)
+{
+    struct place *place = &collection->places[which];
+    if (!place->is_in_pass || place->doomed.length >= PASS_DOOMED_MAX) return;
+    g_autoptr(GArray) names = object_batch_new();
+    g_autoptr(GError) error = NULL;
+    if (which == PLACE_BUCKET) bucket_list(collection->view->bucket, &place->cursor, names, &error);
+    else object_disk_list(collection->store->disk, &place->cursor, names, &error);
+    if (error != NULL) {
+        if (!collection->store->closed) g_warning("cannot collect objects: %s", error->message);
+        g_clear_pointer(&place->cursor, g_free);
+    }
+    place->is_in_pass = place->cursor != NULL;
+    EACH_ELEMENT (const struct object_name, name, names) {
+        enum object_fate fate = fate_of(collection, name, which, false);
+        if (fate == FATE_DELETE) doom(collection, which, name);
+        collection->has_undecided |= fate == FATE_UNDECIDED;
+    }
+}
+
+/* Makes the objects of failed uploads collectable. An idle cluster has none, and writes nothing.
+ * While objects are being moved, since_index also says which ones are in the new store. */
+static void advance_since_index(struct object_collection *collection)
+{
+    struct object_store *store = collection->store;
+    const struct store_view *view = collection->view;
+    if (!view->status.leads || view->phase == STORE_COPYING) return;
+    if (!store->has_uploaded && !collection->has_undecided) return;
+    Brood__ObjectStoreSettings next = *view->settings;
+    g_mutex_lock(&store->mutex);
+    const uint64_t *oldest_id = g_queue_peek_head(&store->uploads);
+    next.since_index = oldest_id != NULL ? *oldest_id >> OBJECT_INDEX_SHIFT : view->index;
+    store->has_uploaded = store->last_id >> OBJECT_INDEX_SHIFT >= next.since_index;
+    g_mutex_unlock(&store->mutex);
+    collection->has_undecided = false;
+    store_propose_settings(store, next);
+}
+
+/* ------------------------------------------------------------------ deleting */
+
+static bool is_held(struct object_store *store)
+{
+    LOCK_SCOPE(&store->mutex);
+    return clock_boot_ms() < store->held_until_ms;
+}
+
+static void delete_from_bucket(const struct object_name *name, void *data)
+{
+    struct object_collection *collection = data;
+    if (collection->has_failed) return; /* each further request might wait for its timeout */
+    if (bucket_delete(collection->view->bucket, name, NULL)) return;
+    collection->has_failed = true;
+    collection->store->suspects_bucket = true;
+}
+
+/* The fate is decided again, because the disks may have been selected again meanwhile. */
+static GArray *take_due(struct object_collection *collection, enum object_place place)
+{
+    GQueue *queue = &collection->places[place].doomed;
+    GArray *names = object_batch_new();
+    uint64_t now_ms = clock_boot_ms();
+    while (names->len < OBJECT_BATCH_NAMES && queue->length > 0) {
+        if (((const struct doomed *)g_queue_peek_head(queue))->due_ms > now_ms) break;
+        g_autofree struct doomed *doomed = g_queue_pop_head(queue);
+        if (fate_of(collection, &doomed->name, place, true) == FATE_DELETE)
+            g_array_append_val(names, doomed->name);
+    }
+    return names;
+}
+
+static void delete_due(struct object_collection *collection, enum object_place place)
+{
+    struct object_store *store = collection->store;
+    uint64_t end_ms = clock_boot_ms() + STEP_MS;
+    collection->has_failed = false;
+    while (!collection->has_failed && clock_boot_ms() < end_ms && !is_held(store)) {
+        g_autoptr(GArray) names = take_due(collection, place);
+        if (names->len == 0) return;
+        if (place == PLACE_BUCKET) {
+            object_batch_run(names, delete_from_bucket, collection);
+            continue;
+        }
+        EACH_ELEMENT (const struct object_name, name, names)
+            object_disk_delete(store->disk, name);
+    }
+}
+
+void object_collection_step(struct object_collection *collection, const struct store_view *view,
+                            const GArray *released)
+{
+    bool tends_bucket = view->bucket != NULL && view->status.leads;
+    collection->view = view;
+    if (!tends_bucket) place_clear(&collection->places[PLACE_BUCKET]);
+    if (collection->used_disks && !view->uses_disks) {
+        place_clear(&collection->places[PLACE_DISK]);
+        collection->places[PLACE_DISK].is_in_pass = true;
+    }
+    collection->used_disks = view->uses_disks;
+    EACH_ELEMENT (const struct object_name, name, released) {
+        if (view->uses_disks) doom(collection, PLACE_DISK, name);
+        if (tends_bucket) doom(collection, PLACE_BUCKET, name);
+    }
+    if (collection->should_advance) advance_since_index(collection);
+    collection->should_advance = false;
+    for (enum object_place place = 0; place < OBJECT_PLACES; place++) {
+        continue_pass(collection, place);
+        delete_due(collection, place);
+    }
+}

@@ -1,0 +1,33 @@
+/* object_collection.h — deletes the objects that no version refers to: each server from its disk,
+ * and the leader from the bucket. Released objects go after a few seconds, and a slow pass over the
+ * store finds all others. raft_fsm/store/object_settings.h explains why that is safe. The upkeep's
+ * thread only; the functions block, except for the first. */
+#ifndef BROOD_OBJECTS_OBJECT_COLLECTION_H
+#define BROOD_OBJECTS_OBJECT_COLLECTION_H
+
+#include "controlplane/objects/object_store_internal.h"
+
+enum object_place { PLACE_DISK, PLACE_BUCKET, OBJECT_PLACES };
+
+enum object_fate {
+    FATE_KEEP,
+    FATE_UNDECIDED, /* no version refers to it, but its commit may still be applied */
+    FATE_DELETE,
+};
+/* What becomes of a copy in that place. `is_dead`: this or an earlier state has shown that the
+ * object cannot be committed any more. Pure. */
+enum object_fate object_fate_of(const struct state *state, const struct object_name *name,
+                                enum object_place place, bool is_dead);
+
+struct object_collection;
+struct object_collection *object_collection_new(struct object_store *store);
+void object_collection_free(struct object_collection *collection);
+
+/* Starts a pass over each place, unless one is in progress. */
+void object_collection_begin_pass(struct object_collection *collection);
+/* Does a bounded amount of work. `released` has objects (struct object_name) that commands have
+ * released since the last call. */
+void object_collection_step(struct object_collection *collection, const struct store_view *view,
+                            const GArray *released);
+
+#endif

@@ -1,0 +1,28 @@
+/* object_name.h — the name of an object, which is the same on disks, in buckets and in backups.
+ * Pure; any thread. */
+#ifndef BROOD_OBJECTS_OBJECT_NAME_H
+#define BROOD_OBJECTS_OBJECT_NAME_H
+
+#include "lib/model/limits.h"
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+struct object_name {
+    char child[LIMIT_CHILD_NAME_SIZE + 1];
+    uint64_t files_id, id;
+};
+
+/* Passed by value, so that `object_text_of(name).text` lasts until the end of the statement. */
+struct object_text {
+    char text[NAME_MAX + 1];
+};
+
+struct object_name object_name_of(const char *child, uint64_t files_id, uint64_t id);
+/* "FILE_NAME.FILES_ID.ID", with the child's file name (lib/model/file_name.h) and the ids in
+ * hexadecimal. It needs no escaping in a path or URL, and one child's objects sort by age. */
+struct object_text object_text_of(const struct object_name *name);
+/* Accepts only what object_text_of returns for a valid child name. */
+bool object_name_parse(const char *text, struct object_name *name);
+
+#endif

@@ -1,0 +1,177 @@
+/* object_read.c — looks for a good copy of an object in each place that may have one. A copy is
+ * verified as a whole before any of it is used, so that the next place can be tried instead. */
+#include "controlplane/objects/object_store_internal.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/base/message.h"
+#include <inttypes.h>
+
+struct search {
+    struct object_store *store;
+    const struct store_view *view;
+    const struct object_name *name;
+    bool wants_content; /* and not only the header */
+    GError *damage;     /* of the first copy that is damaged */
+    GError *failure;    /* of the first place that may have a copy, but could not be read */
+};
+
+static void search_clear(struct search *search)
+{
+    g_clear_error(&search->damage);
+    g_clear_error(&search->failure);
+}
+
+void object_close(struct object *object)
+{
+    if (object == NULL) return;
+    object_reader_close(object->reader);
+    object_file_close(object->file);
+    g_free(object);
+}
+
+/* ------------------------------------------------------------------ one place */
+
+static bool verify_content(const struct search *search, struct object_reader *reader,
+                           GError **error)
+{
+    for (uint64_t offset = 0;; offset += OBJECT_RECORD_BYTES) {
+        uint8_t byte; /* reading it authenticates its whole record */
+        if (search->store->closed) return error_set(error, ERROR_AGAIN, "the server is stopping");
+        ssize_t size = object_reader_read(reader, &byte, 1, offset, error);
+        if (size <= 0) return size == 0;
+    }
+}
+
+/* Takes ownership of `file`, or else of `error`, which says why `place` has not supplied one. */
+static struct object *examine(struct search *search, const char *place, struct object_file *file,
+                              GError *error)
+{
+    struct object *object = g_new0(struct object, 1);
+    object->file = file;
+    if (error == NULL)
+        object->reader =
+            object_reader_open(file->descriptor, search->view->key, search->name, &error);
+    if (error == NULL && search->wants_content) verify_content(search, object->reader, &error);
+    if (error == NULL) return object;
+    object_close(object);
+    GError **kept = error_is(error, ERROR_DAMAGED) ? &search->damage : &search->failure;
+    if (kept == &search->damage)
+        g_warning("the copy of object %s in %s is damaged: %s", object_text_of(search->name).text,
+                  place, error->message);
+    if (*kept != NULL || error_is(error, ERROR_NOT_FOUND)) g_error_free(error);
+    else g_propagate_prefixed_error(kept, error, "%s: ", place);
+    return NULL;
+}
+
+static struct object *try_disk(struct search *search)
+{
+    GError *error = NULL;
+    g_autofree char *place = g_strdup_printf("server %" PRIu64, search->view->status.id);
+    struct object_file *file = object_disk_read(search->store->disk, search->name, &error);
+    return examine(search, place, file, error);
+}
+
+static struct object *try_peer(struct search *search, const struct store_server *peer)
+{
+    GError *error = NULL;
+    g_autofree char *place = g_strdup_printf("server %" PRIu64, peer->id);
+    g_autofree char *path =
+        g_strconcat(OBJECT_PATH "/", object_text_of(search->name).text, "?local", NULL);
+    struct object_file *file = object_store_create_file(search->store, &error);
+    if (file != NULL)
+        object_http_ask_server(search->store->http, peer->http, path, NULL, file, &error);
+    return examine(search, place, file, error);
+}
+
+static struct object *try_bucket(struct search *search, const struct bucket *bucket)
+{
+    GError *error = NULL;
+    uint64_t first_bytes = search->wants_content ? 0 : OBJECT_HEAD_BYTES_MAX;
+    struct object_file *file = object_store_create_file(search->store, &error);
+    if (file != NULL) bucket_get(bucket, search->name, first_bytes, file, &error);
+    if (error_is(error, ERROR_AGAIN)) search->store->suspects_bucket = true;
+    return examine(search, "the bucket", file, error);
+}
+
+/* ------------------------------------------------------------------ all places */
+
+/* This server's disk is always tried, because a restored backup puts its objects there. */
+static struct object *try_all(struct search *search)
+{
+    const struct store_view *view = search->view;
+    struct object *object = try_disk(search);
+    if (object == NULL && view->bucket != NULL) object = try_bucket(search, view->bucket);
+    if (object == NULL && view->previous != NULL && view->phase == STORE_COPYING)
+        object = try_bucket(search, view->previous);
+    for (size_t i = 0; object == NULL && view->uses_disks && i < view->peer_count; i++)
+        object = try_peer(search, &view->peers[i]);
+    return object;
+}
+
+/* With a view that is out of date, the object may have been deleted or moved with good reason. */
+static void explain_failure(const struct search *search, GError **error)
+{
+    const struct object_text name = object_text_of(search->name);
+    if (search->failure == NULL && !store_confirm_view(search->store, search->view, error)) return;
+    if (search->wants_content && !store_is_referenced(search->store, search->name))
+        error_set(error, ERROR_STALE, "object %s no longer belongs to a version", name.text);
+    else if (search->failure != NULL)
+        error_set(error, ERROR_AGAIN, "cannot read object %s from %s", name.text,
+                  search->failure->message);
+    else if (search->damage != NULL)
+        error_set(error, ERROR_DAMAGED, "object %s is damaged (%s), and there is no other copy",
+                  name.text, search->damage->message);
+    else error_set(error, ERROR_NOT_FOUND, "object %s is missing from the store", name.text);
+}
+
+struct object *store_fetch(struct object_store *store, const struct store_view *view,
+                           const struct object_name *name, GError **error)
+{
+    struct search search = {store, view, name, .wants_content = true};
+    struct object *object = try_all(&search);
+    if (object == NULL) explain_failure(&search, error);
+    search_clear(&search);
+    return object;
+}
+
+bool store_bucket_has(struct object_store *store, const struct store_view *view,
+                      const struct object_name *name, GError **error)
+{
+    struct search search = {store, view, name, .wants_content = false};
+    struct object *object = try_bucket(&search, view->bucket);
+    bool has_object = object != NULL;
+    if (search.failure != NULL) error_set(error, ERROR_AGAIN, "%s", search.failure->message);
+    object_close(object);
+    search_clear(&search);
+    return has_object;
+}
+
+struct object *object_store_read(struct object_store *store, const struct object_name *name,
+                                 GError **error)
+{
+    g_autoptr(store_view_scope) view = store_view_new(store, error);
+    if (view == NULL) return NULL;
+    g_autoptr(GError) failure = NULL;
+    struct object *object = store_fetch(store, view, name, &failure);
+    if (object != NULL && view->bucket == NULL && object->file->temporary_path != NULL)
+        object_disk_keep(store->disk, object->file, name, NULL); /* a later pass tries again */
+    if (error_is(failure, ERROR_NOT_FOUND) || error_is(failure, ERROR_DAMAGED))
+        object_troubles_record(store->troubles, name, failure, clock_boot_ms());
+    if (object == NULL) g_propagate_error(error, g_steal_pointer(&failure));
+    return object;
+}
+
+Brood__ObjectHeader *object_store_read_header(struct object_store *store,
+                                              const struct object_name *name, GError **error)
+{
+    g_autoptr(store_view_scope) view = store_view_new(store, error);
+    if (view == NULL) return NULL;
+    struct search search = {store, view, name, .wants_content = false};
+    struct object *object = try_all(&search);
+    Brood__ObjectHeader *header = NULL;
+    if (object != NULL) header = message_copy(&object_reader_header(object->reader)->base);
+    else explain_failure(&search, error);
+    object_close(object);
+    search_clear(&search);
+    return header;
+}

@@ -1,0 +1,44 @@
+#include "controlplane/objects/object_references.h"
+#include "lib/base/each.h"
+#include "raft_fsm/store/child_files.h"
+
+#define PAGE_CHILDREN 256
+
+bool object_is_referenced(const struct state *state, const struct object_name *name)
+{
+    return state_object_is_referenced(state, name->child, name->files_id, name->id);
+}
+
+void object_references_list(const struct state *state, char **cursor, GArray *names)
+{
+    g_autoptr(GPtrArray) page = state_files_page(state, cursor, PAGE_CHILDREN);
+    EACH_POINTER (const struct named_files, owner, page) {
+        uint64_t ids[2 * SAVED_FILES_MAX];
+        size_t count = saved_files_objects(owner->files, ids);
+        EACH_IN (const uint64_t, id, ids, count) {
+            struct object_name name =
+                object_name_of(owner->name, saved_files_id(owner->files), *id);
+            g_array_append_val(names, name);
+        }
+    }
+}
+
+bool object_references_may_exist(const struct state *state)
+{
+    g_autofree char *cursor = NULL;
+    g_autoptr(GPtrArray) page = state_files_page(state, &cursor, PAGE_CHILDREN);
+    return page->len > 0 || cursor != NULL;
+}
+
+bool object_references_follow(const struct state *state, uint64_t *index, GArray *added,
+                              GArray *released)
+{
+    g_autoptr(GPtrArray) changes = state_object_changes(state, *index);
+    *index = state_index(state);
+    if (changes == NULL) return false;
+    EACH_POINTER (const struct object_change, change, changes) {
+        struct object_name name = object_name_of(change->name, change->files_id, change->object_id);
+        g_array_append_val(change->is_referenced ? added : released, name);
+    }
+    return true;
+}

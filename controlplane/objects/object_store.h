@@ -1,0 +1,101 @@
+/* object_store.h — stores the objects of saved files (docs/design/files.md#objects) on a majority
+ * of the servers' disks or in a bucket, and reads them from wherever they are. Thread-safe.
+ * Functions block unless they say otherwise, and must not be called with the state's lock.
+ *
+ * Errors are for users. With ERROR_AGAIN, and with most others, a later attempt may succeed.
+ * ERROR_NOT_FOUND and ERROR_DAMAGED mean that every place has been asked, and none has a good copy.
+ * ERROR_STALE means that none has, because no version refers to the object any more. */
+#ifndef BROOD_OBJECTS_OBJECT_STORE_H
+#define BROOD_OBJECTS_OBJECT_STORE_H
+
+#include "controlplane/controlplane.h"
+#include "controlplane/objects/object_cipher.h"
+#include "controlplane/objects/object_disk.h"
+#include "lib/model/auth/secret_sealing.h"
+#include "lib/tls/watch.h"
+
+struct object_store_options {
+    const char *data_dir;
+    uint64_t server_id;
+    uint64_t pass_ms;                      /* between two passes over all objects */
+    struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP */
+    const struct secret_keys *secret_keys; /* borrowed; may be NULL */
+};
+
+struct object_store;
+/* Starts the thread that repairs, migrates and collects objects. */
+struct object_store *object_store_open(const struct object_store_options *options,
+                                       struct controlplane *plane);
+/* Stops that thread. Calls in other threads, and later ones, fail within a second. */
+void object_store_close(struct object_store *store);
+/* Once no call is in progress. */
+void object_store_free(struct object_store *store);
+
+/* ---- Writing, on the leader. One thread at a time for each upload. */
+
+struct object_upload;
+/* Names a new object of the files in `copy`, which becomes its header. copy->version is the version
+ * that the object completes: with a base_id it is a difference, and otherwise a base. The new id is
+ * filled in. Does not block. NULL with an error. */
+struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
+                                         GError **error);
+uint64_t object_upload_id(const struct object_upload *upload);
+/* Adds plaintext. After an error here or below, the upload can only be closed. */
+bool object_upload_write(struct object_upload *upload, const void *bytes, size_t size,
+                         GError **error);
+/* Returns true once the object is durable. The caller then proposes the command that refers to it,
+ * which must call state_check_new_object. */
+bool object_upload_finish(struct object_upload *upload, GError **error);
+/* Call it after that command has been applied, or it may be refused. An object that no command
+ * refers to is collected. Accepts NULL. */
+void object_upload_close(struct object_upload *upload);
+
+/* ---- Reading, on any server. A released object is deleted after a few seconds, but stays readable
+ * through an open file. So open a version's difference, which is small, before its base. */
+
+/* A verified object in a local file. One thread at a time. */
+struct object {
+    struct object_file *file;     /* its encrypted form; read it with pread */
+    struct object_reader *reader; /* its header and plaintext */
+};
+/* Finds a good copy on this server's disk, on another server or in a bucket. Repairs this server's
+ * copy if necessary. If there is none, that becomes a problem. NULL with an error. */
+struct object *object_store_read(struct object_store *store, const struct object_name *name,
+                                 GError **error);
+/* Accepts NULL. */
+void object_close(struct object *object);
+/* Reads only the header, for message_free. The object need not belong to a version, and its content
+ * may be damaged. NULL with an error, which is never ERROR_STALE. */
+Brood__ObjectHeader *object_store_read_header(struct object_store *store,
+                                              const struct object_name *name, GError **error);
+/* Lists this server's disk and then the buckets in use, as object_disk_list does. A name appears
+ * once for each place that has it. */
+bool object_store_list(struct object_store *store, char **cursor, GArray *names, GError **error);
+
+/* This server's own files, for copies that other servers send or request. Does not block. */
+struct object_disk *object_store_disk(struct object_store *store);
+/* object_disk_create with the reserve of the Raft log. */
+struct object_file *object_store_create_file(struct object_store *store, GError **error);
+
+/* ---- Upkeep */
+
+/* For the next `duration_ms`, this server deletes nothing from its disk or, as the leader, from the
+ * bucket. A backup calls it before it takes its snapshot, and again while it copies. Does not
+ * block.
+ */
+void object_store_hold(struct object_store *store, uint64_t duration_ms);
+/* Tests a bucket before it is selected. */
+bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *bucket,
+                              GError **error);
+
+/* ---- Condition. These do not block, and the state's lock may be held. */
+
+/* Whether this server's disk has every object that it should have had at `index`, apart from those
+ * that are lost. Never while objects are being moved from the disks to a bucket. */
+bool object_store_is_complete(struct object_store *store, uint64_t index);
+
+struct problem_list;
+/* Adds a failing bucket, and the objects that this server cannot copy or has found to be lost. */
+void object_store_find_problems(struct object_store *store, struct problem_list *list);
+
+#endif

@@ -1,0 +1,78 @@
+/* object_store_internal.h — what the files of the object store share. */
+#ifndef BROOD_OBJECTS_OBJECT_STORE_INTERNAL_H
+#define BROOD_OBJECTS_OBJECT_STORE_INTERNAL_H
+
+#include "controlplane/objects/bucket.h"
+#include "controlplane/objects/object_store.h"
+#include "controlplane/objects/object_troubles.h"
+#include "raft_fsm/store/object_settings.h"
+#include <stdatomic.h>
+
+#define OBJECT_PATH "/v1/objects"
+#define STORE_SERVERS_MAX (2 * LIMIT_SERVERS) /* including servers that are being replaced */
+
+struct object_store {
+    struct object_store_options options; /* without data_dir */
+    struct controlplane *plane;
+    struct object_disk *disk;
+    struct object_http *http;
+    struct object_troubles *troubles;
+    struct object_upkeep *upkeep;
+    struct job_pool *pushes;
+    atomic_bool closed;
+    atomic_bool suspects_bucket;     /* a request to it has failed since its last test */
+    atomic_bool has_uploaded;        /* since since_index was last raised */
+    _Atomic uint64_t complete_index; /* see object_store_is_complete; 0: none */
+
+    GMutex mutex; /* protects the members below; never held across I/O */
+    uint64_t held_until_ms;
+    uint64_t last_id;
+    GQueue uploads;     /* the ids of open ones, as pointers to uint64_t, the oldest first */
+    GArray *stragglers; /* a server's id for each push that has outlasted its upload */
+    char *bucket_error; /* of the leader's last test; or NULL */
+};
+
+struct store_server {
+    uint64_t id;
+    char *http;
+    bool counts; /* towards a majority */
+};
+
+/* A copy of all that the state says about the store, at one index. */
+struct store_view {
+    uint64_t index;
+    struct server_status status;
+    Brood__ObjectStoreSettings *settings;
+    enum store_phase phase;
+    bool uses_disks, knows_all_versions, owns_bucket;
+    char *key;                        /* plain */
+    struct bucket *bucket, *previous; /* as in the settings */
+    /* The other servers, the leader first. */
+    struct store_server peers[STORE_SERVERS_MAX];
+    size_t peer_count;
+    bool self_counts;
+    size_t majority;
+};
+/* Does not block. NULL if the state has no settings yet, or their secrets cannot be opened. */
+struct store_view *store_view_new(struct object_store *store, GError **error);
+void store_view_free(struct store_view *view);
+typedef struct store_view store_view_scope;
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(store_view_scope, store_view_free)
+
+/* Waits until a quorum has confirmed that the state is current. Returns false if it does not, or if
+ * the settings are then no longer those of `view`. */
+bool store_confirm_view(struct object_store *store, const struct store_view *view, GError **error);
+/* Proposes the view's settings as changed by the caller, without waiting. */
+void store_propose_settings(struct object_store *store, Brood__ObjectStoreSettings next);
+/* Whether a version refers to the object. Takes the state's lock. */
+bool store_is_referenced(struct object_store *store, const struct object_name *name);
+
+/* object_read.c: object_store_read with a given view, and without a report to `troubles`. */
+struct object *store_fetch(struct object_store *store, const struct store_view *view,
+                           const struct object_name *name, GError **error);
+/* Whether the view's bucket has the object, with a good header. Sets the error if that is unknown.
+ */
+bool store_bucket_has(struct object_store *store, const struct store_view *view,
+                      const struct object_name *name, GError **error);
+
+#endif

@@ -1,0 +1,222 @@
+/* The routes by which servers exchange objects, and all downloads. */
+#include "http/api/objects/object_transfer.h"
+#include "http/api/blobs/transfer_body.h"
+#include "http/api/handlers.h"
+#include "http/http_thread.h"
+#include "http/reading.h"
+#include "http/request_input.h"
+#include "http/response.h"
+#include "lib/base/error.h"
+#include <sys/uio.h>
+#include <unistd.h>
+
+#define BACKUP_HOLD_MS 60000
+#define COMPLETE_WAIT_MS 1500 /* several rounds of the store's upkeep */
+#define COMPLETE_POLL_MS 20
+
+bool object_fault_set(struct fault *fault, const GError *error)
+{
+    enum fault_code code = FAULT_UNAVAILABLE;
+    if (error_is(error, ERROR_NOT_FOUND) || error_is(error, ERROR_STALE)) code = FAULT_NOT_FOUND;
+    else if (error_is(error, ERROR_DAMAGED)) code = FAULT_GONE;
+    else if (error_is(error, ERROR_TOO_LARGE)) code = FAULT_TOO_LARGE;
+    return fault_set(fault, code, "", "%s", error->message);
+}
+
+static bool read_name(const struct request *request, struct object_name *name, struct fault *fault)
+{
+    if (object_name_parse(request->arguments[0], name)) return true;
+    return fault_set(fault, FAULT_INVALID, "/object", "the object's name is invalid");
+}
+
+/* Servers make such a request for every save, which would flood the audit log. */
+static void skip_audit_of_servers(struct request *request)
+{
+    bool is_open = request->thread->server->options.tls == NULL;
+    if (request->from_server || is_open) request->caller.audited = true;
+}
+
+/* ------------------------------------------------------------------ sending */
+
+enum form {
+    FORM_PLAIN,
+    FORM_ENCRYPTED,
+    FORM_LOCAL, /* this server's own file, which the receiver verifies */
+};
+
+struct download {
+    struct outbound outbound;
+    struct object_store *store;
+    struct object_name name;
+    enum form form;
+    struct object *object; /* without a reader in FORM_LOCAL */
+};
+
+static void download_clear(void *data)
+{
+    struct download *download = data;
+    object_close(download->object);
+    outbound_clear(&download->outbound);
+}
+
+static ssize_t read_plain(void *data, char *out, size_t size_max, uint64_t offset)
+{
+    const struct download *download = data;
+    size_t total = 0;
+    while (total < size_max) {
+        ssize_t size = object_reader_read(download->object->reader, out + total, size_max - total,
+                                          offset + total, NULL);
+        if (size < 0) return -1;
+        if (size == 0) break;
+        total += (size_t)size;
+    }
+    return (ssize_t)total;
+}
+
+static ssize_t read_encrypted(void *data, char *out, size_t size_max, uint64_t offset)
+{
+    const struct download *download = data;
+    return pread(download->object->file->descriptor, out, size_max, (off_t)offset);
+}
+
+static ssize_t try_read_encrypted(void *data, char *out, size_t size_max, uint64_t offset)
+{
+    const struct download *download = data;
+    ssize_t size = preadv2(download->object->file->descriptor, &(struct iovec){out, size_max}, 1,
+                           (off_t)offset, RWF_NOWAIT);
+    return MAX(size, 0);
+}
+
+static void open_object(void *data)
+{
+    struct download *download = data;
+    struct outbound *outbound = data;
+    g_autoptr(GError) error = NULL;
+    if (download->form == FORM_LOCAL) {
+        download->object = g_new0(struct object, 1);
+        download->object->file =
+            object_disk_read(object_store_disk(download->store), &download->name, &error);
+    } else {
+        download->object = object_store_read(download->store, &download->name, &error);
+    }
+    if (error != NULL) {
+        object_fault_set(&outbound->transfer.fault, error);
+    } else if (download->form == FORM_PLAIN) {
+        outbound->size = object_reader_size(download->object->reader);
+        outbound->read = read_plain;
+    } else {
+        outbound->size = download->object->file->size;
+        outbound->read = read_encrypted;
+        outbound->try_read = try_read_encrypted;
+    }
+}
+
+static void send_object(struct request *request, const struct object_name *name, enum form form)
+{
+    struct fault fault;
+    struct download *download =
+        transfer_begin(request, OBJECT_SEND, NULL, sizeof *download, &fault);
+    if (download == NULL) {
+        response_fault(request, &fault);
+        return;
+    }
+    download->outbound.transfer.clear = download_clear;
+    download->store = request->thread->server->objects;
+    download->name = *name;
+    download->form = form;
+    transfer_step(request, open_object, outbound_respond);
+}
+
+void object_send_plain(struct request *request, const struct object_name *name)
+{
+    send_object(request, name, FORM_PLAIN);
+}
+
+void objects_get(struct request *request)
+{
+    struct object_name name;
+    struct fault fault;
+    bool is_local = false;
+    if (!request_flag(request, "local", &is_local)) return;
+    if (!read_name(request, &name, &fault)) {
+        response_fault(request, &fault);
+        return;
+    }
+    if (is_local) skip_audit_of_servers(request);
+    else object_store_hold(request->thread->server->objects, BACKUP_HOLD_MS);
+    send_object(request, &name, is_local ? FORM_LOCAL : FORM_ENCRYPTED);
+}
+
+/* ------------------------------------------------------------------ receiving from the leader */
+
+struct copy {
+    struct inbound inbound;
+    struct object_store *store;
+    struct object_name name;
+    struct object_file *file;
+};
+
+static void copy_clear(void *data)
+{
+    struct copy *copy = data;
+    object_file_close(copy->file);
+    inbound_clear(&copy->inbound);
+}
+
+static void write_copy(void *data, const GByteArray *bytes, bool is_last)
+{
+    struct copy *copy = data;
+    g_autoptr(GError) error = NULL;
+    if (copy->file == NULL) copy->file = object_store_create_file(copy->store, &error);
+    if (error == NULL) object_file_append(copy->file, bytes->data, bytes->len, &error);
+    if (error == NULL && is_last)
+        object_disk_keep(object_store_disk(copy->store), copy->file, &copy->name, &error);
+    if (error == NULL) return;
+    fault_set(&copy->inbound.transfer.fault, FAULT_UNAVAILABLE, "", "%s", error->message);
+    g_clear_pointer(&copy->file, object_file_close);
+}
+
+void objects_put(struct request *request)
+{
+    response_empty(request, MHD_HTTP_NO_CONTENT);
+}
+
+bool objects_receive(struct request *request, struct fault *fault)
+{
+    struct object_name name;
+    uint64_t size;
+    skip_audit_of_servers(request);
+    if (!read_name(request, &name, fault)) return false;
+    if (!inbound_read_size(request, OBJECT_BYTES_MAX, &size, fault)) return false;
+    if (size == 0) return fault_set(fault, FAULT_INVALID, "", "the request has no body");
+    struct copy *copy = transfer_begin(request, OBJECT_COPY, NULL, sizeof *copy, fault);
+    if (copy == NULL) return false;
+    copy->inbound.transfer.clear = copy_clear;
+    copy->inbound.write = write_copy;
+    copy->inbound.received = objects_put;
+    copy->store = request->thread->server->objects;
+    copy->name = name;
+    inbound_begin(request);
+    return true;
+}
+
+/* ------------------------------------------------------------------ completeness */
+
+static void check_complete(struct request *request, enum wake_reason reason)
+{
+    uint64_t index = 0;
+    (void)reason;
+    if (!request_number(request, "min_index", 0, LIMIT_INDEX, &index)) return;
+    if (object_store_is_complete(request->thread->server->objects, index))
+        response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (request_age_ms(request) < COMPLETE_WAIT_MS && !request->disconnected)
+        reading_pause(request, COMPLETE_POLL_MS, check_complete);
+    else
+        response_problem(request, FAULT_CONFLICT, "",
+                         "this server is still copying versions of saved files");
+}
+
+void objects_check(struct request *request)
+{
+    check_complete(request, WAKE_TIME);
+}

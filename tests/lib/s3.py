@@ -1,0 +1,138 @@
+"""Real S3 servers that check signatures. `./runtests --all` installs them; a test is skipped if its
+server is missing."""
+
+import contextlib
+import json
+import pathlib
+import shutil
+import subprocess
+from xml.etree import ElementTree
+
+import pytest
+
+from tests.lib.harness import ROOT, wait_until
+from tests.lib.programs import Program
+
+ACCESS_KEY_ID, SECRET = "brood-tests", "s3/secret+of:the-tests"
+BUCKET = "files"
+
+
+def find_program(name):
+    return shutil.which(name, path=ROOT / "build/s3/bin") or shutil.which(name)
+
+
+class S3Server(Program):
+    """A server with one bucket, as in `with Rclone(cluster) as s3: s3.select()`. It may be ended
+    and started again meanwhile. Servers with different `number`s can run side by side."""
+
+    program = None
+
+    def __init__(self, cluster, number=0, host="127.0.0.1"):
+        self.executable = find_program(self.program)
+        if self.executable is None:
+            pytest.skip(f"{self.program} is not installed; see conda_s3 in build-aux/packages.sh")
+        self.host, self.port = host, cluster.port + 500 + 10 * number
+        self.directory = pathlib.Path(cluster.directory, f"s3-{number}")
+        self.directory.mkdir(exist_ok=True)
+        self.url = f"http://{host}:{self.port}/{BUCKET}"
+        super().__init__(cluster, self.directory.name, [self.executable, *self.prepare()])
+        self.environment["HOME"] = str(self.directory)
+
+    def __enter__(self):
+        with contextlib.ExitStack() as failure:
+            failure.callback(self.end)
+            self.start()
+            failure.pop_all()
+        return self
+
+    def __exit__(self, *_):
+        self.end()
+
+    def start(self):
+        """Returns when the bucket can be written."""
+        super().start()
+
+        def writable():
+            self.expect_alive()
+            self.curl("PUT", "")
+            return self.curl("PUT", "/ready", "--data-binary", "1").returncode == 0
+
+        wait_until(f"{self.program} serves the bucket", writable, 90 * self.cluster.slow, 0.2)
+        self.curl("DELETE", "/ready")
+        return self
+
+    def curl(self, method, path, *options):
+        signature = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{ACCESS_KEY_ID}:{SECRET}"]
+        signature += ["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+        command = ["curl", "-sf", "--noproxy", "*", "-X", method, *signature, *options]
+        return subprocess.run([*command, self.url + path], capture_output=True, check=False)
+
+    def settings(self, **changes):
+        """The value of `files_store` that selects this bucket."""
+        usual = {"url": self.url, "access_key_id": ACCESS_KEY_ID, "secret_access_key": SECRET}
+        return usual | changes
+
+    def select(self, **changes):
+        select_store(self.cluster, self.settings(**changes))
+
+    def objects(self):
+        """Maps the name of each object to its key; at most 1,000."""
+        listing = self.curl("GET", "?list-type=2")
+        assert listing.returncode == 0, f"listing the bucket: {listing}"
+        keys = [each.text for each in ElementTree.fromstring(listing.stdout).findall(".//{*}Key")]
+        return {key.rpartition("/")[2]: key for key in keys if "/probe-" not in key}
+
+
+class Rclone(S3Server):
+    """Starts in a moment, and keeps each object as a file in `directory`/files."""
+
+    program = "rclone"
+
+    def prepare(self):
+        (self.directory / BUCKET).mkdir(exist_ok=True)
+        usage = [self.executable, "serve", "s3", "--help"]
+        if b"--auth-key" not in subprocess.run(usage, capture_output=True, check=False).stdout:
+            pytest.skip("this version of rclone cannot serve S3")
+        address, key = f"{self.host}:{self.port}", f"{ACCESS_KEY_ID},{SECRET}"
+        return ["serve", "s3", str(self.directory), "--addr", address, "--auth-key", key]
+
+
+class SeaweedFs(S3Server):
+    """Takes several seconds to start."""
+
+    program = "weed"
+
+    def prepare(self):
+        credentials = [{"accessKey": ACCESS_KEY_ID, "secretKey": SECRET}]
+        identity = {"name": "brood", "credentials": credentials, "actions": ["Admin"]}
+        config = self.directory / "identities.json"
+        config.write_text(json.dumps({"identities": [identity]}))
+        services = enumerate(("s3", "master", "volume", "filer"))
+        return [
+            "server",
+            f"-dir={self.directory}",
+            f"-ip={self.host}",
+            "-s3",
+            f"-s3.config={config}",
+            "-s3.port.iceberg=0",
+            "-master.volumeSizeLimitMB=64",
+            "-volume.max=32",
+            "-volume.minFreeSpace=0",
+            *(f"-{service}.port={self.port + offset}" for offset, service in services),
+        ]
+
+
+def wait_migrated(cluster):
+    def settled():
+        return not cluster.api("GET", "/v1/cluster")["files_store"]["migrating"]
+
+    wait_until("all versions are in the selected store", settled, 60 * cluster.slow)
+
+
+def select_store(cluster, settings):
+    """Changes the store, and waits until the versions have moved. {"url": ""} selects the disks."""
+    wait_until(
+        "the leader accepts the store",
+        lambda: cluster.api("PATCH", "/v1/cluster", {"files_store": settings}, timeout=60),
+    )
+    wait_migrated(cluster)

@@ -1,0 +1,63 @@
+"""Speaks the agent's protocol for saved files, so that a test decides what is stored and when."""
+
+import pathlib
+import urllib.parse
+
+from tests.lib.cluster import file_name
+from tests.lib.harness import wait_until
+from tests.lib.programs import fetch
+
+
+class Saver:
+    """Saves for a child that is assigned to `node`, in a cluster without TLS. The servers do not
+    look into objects, so any bytes will do."""
+
+    def __init__(self, cluster, node, name):
+        self.cluster, self.name = cluster, name
+        self.path = f"/v1/agents/{node}/files/{urllib.parse.quote(name, safe='')}"
+
+        def assigned():
+            found = cluster.api("GET", f"/v1/agents/{node}/assignments")["assignments"]
+            return next((each["files"] for each in found if each["spec"]["name"] == name), None)
+
+        files = wait_until(f"{name} is assigned to {node}", assigned)
+        self.files_id = files["files_id"]
+        self.query = {"files_id": self.files_id, "copy_epoch": files["copy_epoch"], "after": 0}
+
+    def save(self, content, server=None, **changes):
+        """One request, by default to the leader. Returns the response."""
+        query = urllib.parse.urlencode(self.query | {"size_bytes": len(content)} | changes)
+        address = self.cluster.address(server or self.cluster.wait_leader())
+        return fetch(address, "POST", f"{self.path}?{query}", content, 60 * self.cluster.slow)
+
+    def commit(self, content, **changes):
+        """Repeats a save as an agent would, until it is committed. Returns the version."""
+
+        def committed():
+            response = self.save(content, **changes)
+            assert response.status == 200, response
+            result = response.json
+            assert result["result"] != "fenced", response
+            self.query["after"] = result["version"]["number"] if result.get("version") else 0
+            return result["result"] == "committed" and result["version"]
+
+        return wait_until(f"a version of {self.name} is committed", committed)
+
+    def read(self, object_id, server=1):
+        """The response for an object's plaintext, once it is not a temporary failure."""
+        path = f"{self.path}?files_id={self.files_id}&object={object_id}"
+
+        def final():
+            response = fetch(self.cluster.address(server), "GET", path, None, 60)
+            assert response.status != 503, response
+            return response
+
+        return wait_until(f"server {server} responds with the object", final)
+
+    def object_name(self, object_id):
+        return f"{file_name(self.name)}.{self.files_id:010x}.{object_id:016x}"
+
+
+def objects_on(server):
+    """Maps the name of each object on a server's disk to its path."""
+    return {path.name: path for path in pathlib.Path(server.directory).glob("objects/??/*")}

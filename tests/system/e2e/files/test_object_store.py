@@ -1,0 +1,305 @@
+"""The servers' side of saved files: durability, repair, collection and buckets. Each test plays the
+agent of the node n1 itself."""
+
+import os
+import shutil
+import socket
+import time
+
+import pytest
+
+from tests.lib.cluster import STEADY_LEADER, Cluster
+from tests.lib.harness import assert_stays, wait_until
+from tests.lib.programs import Server, fetch
+from tests.lib.s3 import ACCESS_KEY_ID, SECRET, Rclone, SeaweedFs, select_store, wait_migrated
+from tests.lib.saver import Saver, objects_on
+from tests.system.e2e.security.test_secrets import holders
+from tests.system.e2e.security.test_secrets_keys import KeyedCluster
+
+# The node never renews its lease.
+FLAGS = (*STEADY_LEADER, "--lease-ms", "300000")
+# A pass over all objects every second, instead of every hour.
+EAGER = (*FLAGS, "--blob-grace", "1s")
+DISKS = {"url": ""}
+LARGE = b"the plaintext " + os.urandom(1_200_000)
+
+
+def new_saver(cluster, name="notes", keep=5):
+    if not cluster.nodes():
+        node = {"id": "5d0c2f5e", "boot_id": "1", "address": "127.0.0.1", "http": "127.0.0.1:1"}
+        cluster.api("PUT", "/v1/agents/n1", node | {"containment": "cgroup", "spec_level": 1})
+    spec = {"name": name, "command": ["/bin/true"], "files": "saved", "saves": {"keep": keep}}
+    cluster.put(spec, wait=None)
+    return Saver(cluster, "n1", name)
+
+
+def followers(cluster):
+    leader = cluster.wait_leader()
+    return [cluster.server(number) for number in cluster.numbers() if number != leader]
+
+
+def wait_objects(servers, names):
+    def reached():
+        for server in servers:
+            assert objects_on(server).keys() == set(names), server.name
+        return True
+
+    wait_until("the servers have exactly the expected objects", reached)
+
+
+def damage(path):
+    content = bytearray(path.read_bytes())
+    content[-100] ^= 1
+    path.write_bytes(content)
+
+
+def wait_problem(cluster, code, words):
+    wait_until(f"{code} is reported", lambda: words in cluster.problems().get(code, ""))
+
+
+def wait_no_problem(cluster, code):
+    wait_until(f"{code} has ended", lambda: code not in cluster.problems(), 60 * cluster.slow)
+
+
+@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+def test_a_save_is_encrypted_on_a_majority_and_only_its_node_reads_it(cluster):
+    saver = new_saver(cluster, keep=2)
+    slow, other = followers(cluster)
+    assert saver.save(b"x", server=other.number).status == 307
+    assert saver.save(b"x", copy_epoch=1).json["result"] == "fenced"
+    assert saver.save(b"x", after=7).json["result"] == "out_of_sequence"
+    assert not any(map(objects_on, cluster.running())), "a refused save was stored"
+
+    slow.freeze()
+    began = time.monotonic()
+    base_id = saver.commit(LARGE)["base_id"]
+    assert time.monotonic() - began < 25, "the save has waited for the frozen server's timeout"
+    assert all(saver.object_name(base_id) in objects_on(each) for each in cluster.running())
+    slow.thaw()
+    ids = [saver.commit(b"change %d" % i, base_id=base_id)["difference_id"] for i in range(6)]
+    for number in cluster.numbers():
+        assert saver.read(base_id, number).body == LARGE
+        assert saver.read(ids[-1], number).body == b"change 5"
+    assert holders(cluster, "the plaintext") == []
+    foreign = f"/v1/agents/n2/files/notes?files_id={saver.files_id}&object={base_id}"
+    assert cluster.get(foreign).status == 404
+
+    kept = [each for each in (base_id, *ids) if saver.read(each).status == 200]
+    assert len(kept) <= 3, "the objects of two versions"
+    wait_objects(cluster.running(), map_names(saver, kept))
+
+
+def map_names(saver, ids):
+    return [saver.object_name(each) for each in ids]
+
+
+@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+def test_a_save_fails_unless_a_majority_can_store_it(cluster):
+    saver = new_saver(cluster)
+    obstacles = [os.path.join(server.directory, "objects") for server in followers(cluster)]
+    for path in obstacles:
+        open(path, "wb").close()
+    refused = saver.save(b"first")
+    assert refused.status == 503 and "a majority of the servers" in refused.text, refused
+    os.remove(obstacles[0])
+    version = saver.commit(b"second")
+    assert version["number"] == 1
+    wait_problem(cluster, "versions_not_copied", "notes")
+    os.remove(obstacles[1])
+    wait_no_problem(cluster, "versions_not_copied")
+    name = saver.object_name(version["base_id"])
+    assert all(name in objects_on(server) for server in cluster.running())
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+def test_servers_repair_their_copies_and_a_lost_object_is_a_problem(cluster):
+    saver = new_saver(cluster)
+    away = followers(cluster)[0]
+    away.stop()
+    base_id = saver.commit(LARGE)["base_id"]
+    name = saver.object_name(base_id)
+    cluster.start()
+    wait_objects(cluster.running(), [name])
+
+    paths = [objects_on(server)[name] for server in cluster.running()]
+    good = paths[0].read_bytes()
+    damage(paths[0])
+    paths[1].unlink()
+    assert saver.read(base_id, 1).body == LARGE
+    assert paths[0].read_bytes() == good, "the read has not repaired the copy"
+    assert cluster.get(f"/v1/objects/{name}", server=2).body == good
+
+    for path in paths:
+        path.write_bytes(good[:-1])
+    lost = saver.read(base_id, 2)
+    assert lost.status == 410 and name in lost.text, lost
+    wait_problem(cluster, "versions_lost", "notes")
+    for path in paths:
+        path.unlink()
+    assert saver.read(base_id, 2).status == 404
+    paths[2].write_bytes(good)
+    wait_no_problem(cluster, "versions_lost")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+def test_a_server_is_not_removed_before_its_successor_has_the_objects(cluster):
+    saver = new_saver(cluster)
+    name = saver.object_name(saver.commit(LARGE)["base_id"])
+    successor = Server(cluster, 2, cluster.address(2), [cluster.address(1)])
+    obstacle = os.path.join(successor.directory, "objects")
+    os.makedirs(successor.directory, 0o700)
+    open(obstacle, "wb").close()
+    try:
+        successor.start()
+        wait_problem(cluster, "versions_not_copied", "notes")
+        refused = cluster.request("DELETE", "/v1/cluster/servers/1")
+        assert refused.status == 409 and "saved files" in refused.text, refused
+        os.remove(obstacle)
+        wait_until(
+            "the removal would be accepted",
+            lambda: cluster.request("DELETE", "/v1/cluster/servers/1?dry_run").status == 204,
+            60,
+        )
+        assert name in objects_on(successor)
+    finally:
+        successor.end()
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
+def test_orphans_are_collected_but_not_uploads_in_progress_or_objects_of_the_future(cluster):
+    saver, server = new_saver(cluster), cluster.server(1)
+    kept = saver.object_name(saver.commit(b"kept")["base_id"])
+    query = "&".join(f"{name}={value}" for name, value in saver.query.items())
+    head = f"POST {saver.path}?{query}&size_bytes=4 HTTP/1.1\r\nHost: {server.http}\r\n"
+    with socket.create_connection(("127.0.0.1", server.port), 60) as slow:
+        slow.sendall(f"{head}Content-Length: 4\r\nExpect: 100-continue\r\n\r\n".encode())
+        assert b" 100 " in slow.recv(1000)
+        future = saver.object_name(1 << 50)
+        for name in (future, saver.object_name(1)):
+            assert fetch(server.http, "PUT", f"/v1/objects/{name}", b"orphan").status == 204
+        wait_objects([server], [kept, future])
+        assert_stays("they are kept", lambda: objects_on(server).keys() == {kept, future}, 2)
+        slow.sendall(b"slow")
+        assert b" 200 " in slow.recv(1000)
+    assert saver.save(b"next").json["version"]["number"] == 2
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=EAGER)
+@pytest.mark.parametrize("kind", [Rclone, pytest.param(SeaweedFs, marks=pytest.mark.extended)])
+def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluster, kind):
+    saver, contents = new_saver(cluster, keep=32), {}
+
+    def move(settings):
+        cluster.api("PATCH", "/v1/cluster", {"files_store": settings}, timeout=60)
+        for content in (os.urandom(100), LARGE):
+            contents[saver.commit(content)["base_id"]] = content
+        wait_migrated(cluster)
+        for object_id, content in contents.items():
+            assert saver.read(object_id, object_id % 3 + 1).body == content
+        return set(map_names(saver, contents))
+
+    def wait_bucket(s3, names):
+        wait_until("the bucket has exactly these objects", lambda: s3.objects().keys() == names)
+
+    with kind(cluster) as first, Rclone(cluster, 1) as second:
+        move(DISKS)
+        wrong = {"files_store": first.settings(secret_access_key="wrong")}
+        problem = cluster.api("PATCH", "/v1/cluster", wrong, 409)
+        assert "SignatureDoesNotMatch" in problem["detail"], problem
+        wait_bucket(first, move(first.settings(url=f"{first.url}/some/prefix/")))
+        wait_objects(cluster.running(), [])
+        cluster_id = cluster.api("GET", "/v1/cluster")["cluster_id"]
+        assert all(key.startswith(f"some/prefix/{cluster_id}/") for key in first.objects().values())
+
+        wait_bucket(second, move(second.settings()))
+        wait_bucket(first, set())
+        # Another address of the same bucket, which must not be emptied.
+        wait_bucket(second, move(second.settings(url=second.url.replace("127.0.0.1", "localhost"))))
+        wait_objects(cluster.running(), move(DISKS))
+        wait_bucket(second, set())
+        assert cluster.problems("error").keys() <= {"child_down", "agent_unreachable"}
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
+@pytest.mark.parametrize("kind", [Rclone, pytest.param(SeaweedFs, marks=pytest.mark.extended)])
+def test_a_bucket_is_collected_beyond_its_first_page(cluster, kind):
+    saver = new_saver(cluster, keep=1)
+    with kind(cluster) as s3:
+        s3.select()
+        released = saver.commit(b"first")["base_id"]
+        name = saver.object_name(saver.commit(b"second")["base_id"])
+        folder = s3.objects()[name].rpartition("/")[0]
+        s3.curl("PUT", f"/{folder}/foreign-[0001-1000]", "--data-binary", "x")
+        orphan = f"/{folder}/{saver.object_name(1)}"
+        assert s3.curl("PUT", orphan, "--data-binary", "x").returncode == 0
+        for gone in (orphan, f"/{folder}/{saver.object_name(released)}"):
+            wait_until(f"{gone} is deleted", lambda: s3.curl("GET", gone).returncode != 0)
+        for stays in (name, "foreign-1000"):
+            assert s3.curl("GET", f"/{folder}/{stays}").returncode == 0, stays
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+def test_a_failing_bucket_is_a_problem_and_a_stuck_move_can_be_reversed(cluster):
+    saver = new_saver(cluster)
+    with Rclone(cluster) as s3:
+        s3.select()
+        base_id = saver.commit(LARGE)["base_id"]
+        s3.end()
+        refused = saver.save(b"lost")
+        assert refused.status == 503 and s3.url in refused.text, refused
+        wait_problem(cluster, "bucket_failing", s3.url)
+        path = f"{saver.path}?files_id={saver.files_id}&object={base_id}"
+        assert cluster.get(path).status == 503, "an unreachable object is not a lost one"
+
+        assert cluster.api("PATCH", "/v1/cluster", {"files_store": DISKS})["files_store"][
+            "migrating"
+        ]
+        newer_id = saver.commit(b"newer")["base_id"]
+        wait_problem(cluster, "versions_not_copied", "notes")
+        third = {"files_store": s3.settings(url=f"{s3.url}/third")}
+        assert "still being moved" in cluster.api("PATCH", "/v1/cluster", third, 409)["detail"]
+        s3.start()
+        s3.select()
+        assert s3.objects().keys() == set(map_names(saver, (base_id, newer_id)))
+        for code in ("bucket_failing", "versions_not_copied"):
+            wait_no_problem(cluster, code)
+        s3.curl("DELETE", "/" + s3.objects()[saver.object_name(base_id)])
+        shutil.rmtree(os.path.join(cluster.server(1).directory, "objects"))
+        assert saver.read(base_id).status == 404
+        wait_problem(cluster, "versions_lost", "notes")
+
+
+class LongLeaseKeyedCluster(KeyedCluster):
+    lease_ms = 300000
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=LongLeaseKeyedCluster, servers=1, agents=0)
+def test_the_secrets_of_the_store_are_never_shown_and_survive_a_new_secrets_key(cluster):
+    saver, server = new_saver(cluster), cluster.server(1)
+    with Rclone(cluster) as s3:
+        options = ["--files-store", s3.url, "--files-access-key-id", ACCESS_KEY_ID]
+        options += ["--files-secret-file", "-", "--timeout", "1ms"]
+        done = cluster.run("cluster", "set", *options, stdin=SECRET + "\n")
+        assert done.returncode in (0, 7), done  # the node never confirms the lease settings
+        wait_migrated(cluster)
+        base_id = saver.commit(b"content")["base_id"]
+        shown = cluster.get("/v1/cluster")
+        assert shown.json["files_store"]["url"] == s3.url
+        assert SECRET not in shown.text + str(cluster.events())
+        assert holders(cluster, SECRET) == []
+
+        done = cluster.run("cluster", "rotate-key", timeout=60)
+        assert done.returncode == 0, done.stderr
+        server.stop()
+        lines = cluster.key(server.name).read_text("ascii").splitlines()
+        newest = next(line for line in lines if line and not line.startswith("#"))
+        cluster.key(server.name).write_text(newest + "\n", "ascii")
+        cluster.start()
+        assert saver.read(base_id).body == b"content"
+        select_store(cluster, DISKS)

@@ -1,0 +1,299 @@
+/* The pure parts of the object store: names, encryption, listings, settings and collection. */
+#include "controlplane/objects/bucket_xml.h"
+#include "controlplane/objects/object_cipher.h"
+#include "controlplane/objects/object_collection.h"
+#include "lib/base/error.h"
+#include "lib/base/files/memory_file.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/child_files.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/sealed_secrets.h"
+#include "tests/unit/raft_fsm/build.h"
+#include <stdlib.h>
+#include <unistd.h>
+
+#define DO(command) ck_assert_int_eq(apply_code(state, command), FAULT_NONE)
+#define RECORD OBJECT_RECORD_BYTES
+#define SEALED_RECORD (RECORD + 16)
+#define KEY "an object key"
+#define BUCKET "https://s3.example/files"
+
+static const struct object_name alice = {"notes/alice", 7, 9 << 20};
+static struct state *state;
+
+/* ------------------------------------------------------------------ names */
+
+START_TEST(the_longest_name_fits_a_file_name_and_can_be_read_back)
+{
+    g_autofree char *service = g_strnfill(LIMIT_ON_DEMAND_NAME_SIZE, 's');
+    g_autofree char *key = g_strnfill(LIMIT_KEY_BYTES, '?');
+    g_autofree char *child = g_strconcat(service, "/", key, NULL);
+    struct object_name parsed, name = object_name_of(child, LIMIT_INDEX, UINT64_MAX);
+    ck_assert(object_name_parse(object_text_of(&name).text, &parsed));
+    ck_assert_str_eq(parsed.child, child);
+    ck_assert(parsed.files_id == LIMIT_INDEX && parsed.id == UINT64_MAX);
+    ck_assert(!object_name_parse("web.7.900000", &parsed));
+    ck_assert(!object_name_parse("../web.0000000007.0000000000900000", &parsed));
+}
+
+/* ------------------------------------------------------------------ encryption */
+
+static GByteArray *content_new(size_t size)
+{
+    GByteArray *content = g_byte_array_sized_new((guint)size + 1);
+    g_byte_array_set_size(content, (guint)size);
+    for (size_t i = 0; i < size; i++)
+        content->data[i] = (uint8_t)(i % 251);
+    return content;
+}
+
+static GByteArray *seal(const GByteArray *content)
+{
+    message_autofree Brood__ObjectHeader *header = message_new(&brood__object_header__descriptor);
+    header->era_id = 42;
+    header->copy = message_new(&brood__files_copy__descriptor);
+    header->copy->name = g_strdup(alice.child);
+    header->copy->version = message_new(&brood__files_version__descriptor);
+    GByteArray *sealed = g_byte_array_new();
+    struct object_sealer *sealer = object_sealer_new(KEY, &alice, header, sealed, NULL);
+    for (size_t at = 0; at < content->len; at += 50000)
+        object_sealer_add(sealer, content->data + at, MIN(content->len - at, 50000), sealed);
+    object_sealer_finish(sealer, sealed);
+    object_sealer_free(sealer);
+    return sealed;
+}
+
+/* Whether the first `size` bytes can be read to their end. Whatever is read must be `content`. */
+static bool opens(const GByteArray *sealed, size_t size, const char *key,
+                  const struct object_name *name, const GByteArray *content)
+{
+    g_autoptr(GError) error = NULL;
+    int file = memory_file_open("object", sealed->data, size);
+    struct object_reader *reader = object_reader_open(file, key, name, &error);
+    size_t at = 0;
+    for (ssize_t count = 1; reader != NULL && count > 0; at += (size_t)MAX(count, 0)) {
+        uint8_t piece[30000];
+        count = object_reader_read(reader, piece, sizeof piece, at, &error);
+        ck_assert(count < 0 || at + (size_t)count <= content->len);
+        ck_assert(count < 0 || memcmp(piece, content->data + at, (size_t)count) == 0);
+    }
+    if (error == NULL) {
+        ck_assert(at == content->len && object_reader_size(reader) == at);
+        ck_assert_uint_eq(object_reader_header(reader)->era_id, 42);
+    }
+    ck_assert(error == NULL || error_is(error, ERROR_DAMAGED));
+    object_reader_close(reader);
+    close(file);
+    return error == NULL;
+}
+
+static const size_t sizes[] = {0, 1, RECORD - 1, RECORD, RECORD + 1, 3 * RECORD};
+
+START_TEST(an_object_opens_only_whole_and_with_its_key_and_name)
+{
+    g_autoptr(GByteArray) content = content_new(sizes[_i]);
+    g_autoptr(GByteArray) sealed = seal(content);
+    size_t size = sealed->len;
+    ck_assert(opens(sealed, size, KEY, &alice, content));
+    ck_assert(!opens(sealed, size, "another key", &alice, content));
+    const struct object_name others[] = {
+        {"notes/bob", 7, 9 << 20}, {"notes/alice", 8, 9 << 20}, {"notes/alice", 7, 9 << 20 | 1}};
+    EACH_IN (const struct object_name, other, others, G_N_ELEMENTS(others))
+        ck_assert(!opens(sealed, size, KEY, other, content));
+    /* The cuts include the end of each record. */
+    for (size_t rest = sizes[_i] % RECORD; rest < size; rest += SEALED_RECORD)
+        for (size_t cut = MAX(rest, 1); cut <= MIN(rest + 33, size); cut++)
+            ck_assert(!opens(sealed, size - cut, KEY, &alice, content));
+    for (size_t at = 0; at < size; at += at < 120 ? 1 : 9973) {
+        sealed->data[at] ^= 1;
+        ck_assert(!opens(sealed, size, KEY, &alice, content));
+        sealed->data[at] ^= 1;
+    }
+    g_byte_array_append(sealed, (const guint8 *)"", 1);
+    ck_assert(!opens(sealed, size + 1, KEY, &alice, content));
+}
+
+START_TEST(records_cannot_be_moved_and_equal_contents_look_different)
+{
+    g_autoptr(GByteArray) content = content_new(2 * RECORD);
+    g_autoptr(GByteArray) sealed = seal(content);
+    g_autoptr(GByteArray) again = seal(content);
+    uint8_t *second = sealed->data + sealed->len - 16 - SEALED_RECORD;
+    ck_assert(memcmp(second, again->data + (second - sealed->data), RECORD) != 0);
+    memcpy(second - SEALED_RECORD, second, SEALED_RECORD);
+    ck_assert(!opens(sealed, sealed->len, KEY, &alice, content));
+}
+
+/* ------------------------------------------------------------------ buckets */
+
+static GPtrArray *read_listing(const char *inner, bool *is_truncated)
+{
+    g_autofree char *text = g_strdup_printf("<ListBucketResult>%s</ListBucketResult>", inner);
+    return bucket_xml_read_listing(text, strlen(text), is_truncated, NULL);
+}
+
+START_TEST(a_listing_must_say_whether_it_is_complete)
+{
+    bool is_truncated;
+    g_autoptr(GPtrArray) keys = read_listing(
+        "<Key>no</Key><Contents><Key>a&amp;b</Key></Contents><IsTruncated>true</IsTruncated>",
+        &is_truncated);
+    ck_assert(is_truncated && keys->len == 1);
+    ck_assert_str_eq(keys->pdata[0], "a&b");
+    ck_assert_ptr_null(read_listing("<Contents><Key>a</Key></Contents>", &is_truncated));
+    ck_assert_ptr_null(read_listing("<IsTruncated>true</IsTruncated>", &is_truncated));
+    ck_assert_ptr_null(read_listing("<IsTruncated>false</IsTruncated><Contents>", &is_truncated));
+}
+
+START_TEST(a_url_that_could_not_be_signed_or_has_a_password_is_refused)
+{
+    static const char *const urls[] = {"s3://files",    "https://host",    "https://host//a",
+                                       "http:///a",     "https://u:p@h/a", "https://h/a/../b",
+                                       "https://h/a?b", "https://h/a b",   "https://h/a%20b"};
+    for (size_t i = 0; i < G_N_ELEMENTS(urls); i++)
+        ck_assert_int_eq(apply_code(state, select_store(state, urls[i])), FAULT_INVALID);
+    DO(select_store(state, "http://[::1]:9000/files/a.b/c"));
+}
+
+/* ------------------------------------------------------------------ the state */
+
+static void set_up(void)
+{
+    state = state_new();
+    DO(select_store(state, NULL));
+    DO(register_node("n1", "one", "first"));
+    Brood__Command *put = put_child("notes", "/bin/notes");
+    MESSAGE_SET(put->put_child->spec, files, BROOD__CHILD_SPEC__FILES__SAVED);
+    DO(put);
+    DO(assign(state, "notes", "n1"));
+}
+
+static void tear_down(void)
+{
+    state_free(state);
+}
+
+static struct object_name begin_upload(void)
+{
+    return object_name_of("notes", child_files_id(state_child(state, "notes")),
+                          state_index(state) << OBJECT_INDEX_SHIFT);
+}
+
+static enum fault_code commit(const struct object_name *name)
+{
+    const struct child_record *child = state_child(state, "notes");
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_COMMIT_SAVE;
+    Brood__CommitSave *save = command->commit_save = message_new(&brood__commit_save__descriptor);
+    save->node = g_strdup("n1");
+    save->name = g_strdup("notes");
+    save->files_id = name->files_id;
+    save->copy_epoch = child->copy_epoch;
+    save->after = saved_files_newest(child->files).number;
+    save->base_id = name->id;
+    return apply_code(state, command);
+}
+
+/* The leader's own change of the settings. */
+static Brood__Command *update(uint64_t since_index, bool migrating)
+{
+    Brood__Command *command = put_settings("{}");
+    Brood__ObjectStoreSettings *next = message_copy(&state_object_settings(state)->base);
+    next->version += 1;
+    next->since_index = since_index;
+    MESSAGE_SET(next, migrating, migrating);
+    command->put_cluster->object_store = next;
+    return command;
+}
+
+static enum object_fate fate(const struct object_name *name, enum object_place place)
+{
+    return object_fate_of(state, name, place, false);
+}
+
+START_TEST(an_object_is_collected_only_once_its_commit_would_be_refused)
+{
+    struct object_name early = begin_upload();
+    DO(put_settings("{}"));
+    struct object_name late = begin_upload(), future = late;
+    future.id += 100 << OBJECT_INDEX_SHIFT;
+    ck_assert_int_eq(fate(&early, PLACE_DISK), FATE_UNDECIDED);
+    DO(update(state_index(state), false));
+    DO(update(0, false)); /* it never falls */
+    ck_assert_int_eq(fate(&early, PLACE_DISK), FATE_DELETE);
+    ck_assert_int_eq(commit(&early), FAULT_UNAVAILABLE);
+    ck_assert_int_eq(fate(&late, PLACE_DISK), FATE_UNDECIDED);
+    ck_assert_int_eq(commit(&late), FAULT_NONE);
+    DO(update(UINT64_MAX, false));
+    ck_assert_int_eq(fate(&late, PLACE_DISK), FATE_KEEP);
+    ck_assert_int_eq(object_fate_of(state, &future, PLACE_DISK, true), FATE_KEEP);
+}
+
+START_TEST(the_disks_are_emptied_only_after_a_move_that_has_missed_no_upload)
+{
+    struct object_name saved = begin_upload();
+    ck_assert_int_eq(commit(&saved), FAULT_NONE);
+    struct object_name in_flight = begin_upload();
+    Brood__Command *outdated = update(0, false);
+    DO(select_store(state, BUCKET));
+    ck_assert_int_eq(apply_code(state, outdated), FAULT_CONFLICT);
+    ck_assert_int_eq(commit(&in_flight), FAULT_UNAVAILABLE);
+    ck_assert_int_eq(fate(&saved, PLACE_DISK), FATE_KEEP);
+    DO(update(0, false));
+    ck_assert_int_eq(fate(&saved, PLACE_DISK), FATE_DELETE);
+    ck_assert_int_eq(fate(&saved, PLACE_BUCKET), FATE_KEEP);
+    DO(select_store(state, NULL));
+    ck_assert_int_eq(fate(&saved, PLACE_DISK), FATE_KEEP);
+}
+
+START_TEST(a_rehearsal_of_a_recovery_deletes_nothing_from_the_bucket)
+{
+    DO(select_store(state, BUCKET));
+    DO(update(0, false));
+    struct object_name unknown = begin_upload();
+    DO(era_command_new(state, 2000000000000, NULL));
+    ck_assert_int_eq(object_settings_phase(state_object_settings(state)), STORE_COPYING);
+    ck_assert_int_eq(fate(&unknown, PLACE_DISK), FATE_KEEP);
+    DO(settle_era_command(state));
+    DO(put_settings("{'confirm_nodes':true}"));
+    ck_assert_int_eq(fate(&unknown, PLACE_DISK), FATE_KEEP);
+    ck_assert_int_eq(fate(&unknown, PLACE_BUCKET), FATE_KEEP);
+    ck_assert(!state_owns_bucket(state));
+}
+
+START_TEST(only_a_plain_secret_of_a_bucket_restricts_backups_and_a_reseal_covers_it)
+{
+    const bool expected[] = {false, true, false};
+    for (size_t step = 0; step < G_N_ELEMENTS(expected); step++) {
+        if (step == 1) DO(select_store(state, BUCKET));
+        if (step == 2) DO(reseal_stored(state, "NEWKEY"));
+        struct snapshot *snapshot = snapshot_take(state);
+        ck_assert_int_eq(snapshot_has_plain_secrets(snapshot), expected[step]);
+        snapshot_free(snapshot);
+    }
+    ck_assert_str_eq(state_object_settings(state)->key->value->sealed_with, "NEWKEY");
+}
+
+int main(void)
+{
+    Suite *suite = suite_create("objects");
+    TCase *tests = tcase_create("objects");
+    tcase_set_timeout(tests, 120);
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_test(tests, the_longest_name_fits_a_file_name_and_can_be_read_back);
+    tcase_add_loop_test(tests, an_object_opens_only_whole_and_with_its_key_and_name, 0,
+                        G_N_ELEMENTS(sizes));
+    tcase_add_test(tests, records_cannot_be_moved_and_equal_contents_look_different);
+    tcase_add_test(tests, a_listing_must_say_whether_it_is_complete);
+    tcase_add_test(tests, a_url_that_could_not_be_signed_or_has_a_password_is_refused);
+    tcase_add_test(tests, an_object_is_collected_only_once_its_commit_would_be_refused);
+    tcase_add_test(tests, the_disks_are_emptied_only_after_a_move_that_has_missed_no_upload);
+    tcase_add_test(tests, a_rehearsal_of_a_recovery_deletes_nothing_from_the_bucket);
+    tcase_add_test(tests, only_a_plain_secret_of_a_bucket_restricts_backups_and_a_reseal_covers_it);
+    suite_add_tcase(suite, tests);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
