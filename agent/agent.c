@@ -693,9 +693,9 @@ void agent_close(struct agent *agent)
     exec_sessions_close(agent->execs);
     usage_close(agent->usage);
     process_watch_close(agent->process_watch);
-    saves_close(agent->saves);       /* after the links that request saves */
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */
     states_close(agent->states);
+    saves_close(agent->saves); /* after all that requests saves */
     channels_close(agent->channels);
     exposure_close(agent->exposure);
     eviction_close(agent->eviction);

@@ -292,14 +292,19 @@ static void fail(struct copy *copy, const char *message, bool is_temporary)
     bool is_over = copy->record == NULL || copy_is_over(copy);
     if (is_over && copy->is_fenced) retry_ms = COPY_NOT_DUE; /* the sweep decides */
     if (is_over && (has_news || copy->is_fenced)) sweep_add(copy);
-    bool is_awaited = copy->start != NULL || copy->removal != COPY_KEEP || (is_over && !was_final);
+    /* The directory may have been repaired since it was read, so later callers get their own save.
+     */
+    bool retries_waiters = !is_temporary && copy->waiters != NULL;
+    bool is_awaited = copy->start != NULL || copy->removal != COPY_KEEP ||
+                      (is_over && !was_final) || retries_waiters;
     copy_set_due(copy, is_awaited ? clock_boot_ms() : retry_ms);
     if (!copy->failures.is_reported) {
         copy->waiters = take_all_waiters(copy);
         return;
     }
     if (was_final && must_flush(copy)) begin_flush(copy);
-    save_waiters_finish(take_all_waiters(copy), text);
+    if (!retries_waiters) copy->served = take_all_waiters(copy);
+    save_waiters_finish(g_steal_pointer(&copy->served), text);
     announce(copy, has_news);
 }
 
