@@ -1,0 +1,306 @@
+"""A node restores, saves and removes its copy of a child's saved files."""
+
+import os
+import pathlib
+import re
+import shutil
+import signal
+import uuid
+
+import pytest
+
+from tests.lib.cluster import Cluster, child_path, file_name
+from tests.lib.harness import assert_stays, call, isolate_mounts, wait_until
+from tests.lib.managed import ManagedCluster
+from tests.lib.programs import fetch
+from tests.system.e2e.children.test_data import brood
+from tests.system.e2e.children.test_runner_features import node_in, require_wrapper
+
+# Runs each message as a shell command in its data directory, and replies with the output. The
+# message "=TEXT" instead writes through a mapping of the file `mapped`, which it keeps.
+WORKER = """
+import json, mmap, os, subprocess
+os.chdir(os.environ["BROOD_DATA_DIR"])
+mapping = None
+for line in filter(str.strip, open(3)):
+    message = json.loads(line)
+    if message["type"] != "message":
+        continue
+    text = body = message["body"]
+    if text.startswith("="):
+        mapping = mapping or mmap.mmap(os.open("mapped", os.O_RDWR), 0)
+        mapping[: len(text)] = text.encode()
+    else:
+        body = subprocess.getoutput(text)
+    os.write(3, json.dumps({"type": "reply", "id": message["id"], "body": body}).encode() + b"\\n")
+"""
+ANN = "room/ann"
+NEVER = {"interval_ms": 3600000}  # after the first version
+OFTEN = {"interval_ms": 100}
+
+
+def deploy(cluster, **fields):
+    entry = {"count": "on_demand", "command": ["/usr/bin/python3", "-Sc", WORKER], "channel": True}
+    entry |= {"update": {"stable_ms": 0}} | fields
+    cluster.api("PUT", "/v1/services/room?wait&timeout_ms=60000", entry, (200, 201), timeout=70)
+
+
+def run(cluster, script, key="ann"):
+    path = f"/v1/services/room/workers/{key}/call?timeout_ms=60000"
+    return cluster.api("POST", path, f'"{script}"'.encode(), timeout=70)
+
+
+def files(cluster, name=ANN):
+    return cluster.child(name)["files"] or {"versions": [], "error": None, "unsaved_on": None}
+
+
+def newest(cluster, name=ANN):
+    return max((version["number"] for version in files(cluster, name)["versions"]), default=0)
+
+
+def stop(cluster, name=ANN):
+    brood(cluster, "stop", name)
+
+
+def start(cluster, name=ANN):
+    brood(cluster, "start", name)
+
+
+def directory(cluster, node, name=ANN):
+    return cluster.agent_directory(node) / "data" / file_name(name)
+
+
+def metric(cluster, node, name):
+    text = fetch(cluster.node(node)["http"], "GET", "/metrics").text
+    return float(re.search(rf"^brood_node_{name} (.*)", text, re.M)[1])
+
+
+def listed(cluster, node):
+    items = cluster.api("GET", f"/v1/nodes/{node}/data")["items"]
+    return [item["name"] for item in items if item["kind"] == "data"]
+
+
+def other(node):
+    return "n2" if node == "n1" else "n1"
+
+
+def kill_node(cluster, node):
+    """The warden is suspended first, because it would replace the agent."""
+    warden = cluster.programs[f"agent-{node}"]
+    warden.freeze()
+    os.kill(int((cluster.agent_directory(node) / "agent.pid").read_text()), signal.SIGKILL)
+    warden.end()
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_files_survive_sleep_a_release_and_drains(cluster):
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 200})
+    run(cluster, "echo a >notes; mkdir d; ln -s /etc/passwd d/link; mkfifo d/pipe")
+    home = run(cluster, "echo $BROOD_NODE")
+    cluster.wait_state(ANN, "stopped")
+    assert newest(cluster) > 0
+    assert run(cluster, "echo b >>notes; echo $BROOD_NODE") == home
+    assert metric(cluster, home, "restores_total") == 0, "its last node has a copy"
+
+    deploy(cluster, saves=NEVER, env={"RELEASE": "2"})
+    assert run(cluster, "echo c >>notes; cat notes") == "a\nb\nc"
+    brood(cluster, "drain", home)
+    script = "echo d >>notes; echo $BROOD_NODE $(cat notes) $(readlink d/link) $(ls d)"
+    assert run(cluster, script) == f"{other(home)} a b c d /etc/passwd link pipe"
+
+    brood(cluster, "node", "uncordon", home)
+    brood(cluster, "drain", other(home))
+    assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{home} a b c d"
+    assert listed(cluster, home) == [ANN], "a stale copy that was saved is not kept"
+    assert "save_failed" not in cluster.problems()
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_worker_that_writes_nothing_is_neither_frozen_nor_saved(cluster):
+    deploy(cluster, saves=OFTEN)
+    run(cluster, "true", key="empty")
+    run(cluster, "echo a >notes")
+    stop(cluster)
+    start(cluster)
+    freezes, number = metric(cluster, "n1", "freezes_total"), newest(cluster)
+    assert_stays("no freeze", lambda: metric(cluster, "n1", "freezes_total"), 1, equal_to=freezes)
+    for name in (ANN, "room/empty"):
+        stop(cluster, name)
+    assert (newest(cluster), newest(cluster, "room/empty")) == (number, 0)
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=2, server_flags=["--lease-ms", "4000"])
+def test_a_key_outlives_its_node_whose_unsaved_changes_are_set_aside(cluster):
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    run(cluster, "echo saved >notes")
+    stop(cluster)
+    start(cluster)
+    home = run(cluster, "echo unsaved >>notes; echo $BROOD_NODE")
+    kill_node(cluster, home)
+    wait_until("it has moved", lambda: cluster.child(ANN)["node"] != home, 60 * cluster.slow, 0.1)
+    assert run(cluster, "echo later >>notes; cat notes") == "saved\nlater"
+
+    cluster.start()
+    (aside,) = wait_until("it is set aside", lambda: [n for n in listed(cluster, home) if "@" in n])
+    (notes,) = directory(cluster, home).parent.glob("*@*/notes")
+    assert notes.read_text() == "saved\nunsaved\n"
+    wait_until("that is reported", lambda: "set aside" in str(cluster.problems()))
+    brood(cluster, "drain", other(home))
+    assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{home} saved later"
+    brood(cluster, "node", "data", "rm", home, aside)
+    assert listed(cluster, home) == [ANN]
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("is_damaged", [False, True])
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_copy_is_verified_after_a_crash_of_its_machine(cluster, is_damaged):
+    require_wrapper("unshare", "--mount")
+    deploy(cluster, saves=OFTEN, on_demand={"idle_ms": 0})
+    run(cluster, "printf a >notes")
+    stop(cluster)
+    start(cluster)
+    number = newest(cluster)
+    run(cluster, "printf b >>notes")  # later than the version in the assignment
+    wait_until("it is saved", lambda: newest(cluster) > number)
+    kill_node(cluster, "n1")
+    if is_damaged:
+        (directory(cluster, "n1") / "notes").write_text("\0\0")
+    boot_id = pathlib.Path(cluster.directory, "boot_id")
+    boot_id.write_text(f"{uuid.uuid4()}\n")
+    script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"'
+    cluster.programs["agent-n1"].wrapper = ["unshare", "--mount", "sh", "-c", script, str(boot_id)]
+    cluster.start()
+    wait_until("it has its files", lambda: run(cluster, "cat notes") == "ab")
+    if is_damaged:
+        assert metric(cluster, "n1", "restores_total") == 1
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_writes_through_a_mapping_are_saved(cluster):
+    deploy(cluster, saves=OFTEN, on_demand={"idle_ms": 0})
+    run(cluster, "printf ....... >mapped")
+    stop(cluster)
+    start(cluster)
+    for text in ("=first", "=second", "=third"):  # only the first changes the file's times
+        number = newest(cluster)
+        run(cluster, text)
+        wait_until(f"{text} is saved", lambda: newest(cluster) > number)
+    stop(cluster)
+    shutil.rmtree(directory(cluster, "n1"))
+    start(cluster)
+    assert run(cluster, "cat mapped") == "=thirdd"
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_saves_continue_after_crashes_of_the_agent(cluster):
+    script = (
+        'cd "$BROOD_DATA_DIR"; until [ -e done ]; do echo x >>log; sleep 0.02; done; echo end >>log'
+    )
+    job = {"name": "job", "command": ["sh", "-c", script], "restart": "temporary"}
+    cluster.put(job | {"files": "saved", "saves": OFTEN})
+    log = directory(cluster, "n1", "job") / "log"
+    for _ in range(3):
+        number = newest(cluster, "job")
+        wait_until("a new version", lambda: newest(cluster, "job") > number + 1)
+        cluster.kill("agent-n1")
+        size = log.stat().st_size
+        wait_until("the job is not frozen", lambda: log.stat().st_size > size)
+    log.with_name("done").touch()
+    cluster.wait_state("job", "completed")
+    assert log.read_text().endswith("end\n")
+    assert files(cluster, "job")["versions"][0]["size_bytes"] == log.stat().st_size
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=2)
+def test_a_node_saves_before_it_leaves(cluster):
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    home = run(cluster, "echo a >notes; echo $BROOD_NODE")
+    assert cluster.programs[f"agent-{home}"].stop() == 0
+    assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{other(home)} a"
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_key_that_is_too_large_stays_on_its_node_until_it_is_saved(cluster):
+    deploy(cluster, saves=NEVER | {"max_size_bytes": 8192}, on_demand={"idle_ms": 0})
+    home = run(cluster, "echo a >notes; head -c 20000 /dev/zero >large; echo $BROOD_NODE")
+    cluster.api("POST", child_path(ANN) + "/stop", status=(200, 202))
+    wait_until("it is bound", lambda: files(cluster)["unsaved_on"] == home)
+    cluster.wait_state(ANN, "stopped")
+    assert "max_size" in files(cluster)["error"]
+    assert ANN in cluster.problems()["save_failed"]
+    assert ANN in brood(cluster, "drain", home, exits=5)
+
+    (directory(cluster, home) / "large").unlink()  # the node repeats the save by itself
+    wait_until("it is saved", lambda: files(cluster)["unsaved_on"] is None, 60 * cluster.slow)
+    assert "save_failed" not in cluster.problems()
+    start(cluster)
+    assert run(cluster, "echo $BROOD_NODE $(cat *)") == f"{other(home)} a"
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_files_become_saved_and_are_erased_with_their_key(cluster):
+    deploy(cluster, files="local")
+    run(cluster, "echo a >notes")
+    deploy(cluster, files="saved", saves=OFTEN)
+    assert run(cluster, "cat notes") == "a"
+    wait_until("it is saved", lambda: newest(cluster))
+    cluster.api("DELETE", "/v1/services/room/workers/ann", status=(200, 202, 204))
+    wait_until("the copy is erased", lambda: not listed(cluster, "n1"))
+    assert run(cluster, "ls") == ""
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_the_copy_that_was_used_first_is_evicted_from_a_short_disk(cluster):
+    if not isolate_mounts():
+        pytest.skip("needs the right to mount")
+    disk = cluster.agent_directory("n1")
+    cluster.programs["agent-n1"].stop()
+    call("mount", "-t", "tmpfs", "-o", "size=20m", "small", str(disk))
+    try:
+        wait_until("the node is removed", lambda: brood(cluster, "node", "rm", "n1"))
+        cluster.start()
+        deploy(cluster)
+        for key in ("ann", "bob"):
+            run(cluster, f"echo {key} >notes; head -c 3000000 /dev/zero | tr '\\\\0' x >bulk", key)
+            stop(cluster, f"room/{key}")
+        space = os.statvfs(disk)
+        (disk / "filler").write_bytes(bytes(space.f_bavail * space.f_frsize - (3 << 20)))
+        wait_until("one is evicted", lambda: listed(cluster, "n1") == ["room/bob"], every=0.2)
+        (disk / "filler").unlink()
+        start(cluster)
+        assert run(cluster, "echo $(cat notes; wc -c <bulk)") == "ann 3000000"
+    finally:
+        call("umount", "-l", str(disk))
+
+
+def check_restore(cluster, node_directory):
+    """The restored files belong to the worker, also in a directory that it cannot write to."""
+    run(cluster, "mkdir d; echo a >d/notes; chmod 555 d")
+    stop(cluster)
+    copy = node_directory / "data" / file_name(ANN)
+    copy.rename(copy.with_name(".moved"))
+    start(cluster)
+    assert run(cluster, "echo b >>d/notes; chmod 755 d; cat d/notes") == "a\nb"
+    number = newest(cluster)
+    wait_until(
+        "it is saved while it runs",
+        lambda: run(cluster, "date +%N >t") == "" and newest(cluster) > number,
+    )
+    cluster.api("DELETE", "/v1/services/room/workers/ann", status=(200, 202, 204))
+    wait_until("the copy is erased", lambda: not copy.exists())
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
+def test_files_are_saved_in_a_secured_cluster(cluster):
+    deploy(cluster, saves=OFTEN)
+    check_restore(cluster, cluster.agent_directory("n1"))
+
+
+@pytest.mark.cluster(servers=1, agents=0, installed=True)
+def test_an_ordinary_user_without_cgroups_saves_files_too(cluster):
+    wrapper = ["setpriv", "--reuid=1", "--regid=1", "--clear-groups"] if os.geteuid() == 0 else []
+    with node_in(cluster, wrapper) as (_, data):
+        deploy(cluster, saves=OFTEN)
+        check_restore(cluster, data.parent.parent)
