@@ -602,6 +602,7 @@ static bool open_http(struct agent *agent, GError **error)
                                            .knows = knows_child,
                                            .runs = runs_child,
                                            .keep_awake = agent_keep_awake,
+                                           .save = save_files,
                                            .ended = has_ended,
                                            .channels = agent->channels,
                                            .states = agent->states,

@@ -28,6 +28,7 @@
 #define TICK_MS 1000
 #define PATH_BEGIN "/v1/children/"
 #define PATH_DATA "/v1/data"
+#define PATH_SAVE "/v1/save"
 #define PATH_USAGE "/v1/usage"
 #define PATH_METRICS "/metrics"
 
@@ -44,16 +45,18 @@ struct agent_http {
     bool closing;
 };
 
-/* The request in progress on a connection: `log`, `link`, `proxy`, `exec`, or else PATH_DATA. */
+/* The request in progress on a connection: `log`, `link`, `proxy`, `exec`, `save`, or else
+ * PATH_DATA. */
 struct pending {
     struct log_request *log;
     bool is_known; /* the child of `log` exists on this node */
     struct server_link *link;
     struct proxy_link *proxy;
     struct exec_session *exec;
-    char *reader; /* the client in whose quota it counts; NULL for a link */
+    struct pending **save; /* the data of the save's callback, which may outlast the request */
+    char *reader;          /* the client in whose quota it counts; NULL for a link */
     struct agent_http *http;
-    struct MHD_Connection *suspended; /* while it waits for child_files.h */
+    struct MHD_Connection *suspended; /* while it waits for child_files.h or saves.h */
 };
 
 /* ---------------------------------------------------------------- responses */
@@ -253,6 +256,42 @@ static enum MHD_Result begin_files(struct agent_http *http, struct MHD_Connectio
     return MHD_YES;
 }
 
+static void on_saved(const char *error, void *data)
+{
+    g_autofree struct pending **save = data;
+    struct pending *pending = *save;
+    if (pending == NULL) return;
+    pending->save = NULL;
+    if (error != NULL) respond_problem(pending->suspended, FAULT_CONFLICT, "", error);
+    else respond_text(pending->suspended, MHD_HTTP_OK, "text/plain", "ok\n");
+    MHD_resume_connection(g_steal_pointer(&pending->suspended));
+    wake(pending->http);
+}
+
+static enum MHD_Result begin_save(struct agent_http *http, struct MHD_Connection *connection,
+                                  const char *method, void **slot)
+{
+    const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "name");
+    const char *digits = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "epoch");
+    guint64 epoch;
+    if (!knows_instance(http, connection))
+        return respond_problem(connection, FAULT_FORBIDDEN, "", "the agent is not registered");
+    if (strcmp(method, MHD_HTTP_METHOD_POST) != 0)
+        return respond_problem(connection, FAULT_NOT_ALLOWED, "", "method not allowed");
+    if (name == NULL || !child_name_is_valid(name))
+        return respond_problem(connection, FAULT_INVALID, "/name", "invalid child name");
+    if (digits == NULL || !g_ascii_string_to_unsigned(digits, 10, 1, G_MAXUINT64, &epoch, NULL))
+        return respond_problem(connection, FAULT_INVALID, "/epoch", "invalid epoch");
+    if (!quota_has_capacity(http->readers, client_name(connection)))
+        return respond_overloaded(connection);
+    struct pending *pending = *slot =
+        pending_open(http, connection, (struct pending){.http = http, .suspended = connection});
+    pending->save = g_memdup2(&pending, sizeof pending);
+    MHD_suspend_connection(connection);
+    http->hooks.save(name, epoch, on_saved, pending->save, http->hooks.data);
+    return MHD_YES;
+}
+
 static enum MHD_Result respond_usage(const struct agent_http *http,
                                      struct MHD_Connection *connection)
 {
@@ -348,6 +387,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         return MHD_YES;
     }
     if (strcmp(path, PATH_DATA) == 0) return begin_files(http, connection, method, slot);
+    if (strcmp(path, PATH_SAVE) == 0) return begin_save(http, connection, method, slot);
     bool is_live = strcmp(path, "/livez") == 0, is_usage = strcmp(path, PATH_USAGE) == 0;
     bool is_metrics = strcmp(path, PATH_METRICS) == 0;
     g_autofree char *name = name_in_path(path, "/logs");
@@ -377,6 +417,7 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     else if (pending->proxy != NULL) proxy_link_free(pending->proxy);
     if (pending->reader != NULL) quota_return(http->readers, pending->reader, weight_of(pending));
     if (pending->exec != NULL) exec_session_free(pending->exec);
+    if (pending->save != NULL) *pending->save = NULL;
     g_free(pending->reader);
     g_free(pending);
     *slot = NULL;

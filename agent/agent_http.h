@@ -8,6 +8,7 @@
  *     GET /v1/routes, likewise for a proxy, which needs no certificate: see exposure.h
  *     GET /v1/usage?name=CHILD&history=0|1
  *     GET /v1/data?instance=ID, and DELETE /v1/data?instance=ID&name=CHILD
+ *     POST /v1/save?instance=ID&name=CHILD&epoch=N, which responds once its files are saved
  *     GET /metrics?workers
  *     GET /livez
  *
@@ -41,6 +42,8 @@ struct agent_http_hooks {
     bool (*keep_awake)(const char *name, uint64_t epoch, void *data);
     /* Have this epoch and all earlier ones ended on this node? */
     bool (*ended)(const char *name, uint64_t epoch, void *data);
+    /* As saves_commit_now. */
+    void (*save)(const char *name, uint64_t epoch, saves_done *done, void *done_data, void *data);
     struct channels *channels;
     struct states *states;
     struct eviction *eviction;

@@ -5,8 +5,10 @@ cli_libcli_a_SOURCES = \
 	cli/command.c cli/command.h cli/command_list.h \
 	cli/context.c cli/context.h \
 	cli/dev_unit.c cli/dev_unit.h \
+	cli/download_file.c cli/download_file.h \
 	cli/exit_code.c cli/exit_code.h \
 	cli/foreground.c cli/foreground.h \
+	cli/libexec.c cli/libexec.h \
 	cli/pages.c cli/pages.h \
 	cli/resource.c cli/resource.h \
 	cli/rollout_request.c cli/rollout_request.h \
@@ -25,6 +27,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/events.c \
 	cli/commands/exec.c \
 	cli/commands/export.c \
+	cli/commands/files.c \
 	cli/commands/groups.c \
 	cli/commands/history.c \
 	cli/commands/import.c \

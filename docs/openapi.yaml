@@ -1335,6 +1335,81 @@ paths:
         "409": {"$ref": "#/components/responses/Conflict"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/files:
+    get:
+      operationId: getChildFiles
+      tags: ["children"]
+      summary: "Download the saved files of a child"
+      description: "Requires the right `operate`. Without `version` or `stale`, a running child saves first, so the archive has everything that it wrote before the request. The ETag is the number of the version. After a failure in the middle, the connection is closed without the last chunk."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
+        - {"name": "version", "in": "query", "description": "A number from the child’s `files.versions`", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "A tar archive, compressed with zstd"
+          content: {"application/zstd": {"schema": {"type": "string", "format": "binary"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The latest changes cannot be saved; `version` selects an earlier state"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "410":
+          description: "The version is damaged"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
+    put:
+      operationId: putChildFiles
+      tags: ["children"]
+      summary: "Replace the saved files of a child"
+      description: "Makes the archive in the body, an earlier `version`, or the files of the child `from` the newest version. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is retained. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body."
+      x-try-query: "version=1"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
+        - {"name": "version", "in": "query", "description": "The version to restore or, with `from`, to copy", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"name": "from", "in": "query", "description": "The child whose files are copied, which requires the right `operate`. A new key also gets the parameters of a key of the same service", "schema": {"type": "string"}}
+        - {"name": "replace", "in": "query", "description": "Upload or copy even if the child already has files", "schema": {"type": "boolean"}}
+        - {"name": "abandon_data", "in": "query", "description": "Do not save the child’s latest changes first", "schema": {"type": "boolean"}}
+        - {"name": "parameters", "in": "query", "description": "The parameters of a new key, as a JSON object", "schema": {"type": "string", "example": "{}"}}
+        - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/If-None-Match"}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: false
+        description: "A tar archive, which may be compressed with gzip, xz or zstd. Any content type is accepted"
+        content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
+      responses:
+        "200":
+          description: "The child. With `dry_run`: a Step"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
+        "201":
+          description: "The key was created"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The child already has files (`exists`), its files are not saved, its latest changes cannot be saved, or it cannot reach the state in `wait`"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "410":
+          description: "The version to restore or copy is damaged"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        "413":
+          description: "The archive exceeds `saves.max_size`, or has too many entries"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/logs:
     get:
       operationId: getLogs

@@ -1,5 +1,6 @@
 #include "http/forward.h"
 
+#include "http/api/handlers.h"
 #include "http/auth/sender.h"
 #include "http/batch_sender.h"
 #include "http/http_thread.h"
@@ -17,13 +18,14 @@
 
 #define TERM_HEADER "X-Brood-Term" /* the term in which the receiver was the leader */
 #define LEADER_MS 1500             /* an election is over by then, unless there is no quorum */
-#define LEADER_POLL_MS 20 /* at most; more often at first, since most elections are short */
-#define CATCH_UP_MS 10000 /* for a follower that cannot forward a read */
+#define LEADER_POLL_MS 20         /* at most; more often at first, since most elections are short */
+#define CATCH_UP_MS 10000         /* for a follower that cannot forward a read */
+#define RELAY_BYTES (256u * 1024) /* of a streamed body that may wait for the leader */
 
-/* The response's headers, as they come. */
 struct forwarded {
-    GPtrArray *headers; /* "Name: value" */
+    GPtrArray *headers; /* of the response, as they come: "Name: value" */
     uint64_t leader_id; /* to whom it was sent */
+    GByteArray *unsent; /* of a body that is streamed; otherwise NULL */
 };
 
 static const char *const request_headers[] = {
@@ -97,7 +99,14 @@ static void free_forwarded(void *data)
 {
     struct forwarded *forwarded = data;
     g_ptr_array_free(forwarded->headers, TRUE);
+    if (forwarded->unsent != NULL) g_byte_array_unref(forwarded->unsent);
     g_free(forwarded);
+}
+
+static bool streams_body(const struct request *request)
+{
+    return request->data_free == free_forwarded &&
+           ((const struct forwarded *)request->data)->unsent != NULL;
 }
 
 static void poll_leader(struct request *request, enum wake_reason reason)
@@ -113,6 +122,7 @@ static bool wait_for_leader(struct request *request)
     uint64_t now_ms = http_thread_now_ms(request->thread);
 
     if (request->forwarded || request->route->right == RIGHT_AGENT) return false;
+    if (request->phase == REQUEST_RECEIVING || streams_body(request)) return false; /* not kept */
     if (request->wait.leader_by_ms == 0) request->wait.leader_by_ms = now_ms + LEADER_MS;
     if (now_ms >= request->wait.leader_by_ms) return false;
     request_clear_data(request);
@@ -126,7 +136,7 @@ static bool wait_for_leader(struct request *request)
 /* A blob is named by its content, so pushing it twice does no harm. */
 static bool is_repeatable(const struct request *request)
 {
-    return request->method == HTTP_GET || request->route->receive != NULL;
+    return request->method == HTTP_GET || request->route->receive == blobs_receive;
 }
 
 static void on_not_executed(struct request *request, const char *error)
@@ -203,7 +213,8 @@ static uint64_t longest_ms(const struct request *request)
 {
     uint64_t wait_ms = 0, timeout_ms = 0;
     const char *until = request_parameter(request, "wait");
-    if (request->route->receive != NULL) return FORWARD_MS + LIMIT_FETCH_MS;
+    if (request->route->receive != NULL)
+        return FORWARD_MS + LIMIT_FETCH_MS + (until != NULL ? LIMIT_WAIT_MS : 0);
     if (request->method != HTTP_GET && until == NULL && !route_always_waits(request->route))
         return FORWARD_MS;
     if (until != NULL && request_parameter(request, "timeout_ms") == NULL)
@@ -284,13 +295,41 @@ static void send_in_batch(struct request *request)
     batch_send(request, &item, on_batch_done);
 }
 
+/* After a response, the rest of the body is dropped, so that the client can receive it. */
+static void relay_chunk(struct request *request, const char *bytes, size_t size)
+{
+    struct forwarded *forwarded = request->data;
+    if (request->wait.call == NULL) return;
+    if (size > 0) g_byte_array_append(forwarded->unsent, (const guint8 *)bytes, (guint)size);
+    if (size > 0 && forwarded->unsent->len >= RELAY_BYTES) request_suspend(request);
+    client_resume(request->wait.call);
+}
+
+static ssize_t read_unsent(char *out, size_t size_max, void *data)
+{
+    struct request *request = data;
+    GByteArray *unsent = ((struct forwarded *)request->data)->unsent;
+    bool has_ended = request->phase == REQUEST_HANDLING;
+    size_t size = MIN(size_max, unsent->len);
+    if (size == 0) return has_ended ? 0 : -1;
+    memcpy(out, unsent->data, size);
+    g_byte_array_remove_range(unsent, 0, (guint)size);
+    if (!has_ended && unsent->len < RELAY_BYTES / 2) request_resume(request);
+    return (ssize_t)size;
+}
+
 static void send_to_leader(struct request *request, const char *leader)
 {
+    bool is_streamed = request->phase == REQUEST_RECEIVING;
     struct forwarded *forwarded = g_new0(struct forwarded, 1);
     g_autoptr(GPtrArray) headers = headers_for_leader(request, false);
 
     forwarded->headers = g_ptr_array_new_with_free_func(g_free);
     forwarded->leader_id = http_thread_status(request->thread)->leader_id;
+    if (is_streamed) {
+        forwarded->unsent = g_byte_array_new();
+        request->upload.sink = relay_chunk;
+    }
     request_set_data(request, forwarded, free_forwarded);
     request->waited = true;
     request->caller.audited = true; /* by the leader */
@@ -302,6 +341,7 @@ static void send_to_leader(struct request *request, const char *leader)
                                        .headers = (const char *const *)headers->pdata,
                                        .body = request->body == NULL ? NULL : request->body->str,
                                        .body_size = request->body == NULL ? 0 : request->body->len,
+                                       .read_body = is_streamed ? read_unsent : NULL,
                                        .timeout_ms = longest_ms(request),
                                        .is_paced = request->route->right == RIGHT_AGENT,
                                        .data = request,
@@ -358,8 +398,10 @@ void forward_on_leader(struct http_thread *thread)
         next = request->next;
         if (!sent || ((struct forwarded *)request->data)->leader_id == leader_id) continue;
         if (!is_repeatable(request)) {
-            /* An agent repeats its request as soon as it has the error from forward_done. */
-            if (request->route->right == RIGHT_AGENT) client_cancel(request->wait.call);
+            /* An agent repeats its request as soon as it has the error from forward_done. A
+             * streamed body would stall until its long timeout. */
+            if (request->route->right == RIGHT_AGENT || streams_body(request))
+                client_cancel(request->wait.call);
             continue;
         }
         request_cancel_call(request);

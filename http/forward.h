@@ -13,7 +13,8 @@
 
 /* For every request that needs the leader. False: this server leads, and the caller handles
  * the request. True: the request was forwarded, redirected (?redirect) or refused with 503, or it
- * waits for an election and is then dispatched again. */
+ * waits for an election and is then dispatched again. A route's `receive` may call it too: the body
+ * is then streamed to the leader, and no election is waited for. */
 bool forward_unless_leader(struct request *request);
 /* For a read at a server whose state could not be confirmed as current. Frees the request's data,
  * and starts the read again after an election, or at the leader; otherwise responds with 503. */

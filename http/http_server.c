@@ -55,6 +55,8 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->options.advertise =
         g_strdup(options->advertise != NULL ? options->advertise : options->listen);
     server->options.version = g_strdup(options->version != NULL ? options->version : "");
+    server->options.unpacker =
+        g_strdup(options->unpacker != NULL ? options->unpacker : BROOD_LIBEXECDIR "/brood-unpack");
     server->options.hosts = (const char *const *)g_strdupv((char **)options->hosts);
     server->options.trusted_proxies =
         (const char *const *)g_strdupv((char **)options->trusted_proxies);
@@ -117,5 +119,6 @@ void http_server_free(struct http_server *server)
     g_free((char *)server->options.listen);
     g_free((char *)server->options.advertise);
     g_free((char *)server->options.version);
+    g_free((char *)server->options.unpacker);
     g_free(server);
 }

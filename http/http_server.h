@@ -21,9 +21,10 @@ struct http_options {
     uint64_t blob_bytes_max, blob_grace_ms; /* see blob_store.h and blob_upkeep.h */
     const char *advertise; /* where others reach this server, host:port; NULL: as `listen` */
     const char *version;
-    struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP, and no token is needed */
-    bool insecure;                         /* by --insecure */
-    const char *const *hosts;              /* its DNS names, for origin_host_is_known */
+    const char *unpacker;     /* the path of brood-unpack; NULL: where it should be installed */
+    struct tls_watch *tls;    /* borrowed; NULL: plain HTTP, and no token is needed */
+    bool insecure;            /* by --insecure */
+    const char *const *hosts; /* its DNS names, for origin_host_is_known */
     const char *const *trusted_proxies;    /* for proxy_find_client */
     const struct secret_keys *secret_keys; /* borrowed; NULL: secrets are stored plain */
     struct key_file *key_file;             /* borrowed; the file of `secret_keys`, or NULL */

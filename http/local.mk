@@ -82,10 +82,13 @@ http_libhttp_a_SOURCES = \
 	http/api/blobs/server_removal.c http/api/blobs/server_removal.h \
 	http/api/blobs/transfer_body.c http/api/blobs/transfer_body.h \
 	http/api/objects/agent_objects.c \
+	http/api/objects/archive_transfer.c http/api/objects/archive_transfer.h \
+	http/api/objects/files_download.c \
+	http/api/objects/files_replace.c \
 	http/api/objects/files_store.c http/api/objects/files_store.h \
 	http/api/objects/object_transfer.c http/api/objects/object_transfer.h \
 	http/auth/audit.c http/auth/audit.h \
 	http/auth/foreign_agents.c http/auth/foreign_agents.h \
 	http/auth/auth.c http/auth/auth.h \
 	http/auth/sender.c http/auth/sender.h
-HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(HTTPD_LIBS) controlplane/objects/libobjects.a $(BLOBS_LIBS)
+HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(HTTPD_LIBS) controlplane/objects/libobjects.a lib/pack/libpack.a $(BLOBS_LIBS)

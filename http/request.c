@@ -135,8 +135,9 @@ static void route_and_authenticate(struct request *request, const char *method)
 static void open_sink(struct request *request)
 {
     struct fault fault = {.code = FAULT_NONE};
-    if (request->route->receive != NULL && !request->route->receive(request, &fault))
-        refuse(request, &fault);
+    if (request->route->receive == NULL) return;
+    if (!request->route->receive(request, &fault)) refuse(request, &fault);
+    else if (request->response.handle != NULL) request->upload.refused = true;
 }
 
 /* ------------------------------------------------------------------ body and handler */

@@ -80,7 +80,8 @@ struct route {
     enum waiter_kind waiter; /* for reading_interest, as is the next */
     unsigned topics;
     /* For a body that is not JSON and not kept in memory: called once the headers are accepted, it
-     * sets request->upload.sink if there is a body. False with a fault. May be NULL. */
+     * sets request->upload.sink if there is a body, or responds. False with a fault. May be NULL.
+     */
     bool (*receive)(struct request *request, struct fault *fault);
     enum goal goal;  /* what ?wait means (waiting.h); GOAL_NONE: the route has no ?wait */
     size_t body_max; /* 0: LIMIT_BODY_BYTES */

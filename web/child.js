@@ -4,6 +4,7 @@ import {may} from './access.js';
 import {childPath, request} from './api.js';
 import {Drawer, fieldItems, note} from './drawer.js';
 import {eventItem} from './events.js';
+import {FilesView} from './files.js';
 import {childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, parameterRows, plural, releaseLink, timeElement, workloadAddress} from './format.js';
 import {describeSchedule} from './jobs.js';
 import {LogView} from './logs.js';
@@ -66,6 +67,7 @@ export class ChildDrawer extends Drawer {
   #logs = null;
   #stopUsage = null; // while its usage is polled
   #graphs = element('div', {class: 'graphs'});
+  #files = new FilesView();
   #drawn = null; // the child as it was last drawn
 
   // `actions.child(action, name)` performs what a button says.
@@ -90,6 +92,7 @@ export class ChildDrawer extends Drawer {
     this.#logs?.close();
     this.#logs = null;
     this.#watchUsage(false);
+    this.#files.watch(null);
   }
 
   // Called whenever children have changed.
@@ -99,6 +102,7 @@ export class ChildDrawer extends Drawer {
     if (!found) return;
     const [child] = found.items;
     this.#watchUsage(this.tab === 'overview' && Boolean(child?.pid));
+    this.#files.watch(this.tab === 'overview' && child?.files ? this.name : null);
     if (!child) {
       this.#drawMissing();
       return;
@@ -229,7 +233,7 @@ export class ChildDrawer extends Drawer {
       ['Indexes', `created ${child.create_index ?? '–'}, modified ${child.modify_index ?? '–'}`],
     ];
     this.parts.panel.replaceChildren(
-        this.#graphs, element('dl', {class: 'fields'}, ...fieldItems(rows)));
+        this.#graphs, element('dl', {class: 'fields'}, ...fieldItems(rows)), this.#files.node);
   }
 
   #drawSpec(child) {

@@ -2,7 +2,7 @@
 WEB_FILES = web/index.html web/style.css web/favicon.svg web/app.js web/access.js web/api.js web/tabs.js web/store.js web/problems.js web/format.js \
 	web/children.js web/cluster.js web/rollouts.js web/child.js web/runs.js web/services.js web/logs.js web/dialogs.js \
 	web/drawer.js web/events.js web/jobs.js web/node.js web/usage.js web/applications.js web/releases.js \
-	web/editor.js web/keys.js web/overload.js web/plan.js web/searches.js web/workload.js
+	web/editor.js web/files.js web/keys.js web/overload.js web/plan.js web/searches.js web/workload.js
 noinst_LIBRARIES += web/libweb.a
 web_libweb_a_SOURCES = web/web_files.c web/web_files.h
 nodist_web_libweb_a_SOURCES = web/table.c

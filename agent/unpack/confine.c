@@ -9,6 +9,7 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
@@ -69,7 +70,10 @@ static void drop_capabilities(void)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {{0}};
-    if (syscall(SYS_capset, &header, none) != 0) err(1, "capset");
+    struct __user_cap_data_struct held[_LINUX_CAPABILITY_U32S_3] = {{0}};
+    /* The server's systemd unit grants no capabilities, and forbids capset. */
+    bool has_none = syscall(SYS_capget, &header, held) == 0 && memcmp(held, none, sizeof none) == 0;
+    if (!has_none && syscall(SYS_capset, &header, none) != 0) err(1, "capset");
     if (prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0 || prctl(PR_SET_DUMPABLE, 0L) != 0)
         err(1, "prctl");
 }

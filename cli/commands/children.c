@@ -312,18 +312,11 @@ static int run_action(const struct invocation *call)
 static int run_start(const struct invocation *call)
 {
     if (options.parameters == NULL) return run_action(call);
-    for (char **name = call->arguments; *name != NULL; name++)
-        if (!resource_is_worker(*name))
-            return command_fail(EXIT_USAGE, "--param requires a name of the form SERVICE/KEY");
+    cJSON *values =
+        workers_read_parameters((const char *const *)call->arguments, options.parameters);
+    if (values == NULL) return EXIT_USAGE;
     g_autoptr(cJSON) body = cJSON_CreateObject();
-    cJSON *values = cJSON_AddObjectToObject(body, "parameters");
-    for (char **pair = options.parameters; *pair != NULL; pair++) {
-        const char *equals = strchr(*pair, '=');
-        if (equals == NULL)
-            return command_fail(EXIT_USAGE, "invalid --param '%s': expected NAME=VALUE", *pair);
-        g_autofree char *name = g_strndup(*pair, (gsize)(equals - *pair));
-        json_put(values, name, cJSON_CreateString(equals + 1));
-    }
+    cJSON_AddItemToObject(body, "parameters", values);
     g_autofree char *text = cJSON_PrintUnformatted(body);
     return run_action_with(call, text);
 }

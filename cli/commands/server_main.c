@@ -1,5 +1,6 @@
 #include "cli/commands/server_main.h"
 
+#include "cli/libexec.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
 #include "controlplane/server/certificate_keeper.h"
@@ -151,6 +152,8 @@ static bool open_http(struct run *run, GError **error)
     bool first_start = strcmp(self->phase, BOOTSTRAP_INITIALISED) != 0 && self->token == NULL;
     if (!server_tokens_load(&run->tokens, run->config, first_start, error)) return false;
     g_auto(GStrv) hosts = hosts_of(run->config);
+    /* A server can do without it, until somebody asks for an archive. */
+    g_autofree char *unpacker = libexec_find("brood-unpack", NULL);
     const struct http_options options = {.listen = run->config->http,
                                          .threads = (unsigned)run->config->http_threads,
                                          .server_id = run->options.id,
@@ -159,6 +162,7 @@ static bool open_http(struct run *run, GError **error)
                                          .blob_grace_ms = (uint64_t)run->config->blob_grace_ms,
                                          .advertise = run->config->advertise_http,
                                          .version = PACKAGE_VERSION,
+                                         .unpacker = unpacker,
                                          .tls = run->https,
                                          .insecure = run->config->insecure,
                                          .local_token_hash = run->tokens.local_hash,

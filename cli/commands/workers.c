@@ -2,6 +2,7 @@
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
+#include "cli/resource.h"
 #include "lib/model/manifest/replica.h"
 #include <stdio.h>
 
@@ -14,6 +15,26 @@ int workers_path(const char *name, char **path)
     g_autofree char *prefix = api_path("/v1/services/", service, "/workers/");
     *path = api_path(prefix, worker_name_key(name), "");
     return EXIT_DONE;
+}
+
+cJSON *workers_read_parameters(const char *const *names, char *const *pairs)
+{
+    for (const char *const *name = names; *name != NULL; name++) {
+        if (resource_is_worker(*name)) continue;
+        command_fail(EXIT_USAGE, "--param requires a name of the form SERVICE/KEY");
+        return NULL;
+    }
+    g_autoptr(cJSON) values = cJSON_CreateObject();
+    for (char *const *pair = pairs; *pair != NULL; pair++) {
+        const char *equals = strchr(*pair, '=');
+        if (equals == NULL) {
+            command_fail(EXIT_USAGE, "invalid --param '%s': expected NAME=VALUE", *pair);
+            return NULL;
+        }
+        g_autofree char *name = g_strndup(*pair, (gsize)(equals - *pair));
+        json_put(values, name, cJSON_CreateString(equals + 1));
+    }
+    return g_steal_pointer(&values);
 }
 
 static void add_worker_row(struct table *table, const void *item)

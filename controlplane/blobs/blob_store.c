@@ -19,9 +19,11 @@
 
 #define ORPHAN_MS (2 * LIMIT_FETCH_MS) /* longer than any push can take */
 #define SCRUB_MS (UINT64_C(24) * 3600 * 1000)
-#define SCRUB_AGAIN_MS 60000                        /* after a check that failed */
-#define OBJECT_TRANSFERS (4 * LIMIT_BLOB_TRANSFERS) /* most are small, and someone waits for them  \
-                                                     */
+#define SCRUB_AGAIN_MS 60000 /* after a check that failed */
+#define OBJECT_TRANSFERS                                                                           \
+    (4 * LIMIT_BLOB_TRANSFERS) /* most are small, and someone waits for them                       \
+                                */
+#define ARCHIVE_TRANSFERS 16   /* each has a process that compresses */
 /* The log counts as busy at this many commands per window. A rollout alone produces fewer. */
 #define BUSY_COMMANDS 10
 #define BUSY_WINDOW_MS 250
@@ -129,6 +131,7 @@ bool blob_store_begin_transfer(struct blob_store *store, enum blob_transfer kind
     GQueue *transfers = &store->transfers[kind];
     bool of_objects = kind >= OBJECT_RECEIVE, is_copy = kind == BLOB_COPY || kind == OBJECT_COPY;
     unsigned limit = of_objects ? OBJECT_TRANSFERS : LIMIT_BLOB_TRANSFERS, own = 0;
+    if (kind == ARCHIVE_FILTER) limit = ARCHIVE_TRANSFERS;
     g_mutex_lock(&store->mutex);
     for (const GList *at = transfers->head; at != NULL; at = at->next)
         own += strcmp(at->data, caller) == 0;

@@ -34,6 +34,7 @@ enum blob_transfer {
     OBJECT_RECEIVE,
     OBJECT_SEND,
     OBJECT_COPY,
+    ARCHIVE_FILTER, /* it runs brood-unpack */
     BLOB_TRANSFERS
 };
 /* Returns false with FAULT_THROTTLED. On success, call blob_store_end_transfer later; `caller` is

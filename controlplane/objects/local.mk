@@ -17,5 +17,6 @@ controlplane_objects_libobjects_a_SOURCES = \
 	controlplane/objects/object_store_internal.h \
 	controlplane/objects/object_troubles.c controlplane/objects/object_troubles.h \
 	controlplane/objects/object_upkeep.c controlplane/objects/object_upkeep.h \
-	controlplane/objects/object_upload.c
+	controlplane/objects/object_upload.c \
+	controlplane/objects/version_archive.c controlplane/objects/version_archive.h
 OBJECTS_LIBS = controlplane/objects/libobjects.a $(CONTROLPLANE_LIBS) $(CLIENT_LIBS)

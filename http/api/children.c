@@ -265,10 +265,9 @@ void children_list(struct request *request)
 
 /* Without ?wait, the body, the ETag and the index are those that this write left, whatever others
  * have changed since. */
-static void respond_written(struct request *request, unsigned status,
-                            const struct apply_result *result)
+void children_respond_written(struct request *request, unsigned status,
+                              const struct apply_result *result)
 {
-    if (wait_begin(request, result, status, NULL)) return;
     if (result->child == NULL) { /* a repeated request, whose child was removed since */
         response_problem(request, FAULT_NOT_FOUND, "", "child '%s' no longer exists",
                          request->arguments[0]);
@@ -281,6 +280,13 @@ static void respond_written(struct request *request, unsigned status,
         response_json(request, status, render_child_text(view.child, view.node));
         child_view_clear(&view);
     }
+}
+
+static void respond_written(struct request *request, unsigned status,
+                            const struct apply_result *result)
+{
+    if (!wait_begin(request, result, status, NULL))
+        children_respond_written(request, status, result);
 }
 
 static void put_done(struct request *request, struct apply_result *result)

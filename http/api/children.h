@@ -6,6 +6,9 @@
 
 /* Responds with 404, with a did-you-mean. */
 void children_respond_not_found(struct request *request, const char *name);
+/* Responds with the child that a command has written, without regard to ?wait. */
+void children_respond_written(struct request *request, unsigned status,
+                              const struct apply_result *result);
 /* Reads ?state into `*state`: a Brood__ChildState, or -1 for any. False after responding with a
  * problem. */
 bool children_parse_state(struct request *request, int *state);

@@ -32,6 +32,9 @@ route_handler keys_list, keys_get;
 route_handler exposed_get;
 /* states.c */
 route_handler states_get, states_put, states_delete;
+/* objects/files_download.c, objects/files_replace.c */
+route_handler files_get, files_put;
+bool files_receive(struct request *request, struct fault *fault);
 /* names.c */
 route_handler names_get, names_check, names_put, names_delete;
 /* Responds with 404 for the name in the path, and says so if it is a service's. */

@@ -162,6 +162,12 @@ static void on_done(const struct client_response *raw, void *data)
 
 /* ---------------------------------------------------------------- sending */
 
+static ssize_t read_body(char *out, size_t size_max, void *data)
+{
+    const struct call *call = data;
+    return call->request.read_body(out, size_max, call->request.data);
+}
+
 struct client_call *call_send(struct client *client, const struct call_request *request)
 {
     g_assert((request->message != NULL) + (request->body != NULL) + (request->file != NULL) <= 1);
@@ -192,6 +198,7 @@ struct client_call *call_send(struct client *client, const struct call_request *
         .data = call,
         .on_header = on_header,
         .on_body = request->on_body != NULL ? on_body : NULL,
+        .read_body = request->read_body != NULL ? read_body : NULL,
         .done = on_done,
     };
     return client_send(client, &raw);

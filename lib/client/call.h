@@ -57,11 +57,12 @@ struct call_request {
     const char *path;           /* "/v1/…?query", already percent-encoded */
     const char *const *headers; /* "Name: value", NULL-terminated; may be NULL */
 
-    /* At most one of `message`, `body` and `file`. */
+    /* At most one of `message`, `body`, `file` and `read_body`. */
     const ProtobufCMessage *message; /* sent as JSON */
     const char *body;
     size_t body_size;
     const struct client_file *file;
+    ssize_t (*read_body)(char *out, size_t size_max, void *data); /* as in client_request */
 
     /* Requires status 200 and a body of this type; unknown fields are ignored, because the server
      * may run a later version. NULL: the body is not decoded. */

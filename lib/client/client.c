@@ -334,6 +334,14 @@ static size_t read_file_part(char *bytes, size_t one, size_t count, void *data)
     return (size_t)size;
 }
 
+static size_t read_body_part(char *bytes, size_t one, size_t count, void *data)
+{
+    struct client_call *call = data;
+    if (call->state == CALL_DEAD) return CURL_READFUNC_ABORT;
+    ssize_t size = call->request.read_body(bytes, one * count, call->request.data);
+    return size < 0 ? CURL_READFUNC_PAUSE : (size_t)size;
+}
+
 static int on_new_socket(void *data, curl_socket_t fd, curlsocktype purpose)
 {
     struct client_call *call = data;
@@ -662,7 +670,8 @@ static void call_set_headers(struct client_call *call, const struct client_reque
             g_strdup_printf(CLIENT_ERA_HEADER ": %" G_GUINT64_FORMAT, call->client->era_id);
         list = curl_slist_append(list, era);
     }
-    list = curl_slist_append(list, request->file != NULL ? "Expect: 100-continue" : "Expect:");
+    bool is_upload = request->file != NULL || request->read_body != NULL;
+    list = curl_slist_append(list, is_upload ? "Expect: 100-continue" : "Expect:");
     list = curl_slist_append(list, ORIGIN_PROGRAM_HEADER ": 1");
     g_assert(list != NULL);
     call->headers = list;
@@ -680,6 +689,10 @@ static void call_set_method(struct client_call *call, const struct client_reques
         curl_easy_setopt(call->easy, CURLOPT_UPLOAD, 1L);
         curl_easy_setopt(call->easy, CURLOPT_INFILESIZE_LARGE, (curl_off_t)request->file->size);
         curl_easy_setopt(call->easy, CURLOPT_READFUNCTION, read_file_part);
+        curl_easy_setopt(call->easy, CURLOPT_READDATA, call);
+    } else if (request->read_body != NULL) {
+        curl_easy_setopt(call->easy, CURLOPT_UPLOAD, 1L);
+        curl_easy_setopt(call->easy, CURLOPT_READFUNCTION, read_body_part);
         curl_easy_setopt(call->easy, CURLOPT_READDATA, call);
     } else if (request->body != NULL || strcmp(request->method, "POST") == 0 ||
                strcmp(request->method, "PUT") == 0 || strcmp(request->method, "PATCH") == 0) {

@@ -97,6 +97,9 @@ struct client_request {
      * again. */
     void (*on_header)(struct client_call *call, const char *line, void *data);
     bool (*on_body)(struct client_call *call, const char *bytes, size_t size, void *data);
+    /* May be NULL. Supplies the body of a PUT in chunks, in place of `body`. Returns the number of
+     * bytes, 0 at the end, or -1 to pause the transfer until client_resume. */
+    ssize_t (*read_body)(char *out, size_t size_max, void *data);
     /* Called exactly once, from the loop; never from inside client_send. The response is valid
      * during the call. */
     void (*done)(const struct client_response *response, void *data);

@@ -155,14 +155,9 @@ static const struct spec *spec_of_new_key(const struct state *state, const char 
     return state_service(state, service)->spec;
 }
 
-static bool check_source(const Brood__ReplaceFiles *command, const struct child_record *child,
-                         const struct spec *spec, struct fault *fault)
+static bool check_source(const Brood__ReplaceFiles *command, const struct spec *spec,
+                         struct fault *fault)
 {
-    if (command->origin == ORIGIN(RESTORE)) {
-        if (saved_files_find(child->files, command->number).number != 0) return true;
-        return fault_set(fault, FAULT_NOT_FOUND, "/version", "'%s' has no version %" PRIu64,
-                         command->name, command->number);
-    }
     if (command->origin == ORIGIN(SAVE) || command->files_id == 0 || !command->has_base_id)
         return fault_set(fault, FAULT_INVALID, "", "the new files have not been stored");
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
@@ -177,7 +172,6 @@ static bool check_source(const Brood__ReplaceFiles *command, const struct child_
 static bool check_files_id(const struct state *state, const Brood__ReplaceFiles *command,
                            const struct child_record *child, struct fault *fault)
 {
-    if (command->origin == ORIGIN(RESTORE)) return true;
     struct files_owner other;
     bool is_usable = child != NULL
                          ? command->files_id == child_files_id(child)
@@ -220,11 +214,9 @@ bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *c
                          command->name);
     uint64_t newest = child != NULL ? saved_files_newest(child->files).number : 0;
     if (!check_condition(command->condition, newest, fault)) return false;
-    if (!check_source(command, child, spec, fault)) return false;
+    if (!check_source(command, spec, fault)) return false;
     if (!check_files_id(state, command, child, fault)) return false;
-    if (command->origin != ORIGIN(RESTORE) &&
-        !state_check_new_object(state, command->base_id, fault))
-        return false;
+    if (!state_check_new_object(state, command->base_id, fault)) return false;
     if (child != NULL && !check_existing(state, command, child, fault)) return false;
     result->created = child == NULL;
     result->changed = true;
@@ -234,15 +226,10 @@ bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *c
 static void replace_versions(struct state *state, struct child_record *next,
                              const Brood__ReplaceFiles *command)
 {
-    Brood__FilesVersion version = saved_files_find(next->files, command->number);
-    if (command->origin != ORIGIN(RESTORE)) {
-        brood__files_version__init(&version);
-        version.size_bytes = command->size_bytes;
-        version.revision = child_revision(next);
-        MESSAGE_SET(&version, base_id, command->base_id);
-        if (command->has_difference_id)
-            MESSAGE_SET(&version, difference_id, command->difference_id);
-    }
+    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
+    version.size_bytes = command->size_bytes;
+    version.revision = child_revision(next);
+    MESSAGE_SET(&version, base_id, command->base_id);
     version.origin = command->origin;
     if (saved_files_has_versions(next->files))
         saved_files_set(&next->files, saved_files_retain_newest(next->files));
@@ -250,6 +237,18 @@ static void replace_versions(struct state *state, struct child_record *next,
     struct saved_files *files = add_version(state, next->files, command->files_id, version, spec);
     files_record_change(state, next->name, next->files, files);
     saved_files_set(&next->files, files);
+}
+
+static void record_replacement(struct state *state, const struct child_record *next,
+                               const Brood__ReplaceFiles *command)
+{
+    g_autoptr(GString) text = g_string_new(NULL);
+    g_string_printf(text, "version %" PRIu64 " of its files was ",
+                    saved_files_newest(next->files).number);
+    if (command->origin == ORIGIN(RESTORE))
+        g_string_append_printf(text, "restored from version %" PRIu64, command->number);
+    else g_string_append(text, command->origin == ORIGIN(COPY) ? "copied" : "uploaded");
+    state_record_child(state, next, "updated", text->str);
 }
 
 void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command,
@@ -261,6 +260,7 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
                      &(struct child_origin){.parameters = PARAMETERS_OF(command), .stopped = true});
     struct child_record *next = child_copy(sleeper_load(state, command->name));
     replace_versions(state, next, command);
+    record_replacement(state, next, command);
     next->copy_epoch = 0;
     string_set(&next->rare->copy_on, NULL);
     child_forget_unsaved_files(next);
@@ -269,7 +269,7 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
     if (next->node != NULL && !next->want_down)
         child_plan_stop(state, next, STOP_FOR(RESTART), "its files were replaced");
     result->save = save_response_new(SAVE_RESULT(COMMITTED), next->files);
-    child_store(state, next, "updated");
+    child_store(state, next, NULL);
     result->child = child_ref(state_child(state, command->name));
 }
 

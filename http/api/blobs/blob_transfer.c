@@ -18,6 +18,13 @@ static void transfer_unref(void *data)
         blob_store_run(transfer->store, transfer_free, transfer);
 }
 
+static void transfer_release(void *data)
+{
+    struct transfer *transfer = data;
+    if (transfer->cancel != NULL) transfer->cancel(transfer);
+    transfer_unref(transfer);
+}
+
 void *transfer_begin(struct request *request, enum blob_transfer kind, const char *sum, size_t size,
                      struct fault *fault)
 {
@@ -32,7 +39,7 @@ void *transfer_begin(struct request *request, enum blob_transfer kind, const cha
     transfer->caller = g_steal_pointer(&caller);
     transfer->references = 1;
     if (sum != NULL) g_strlcpy(transfer->sum, sum, sizeof transfer->sum);
-    request_set_data(request, transfer, transfer_unref);
+    request_set_data(request, transfer, transfer_release);
     request->waited = true;
     return transfer;
 }

@@ -14,6 +14,8 @@ struct transfer {
     char sum[SHA256_DIGITS + 1];
     struct fault fault;            /* of its steps */
     void (*clear)(void *transfer); /* may block, and may be NULL */
+    /* Called in the HTTP thread when the request lets go, to shorten a step. May be NULL. */
+    void (*cancel)(void *transfer);
 
     /* Private. */
     int references;

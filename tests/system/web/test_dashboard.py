@@ -277,6 +277,31 @@ def test_keys_are_listed_in_pages_looked_up_and_deleted(view):
     view.api.ask("DELETE", f"{path}?purge&wait")
 
 
+def test_the_versions_of_saved_files_are_listed_and_downloaded(view):
+    path, browser = "/v1/services/dash-files", view.browser
+    # Its first process leaves 3 KiB, and its second one too much.
+    script = 'head -c 3072 /dev/zero >> "$BROOD_DATA_DIR/page"'
+    spec = {"count": "on_demand", "saves": {"max_size": "4KiB"}}
+    view.api.ask("PUT", path, spec | {"command": ["/bin/sh", "-c", script]})
+    view.api.ask("PUT", f"{path}/workers/ann?async")
+    view.go("#/child/dash-files/ann")
+    view.wait_text(".files-view table", "3\u00a0KiB")
+    wait_until("it is asleep", lambda: view.api.ask("GET", f"{path}/workers/ann")["asleep"])
+    view.api.ask("PUT", f"{path}/workers/ann?async")
+    view.wait_text(".files-error", "max_size")
+    browser.run("document.querySelector('.files-view').scrollIntoView();")
+    view.shot("files")
+    browser.run(
+        "window.realClick = HTMLAnchorElement.prototype.click;"
+        "HTMLAnchorElement.prototype.click = function() { window.downloaded = this.download; };"
+    )
+    view.click("[data-action=download-files]")
+    browser.wait("return window.downloaded === 'dash-files-ann-1.tar.zst';")
+    browser.run("HTMLAnchorElement.prototype.click = window.realClick;")
+    view.go("#/children")
+    view.api.ask("DELETE", f"{path}?purge&wait")
+
+
 def test_a_new_child_appears_without_a_reload(view):
     view.api.put("dash-ticker", ["/bin/sh", "-c", TICKER], description=MARKUP, groups=["dash"])
     view.api.put("dash-sleeper", ["/bin/sleep", "100000"])

@@ -14,6 +14,7 @@ from tests.lib.programs import send_request
 from tests.lib.saver import Saver
 from tests.system.e2e import malformed
 from tests.system.e2e.agents.test_stalls import has_sanitizer
+from tests.system.e2e.files.test_versions import archive
 from tests.system.e2e.openapi import JSON, Api, mismatches
 
 SLEEP = {"command": ["/bin/sleep", "100000"]}
@@ -45,6 +46,8 @@ NOT_PROVOKED = {
     (409, "a full disk"): "pushBlob copyBlob",
     (409, "a leader without another voter"): "transferLeadership",
     (409, "servers with different secrets keys"): "resealSecrets",
+    (409, "a failing save: see files/test_versions.py"): "getChildFiles",
+    (410, "a damaged object: see files/test_versions.py"): "getChildFiles putChildFiles",
     (410, "more events than are kept"): "streamEvents",
     (
         429,
@@ -109,6 +112,7 @@ def furnish(api, cluster):
     api("putService", 200, room, name="room")
     api("putWorkerState", 200)
     api("putWorkerState", 200, key="hall")
+    api("putChildFiles", 201, archive({"page": b"hello"}), version=None)
     api("putChild", 201, NOWHERE | {"channel": True}, name="counter")
     api("putChildState", 200)
     api("beginRun", 201, NOWHERE | {"restart": "temporary"})
@@ -370,6 +374,8 @@ def services(api):
             api(name, 409, name=unsuitable)
     api("deleteChild", 202, name="counter")
     api("getWorkerState", 409, name="api")
+    exercise(api, "putChildFiles", 200, replace=True, **{"from": "room/archive"})
+    api("putChildFiles", 409, archive({}), version=None)
     exercise(api, "wakeWorker", 200)
     api("wakeWorker", 202, **{"async": True})
     exercise(api, "callWorker", 200)

@@ -43,6 +43,11 @@ IN_USE = "'{}' may still use its files"
 # and the worker's condition afterwards, if that changes. "{}" stands for the name.
 WORKS = {
     "call": ("{} null --timeout 60s", "7", "7", AWAKE),
+    "child files cp": ("{0} {0} --replace", "{}: files stored", "{}: files stored", None),
+    "child files get": ("{} {file}", "{}: files downloaded", "{}: files downloaded", None),
+    "child files ls": ("{}", "VERSION", "VERSION", None),
+    "child files put": ("{} {file} --replace", "{}: files stored", "{}: files stored", None),
+    "child files restore": ("{} {version}", "{}: files stored", "{}: files stored", None),
     "child move": ("{}", "{}: running", REFUSED, None),
     "child send": ("{} null --timeout 60s", "{}: sent", "{}: sent", AWAKE),
     "child signal": ("{} HUP", "{}: SIGHUP sent", REFUSED, None),
@@ -107,13 +112,15 @@ def commands_with_a_name():
 
 @pytest.mark.parametrize("condition", [AWAKE, ASLEEP])
 @pytest.mark.parametrize("key", ["ann@example.com", 'a/b,c+"d"%41'], ids=["e-mail", "odd"])
-def test_every_command_takes_and_prints_the_name_of_a_key(cluster, key, condition):
+def test_every_command_takes_and_prints_the_name_of_a_key(cluster, key, condition, tmp_path):
     name, digest = f"room/{key}", hashlib.sha256(key.encode()).hexdigest()[:16]
     path = "/v1/services/room/workers/" + urllib.parse.quote(key, safe="")
 
     def run(command, arguments):
         node = cluster.api("GET", path)["node"]
-        words = [word.format(name, node=node) for word in arguments.split()]
+        version = cluster.child(name)["files"]["versions"][0]["number"] if "{v" in arguments else 0
+        values = {"node": node, "version": version, "file": tmp_path / "files.tar.zst"}
+        words = [word.format(name, **values) for word in arguments.split()]
         done = cluster.run(*command.split(), *words, stdin="value")
         assert digest not in done.stdout + done.stderr, done
         return done
@@ -148,10 +155,11 @@ def test_every_command_takes_and_prints_the_name_of_a_key(cluster, key, conditio
     assert present_condition() == condition
 
 
-def test_an_unknown_key_is_not_found(cluster):
+def test_an_unknown_key_is_not_found(cluster, tmp_path):
     cluster.api("PUT", "/v1/services/room?wait", SERVICE)
-    creates = {"call", "child send", "child state set", "start"}
+    creates = {"call", "child files put", "child send", "child state set", "start"}
     for command in WORKS.keys() - creates - {"events", "node data rm"}:
-        done = cluster.run(*command.split(), *WORKS[command][0].format("room/nobody").split())
+        arguments = WORKS[command][0].format("room/nobody", file=tmp_path / "f", version=1)
+        done = cluster.run(*command.split(), *arguments.split())
         assert done.returncode == 3 and "nobody" in done.stderr, done
     assert output(cluster, "ps room -o name") == ""

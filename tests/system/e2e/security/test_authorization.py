@@ -56,7 +56,7 @@ ALLOWED = {
     "operate here admin": """
         DELETE services/{name}/workers/{key}, POST children/{name}/start,
         POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,
-        POST children/{name}/signal,
+        POST children/{name}/signal, GET children/{name}/files,
         GET children/{name}/state, PUT children/{name}/state, DELETE children/{name}/state,
         GET services/{name}/workers/{key}/state, PUT services/{name}/workers/{key}/state,
         DELETE services/{name}/workers/{key}/state,
@@ -68,7 +68,7 @@ ALLOWED = {
     "POST nodes/{name}/drain, POST rebalance",
     "here admin": """
         PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
-        DELETE applications/{name}, POST remove,
+        DELETE applications/{name}, POST remove, PUT children/{name}/files,
         PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,
         PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
         POST rollouts/{id}/pause, POST rollouts/{id}/resume, POST rollouts/{id}/abort,

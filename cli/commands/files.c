@@ -1,0 +1,323 @@
+/* child files: the versions of a child's or key's saved files. */
+#include "cli/command.h"
+#include "cli/commands/workers.h"
+#include "cli/download_file.h"
+#include "cli/output/show.h"
+#include "cli/output/usage_text.h"
+#include "cli/resource.h"
+#include "cli/wait/wait.h"
+#include "lib/base/each.h"
+#include "lib/base/files/new_file.h"
+#include "lib/client/client.h"
+#include "lib/model/limits.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static struct {
+    char *version;
+    char **parameters;
+    bool replace, abandon_data;
+} options;
+
+static const struct cli_option version_options[] = {
+    {"version", 0, OPTION_TEXT(&options.version, "NUMBER"),
+     "Use this version instead of the present files"},
+    {0},
+};
+
+static const struct cli_option write_options[] = {
+    {"abandon-data", 0, OPTION_FLAG(&options.abandon_data),
+     "Proceed even if the child's latest changes cannot be saved first"},
+    {"wait", 'w', OPTION_FLAG(&wait_options.wait), "Wait until the child runs again (default)"},
+    {"no-wait", 0, OPTION_FLAG(&wait_options.no_wait), "Do not wait for the child"},
+    {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms),
+     "Maximum time to wait (default: 30s, plus the child's stop and startup time)"},
+    {0},
+};
+
+static const struct cli_option target_options[] = {
+    {"replace", 0, OPTION_FLAG(&options.replace), "Proceed even if the child already has files"},
+    {"param", 0, OPTION_TEXTS(&options.parameters, "NAME=VALUE"),
+     "Set a parameter of a new key (repeatable)"},
+    {0},
+};
+
+/* ---------------------------------------------------------------- listing */
+
+static void add_version_row(struct table *table, const void *item)
+{
+    const Brood__FilesVersion *version = item;
+    g_autofree char *size = usage_bytes_text(true, version->size_bytes);
+    cell_number(table, version->number);
+    table_add(table, time_text(version->saved_at).text);
+    cell_age(table, version->saved_at);
+    table_add(table, size);
+    table_add(table, ENUM_TEXT(version, origin));
+    cell_number(table, version->revision);
+    cell_yes_no(table, version->retained);
+}
+
+static const struct columns version_columns = {
+    .type = &brood__files_version__descriptor,
+    .headings = {"VERSION", "SAVED", "AGE", "SIZE", "ORIGIN", "REVISION", "RETAINED"},
+    .add_row = add_version_row,
+};
+
+static int run_list(const struct invocation *call)
+{
+    const char *name = call->arguments[0];
+    int exit_code = resource_strip_kind(call->api, &name);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_auto(api_response) response = {0};
+    message_autofree Brood__Child *child =
+        api_fetch(call->api, "/v1/children/{}", name, &brood__child__descriptor, &response);
+    if (child == NULL) return api_fail(&response);
+    const Brood__SavedFiles *files = child->files;
+    if (files == NULL)
+        return command_fail(
+            EXIT_CONFLICT, "the files of '%s' are not saved: set 'files: saved' in its spec", name);
+    if (global_options.output == OUTPUT_JSON) {
+        show_json(cJSON_GetObjectItem(response.json, "files"));
+    } else if (global_options.output == OUTPUT_NAME) {
+        EACH_REPEATED (const Brood__FilesVersion, version, files, versions)
+            printf("%" PRIu64 "\n", version->number);
+    } else {
+        show_rows(&version_columns, files->versions, files->n_versions);
+        if (files->error != NULL) show_field("save error", "%s", files->error);
+    }
+    return EXIT_DONE;
+}
+
+const struct command files_list_command = {
+    .name = "child files ls",
+    .summary = "List the versions of a child's or key's saved files",
+    .usage = "NAME [OPTION...]",
+    .description = "Lists the versions, newest first. A retained version is the last one before a\n"
+                   "release or a replacement, and is kept longer. A sleeping worker is not woken.",
+    .arguments = {1, 1},
+    .run = run_list,
+};
+
+/* ---------------------------------------------------------------- downloading */
+
+struct download {
+    struct new_file *file; /* NULL: standard output */
+    GError *error;         /* the first one */
+};
+
+static void on_bytes(const char *bytes, size_t size, void *data)
+{
+    struct download *download = data;
+    if (download->file == NULL) fwrite(bytes, 1, size, stdout); /* it is checked at the exit */
+    else if (download->error == NULL) new_file_write(download->file, bytes, size, &download->error);
+}
+
+static int download_archive(struct api *api, const char *name, struct download *download)
+{
+    g_autofree char *route = api_path("/v1/children/", name, "/files");
+    g_autofree char *path =
+        api_list_path(route, (struct api_filter[]){{"version", options.version}, {0}});
+    /* A server is silent while the child saves, so its silence is no reason to ask another. */
+    const struct api_request request = {.method = "GET", .path = path, .once = true};
+    g_auto(api_response) response = {0};
+    api_stream(api, &request, on_bytes, download, &response);
+    if (response.exit_code == EXIT_DONE) return EXIT_DONE;
+    if (!response.begun) return api_fail(&response);
+    return command_fail(EXIT_FAILED, "the archive is incomplete: %s", response.error);
+}
+
+static int run_get(const struct invocation *call)
+{
+    const char *name = call->arguments[0], *path = call->arguments[1];
+    struct download download = {0};
+    bool to_stdout = g_str_equal(path, "-");
+    if (to_stdout && isatty(STDOUT_FILENO))
+        return command_fail(EXIT_USAGE, "an archive cannot be written to a terminal");
+    int exit_code = resource_strip_kind(call->api, &name);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (to_stdout) return download_archive(call->api, name, &download);
+
+    download.file = download_file_open(path, &exit_code);
+    if (download.file == NULL) return exit_code;
+    exit_code = download_archive(call->api, name, &download);
+    if (exit_code == EXIT_DONE && download.error == NULL)
+        new_file_keep(g_steal_pointer(&download.file), &download.error);
+    new_file_drop(download.file);
+    g_autoptr(GError) error = download.error;
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (error != NULL)
+        return command_fail(EXIT_FAILED, "cannot save '%s': %s", path, error->message);
+    return show_action(name, "download", "files downloaded");
+}
+
+const struct command files_get_command = {
+    .name = "child files get",
+    .summary = "Download the files of a child or key as an archive",
+    .usage = "NAME FILE [OPTION...]",
+    .description =
+        "Writes the files to FILE as a tar archive, compressed with zstd. A running\n"
+        "child saves first, so the archive has its latest writes. FILE is replaced only\n"
+        "once the archive is complete. If FILE is -, it goes to standard output.\n\n"
+        "  brood child files get wiki/alice alice.tar.zst\n"
+        "  brood child files get wiki/alice - --version 12 | tar -t --zstd",
+    .arguments = {2, 2},
+    .options = {version_options},
+    .run = run_get,
+};
+
+/* ---------------------------------------------------------------- replacing */
+
+/* What becomes the newest version: `file`, or else a version of `child` or of the target itself. */
+struct source {
+    const struct client_file *file;
+    const char *child, *version;
+};
+
+/* For g_free; NULL after an error message. */
+static char *replacement_path(const char *name, const struct source *source)
+{
+    g_autofree char *parameters = NULL;
+    if (options.parameters != NULL) {
+        g_autoptr(cJSON) values =
+            workers_read_parameters((const char *[]){name, NULL}, options.parameters);
+        if (values == NULL) return NULL;
+        parameters = cJSON_PrintUnformatted(values);
+    }
+    const struct api_filter filters[] = {{"from", source->child},
+                                         {"version", source->version},
+                                         {"parameters", parameters},
+                                         {"replace", options.replace ? "true" : NULL},
+                                         {"abandon_data", options.abandon_data ? "true" : NULL},
+                                         {0}};
+    g_autofree char *route = api_path("/v1/children/", name, "/files");
+    return api_list_path(route, filters);
+}
+
+static bool send_replacement(struct api *api, const char *path, const struct client_file *file,
+                             struct api_response *response)
+{
+    static const char *const headers[] = {"Content-Type: application/octet-stream", NULL};
+    if (file != NULL) { /* a follower would read all of the archive before it reports a refusal */
+        g_autofree char *trial = g_strconcat(path, strchr(path, '?') ? "&" : "?", "dry_run", NULL);
+        if (!api_send(api, &(struct api_request){.method = "PUT", .path = trial}, response))
+            return false;
+    }
+    /* A repetition would replace what the new process has written in the meantime. */
+    const struct api_request request = {.method = "PUT",
+                                        .path = path,
+                                        .file = file,
+                                        .headers = file != NULL ? headers : NULL,
+                                        .once = true,
+                                        .wait_ms = 2 * LIMIT_FETCH_MS};
+    return api_send(api, &request, response);
+}
+
+static int replace(struct api *api, const char *name, const struct source *source)
+{
+    int exit_code = resource_strip_kind(api, &name);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *path = replacement_path(name, source);
+    if (path == NULL) return EXIT_USAGE;
+    g_auto(api_response) response = {0};
+    send_replacement(api, path, source->file, &response);
+    message_autofree Brood__Child *child = api_decode(&response, &brood__child__descriptor);
+    if (child == NULL) return api_fail(&response);
+    if (output_is_for_people() && child->files != NULL && child->files->n_versions > 0)
+        printf("%s: files stored as version %" PRIu64 "\n", name,
+               child->files->versions[0]->number);
+    if (!wait_options.no_wait && g_strcmp0(child->desired, "stopped") != 0) {
+        fflush(stdout);
+        api_learn_servers(api);
+        exit_code =
+            wait_await(api, &(struct wait){.goal = GOAL_RUNNING,
+                                           .name = name,
+                                           .since = response.index,
+                                           .deadline_ms = wait_deadline(wait_options.timeout_ms)});
+        if (!exit_code_is_reached(exit_code)) return exit_code;
+        g_autofree char *child_path = api_path("/v1/children/", name, "");
+        wait_refresh(api, child_path, &response);
+    }
+    if (!output_is_for_people()) show_outcome(name, response.body, "");
+    return exit_code;
+}
+
+#define REPLACE_HELP                                                                               \
+    "The files that are replaced remain as an earlier version. A running child saves\n"            \
+    "them first, and is then restarted."
+
+static int run_put(const struct invocation *call)
+{
+    const char *path = call->arguments[1];
+    int descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (descriptor < 0)
+        return command_fail(EXIT_USAGE, "cannot open '%s': %s", path, g_strerror(errno));
+    struct stat status;
+    int exit_code;
+    if (fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode)) {
+        exit_code = command_fail(
+            EXIT_USAGE, "'%s' is not a regular file; to upload a directory, archive it with tar",
+            path);
+    } else if (status.st_size == 0) {
+        exit_code = command_fail(EXIT_USAGE, "'%s' is empty", path);
+    } else {
+        const struct client_file file = {descriptor, (uint64_t)status.st_size};
+        exit_code = replace(call->api, call->arguments[0], &(struct source){.file = &file});
+    }
+    close(descriptor);
+    return exit_code;
+}
+
+const struct command files_put_command = {
+    .name = "child files put",
+    .summary = "Give a child or key the files of an archive",
+    .usage = "NAME FILE [OPTION...]",
+    .description = "Makes the contents of a tar archive the newest version. It may be compressed\n"
+                   "with gzip, xz or zstd. A key that does not exist is created asleep.\n\n"
+                   "  tar -czf site.tar.gz -C site .\n"
+                   "  brood child files put wiki/bob site.tar.gz\n\n" REPLACE_HELP,
+    .arguments = {2, 2},
+    .options = {target_options, write_options},
+    .run = run_put,
+};
+
+static int run_restore(const struct invocation *call)
+{
+    return replace(call->api, call->arguments[0], &(struct source){.version = call->arguments[1]});
+}
+
+const struct command files_restore_command = {
+    .name = "child files restore",
+    .summary = "Return a child or key to an earlier version of its files",
+    .usage = "NAME VERSION [OPTION...]",
+    .description = "Makes a copy of an earlier version the newest one.\n\n"
+                   "  brood child files restore wiki/alice 12\n\n" REPLACE_HELP,
+    .arguments = {2, 2},
+    .options = {write_options},
+    .run = run_restore,
+};
+
+static int run_copy(const struct invocation *call)
+{
+    struct source source = {.child = call->arguments[0], .version = options.version};
+    int exit_code = resource_strip_kind(call->api, &source.child);
+    if (exit_code != EXIT_DONE) return exit_code;
+    return replace(call->api, call->arguments[1], &source);
+}
+
+const struct command files_copy_command = {
+    .name = "child files cp",
+    .summary = "Copy the files of a child or key to another",
+    .usage = "SOURCE NAME [OPTION...]",
+    .description =
+        "Makes the files of SOURCE the newest version of NAME. A key that does not exist\n"
+        "is created asleep. Within one service, it also gets the parameters of SOURCE.\n"
+        "The stored state is not copied.\n\n"
+        "  brood child files cp wiki/alice wiki/alice-draft\n\n" REPLACE_HELP,
+    .arguments = {2, 2},
+    .options = {version_options, target_options, write_options},
+    .run = run_copy,
+};

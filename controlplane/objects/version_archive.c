@@ -1,0 +1,319 @@
+/* The kernel kills brood-unpack when the thread that has started it exits, which a thread of a pool
+ * may do between two calls. So each archive has a thread of its own for that process. */
+#include "controlplane/objects/version_archive.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/random.h"
+#include "lib/pack/unpacker.h"
+#include <errno.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/* A thread, and the error with which it has ended. */
+struct task {
+    GThread *thread; /* NULL: it has not been started, or has been joined */
+    GError *error;
+};
+
+/* Decrypts one object for brood-unpack, which reads a base and its difference alternately. */
+struct feeder {
+    struct task task;
+    struct object *object;
+    int socket;
+};
+
+struct version_archive {
+    struct object_store *store;
+    atomic_bool cancelled;
+    struct unpacker_options options; /* `helper` closes these descriptors */
+    struct task helper;
+    uint64_t size_bytes; /* as it has reported */
+    int socket;          /* its output for a stored version, and its input for an upload */
+
+    struct feeder base, difference;
+
+    /* An object's header has the size of its files, which an upload reveals only at its end. Until
+     * then it is kept in a temporary file, under a key that exists only here. */
+    char *spool_key;
+    struct object_file *spool;
+    struct object_reader *spool_reader;
+    uint64_t spool_offset;
+};
+
+static const struct object_name spool_name = {.child = "upload"};
+
+/* ------------------------------------------------------------------ threads and sockets */
+
+static bool task_start(struct task *task, GThreadFunc run, void *data, GError **error)
+{
+    task->thread = g_thread_try_new("archive", run, data, error);
+    return task->thread != NULL;
+}
+
+/* Can be repeated. */
+static bool task_join(struct task *task, GError **error)
+{
+    if (task->thread != NULL) g_thread_join(g_steal_pointer(&task->thread));
+    if (task->error == NULL) return true;
+    g_propagate_error(error, g_error_copy(task->error));
+    return false;
+}
+
+static bool open_sockets(int *ours, int *theirs, GError **error)
+{
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0)
+        return fail_errno(error, "connect to", "brood-unpack");
+    *ours = pair[0];
+    *theirs = pair[1];
+    return true;
+}
+
+static void close_socket(int *socket)
+{
+    if (*socket >= 0) close(*socket);
+    *socket = -1;
+}
+
+static void close_sockets_of_helper(struct version_archive *archive)
+{
+    close_socket(&archive->options.input);
+    close_socket(&archive->options.difference);
+    close_socket(&archive->options.output);
+}
+
+/* Returns false if brood-unpack has exited, which then has the reason. */
+static bool send_all(int socket, const uint8_t *bytes, size_t size)
+{
+    for (size_t done = 0; done < size;) {
+        ssize_t count = send(socket, bytes + done, size - done, MSG_NOSIGNAL);
+        if (count >= 0) done += (size_t)count;
+        else if (errno != EINTR) return false;
+    }
+    return true;
+}
+
+static bool spool_output(struct version_archive *archive, struct unpacker *unpacker, GError **error)
+{
+    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
+    Brood__FilesCopy copy = BROOD__FILES_COPY__INIT;
+    Brood__ObjectHeader header = BROOD__OBJECT_HEADER__INIT;
+    copy.name = (char *)spool_name.child;
+    copy.version = &version;
+    header.copy = &copy;
+    g_autoptr(GByteArray) sealed = g_byte_array_new();
+    struct object_sealer *sealer =
+        object_sealer_new(archive->spool_key, &spool_name, &header, sealed, error);
+    if (sealer == NULL) return false;
+    g_autofree uint8_t *buffer = g_malloc(OBJECT_RECORD_BYTES);
+    ssize_t count;
+    do {
+        count = unpacker_read(unpacker, buffer, OBJECT_RECORD_BYTES, error);
+        if (count < 0) break;
+        if (count > 0) object_sealer_add(sealer, buffer, (size_t)count, sealed);
+        else object_sealer_finish(sealer, sealed);
+        if (archive->spool->size > OBJECT_BYTES_MAX) {
+            error_set(error, ERROR_TOO_LARGE, "the files are too large to be stored");
+            count = -1;
+        } else if (!object_file_append(archive->spool, sealed->data, sealed->len, error)) {
+            count = -1;
+        }
+        g_byte_array_set_size(sealed, 0);
+    } while (count > 0);
+    object_sealer_free(sealer);
+    return count == 0;
+}
+
+static void *run_helper(void *data)
+{
+    struct version_archive *archive = data;
+    GError **error = &archive->helper.error;
+    struct unpacker *unpacker = unpacker_start(&archive->options, error);
+    close_sockets_of_helper(archive);
+    bool is_sound = unpacker != NULL;
+    if (is_sound && archive->spool != NULL) is_sound = spool_output(archive, unpacker, error);
+    if (is_sound) unpacker_finish(unpacker, &archive->size_bytes, error);
+    unpacker_free(unpacker);
+    return NULL;
+}
+
+struct version_archive *version_archive_new(struct object_store *store, const char *unpacker)
+{
+    struct version_archive *archive = g_new0(struct version_archive, 1);
+    archive->store = store;
+    archive->options = (struct unpacker_options){.program = unpacker,
+                                                 .mode = UNPACKER_REWRITE,
+                                                 .input = -1,
+                                                 .difference = -1,
+                                                 .output = -1,
+                                                 .max_bytes = LIMIT_FILES_BYTES,
+                                                 .cancelled = &archive->cancelled};
+    archive->socket = archive->base.socket = archive->difference.socket = -1;
+    return archive;
+}
+
+void version_archive_cancel(struct version_archive *archive)
+{
+    archive->cancelled = true;
+}
+
+static void feeder_clear(struct feeder *feeder)
+{
+    task_join(&feeder->task, NULL);
+    g_clear_error(&feeder->task.error);
+    close_socket(&feeder->socket);
+    object_close(feeder->object);
+}
+
+void version_archive_free(struct version_archive *archive)
+{
+    if (archive == NULL) return;
+    version_archive_cancel(archive);
+    close_socket(&archive->socket);
+    task_join(&archive->helper, NULL);
+    g_clear_error(&archive->helper.error);
+    close_sockets_of_helper(archive); /* a feeder may be waiting for a process that never began */
+    feeder_clear(&archive->base);
+    feeder_clear(&archive->difference);
+    object_reader_close(archive->spool_reader);
+    object_file_close(archive->spool);
+    g_free(archive->spool_key);
+    g_free(archive);
+}
+
+/* ------------------------------------------------------------------ a stored version */
+
+static void *run_feeder(void *data)
+{
+    struct feeder *feeder = data;
+    g_autofree uint8_t *buffer = g_malloc(OBJECT_RECORD_BYTES);
+    for (uint64_t offset = 0;;) {
+        ssize_t count = object_reader_read(feeder->object->reader, buffer, OBJECT_RECORD_BYTES,
+                                           offset, &feeder->task.error);
+        if (count <= 0) break;
+        if (!send_all(feeder->socket, buffer, (size_t)count)) break;
+        offset += (uint64_t)count;
+    }
+    shutdown(feeder->socket, SHUT_WR);
+    return NULL;
+}
+
+static bool feeder_open(struct feeder *feeder, struct object_store *store, struct object_name name,
+                        int *theirs, GError **error)
+{
+    feeder->object = object_store_read(store, &name, error);
+    if (feeder->object == NULL) return false;
+    if (!open_sockets(&feeder->socket, theirs, error)) return false;
+    return task_start(&feeder->task, run_feeder, feeder, error);
+}
+
+bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
+                          const Brood__FilesVersion *version, GError **error)
+{
+    struct unpacker_options *options = &archive->options;
+    if (version->has_difference_id) {
+        struct object_name name = object_name_of(child, files_id, version->difference_id);
+        if (!feeder_open(&archive->difference, archive->store, name, &options->difference, error))
+            return false;
+    }
+    struct object_name name = object_name_of(child, files_id, version->base_id);
+    if (!feeder_open(&archive->base, archive->store, name, &options->input, error)) return false;
+    if (!open_sockets(&archive->socket, &options->output, error)) return false;
+    return task_start(&archive->helper, run_helper, archive, error);
+}
+
+/* The error of a feeder comes first, because it is the cause of the helper's. */
+static bool check_merged(struct version_archive *archive, GError **error)
+{
+    g_autoptr(GError) cause = NULL;
+    task_join(&archive->helper, &cause);
+    if (!task_join(&archive->base.task, error)) return false;
+    if (!task_join(&archive->difference.task, error)) return false;
+    if (cause == NULL) return true;
+    bool is_damaged = error_is(cause, ERROR_INVALID) || error_is(cause, ERROR_TOO_LARGE);
+    return error_set(error, is_damaged ? ERROR_DAMAGED : ERROR_AGAIN, "%s", cause->message);
+}
+
+static ssize_t read_merged(struct version_archive *archive, void *out, size_t size_max,
+                           GError **error)
+{
+    ssize_t count;
+    do {
+        count = recv(archive->socket, out, size_max, 0);
+    } while (count < 0 && errno == EINTR);
+    if (count > 0) return count;
+    if (count == 0) return check_merged(archive, error) ? 0 : -1;
+    fail_errno(error, "read from", "brood-unpack");
+    return -1;
+}
+
+/* ------------------------------------------------------------------ an upload */
+
+bool version_archive_begin(struct version_archive *archive, uint64_t max_bytes, GError **error)
+{
+    archive->options.max_bytes = max_bytes;
+    archive->options.output = UNPACKER_CALLER;
+    archive->spool_key = random_key_new(error);
+    if (archive->spool_key == NULL) return false;
+    archive->spool = object_store_create_file(archive->store, error);
+    if (archive->spool == NULL) return false;
+    if (!open_sockets(&archive->socket, &archive->options.input, error)) return false;
+    return task_start(&archive->helper, run_helper, archive, error);
+}
+
+bool version_archive_write(struct version_archive *archive, const void *bytes, size_t size,
+                           GError **error)
+{
+    if (send_all(archive->socket, bytes, size)) return true;
+    /* An archive may be followed by padding, which is not needed. */
+    shutdown(archive->socket, SHUT_WR);
+    return task_join(&archive->helper, error);
+}
+
+bool version_archive_finish(struct version_archive *archive, uint64_t *size_bytes, GError **error)
+{
+    shutdown(archive->socket, SHUT_WR);
+    if (!task_join(&archive->helper, error)) return false;
+    *size_bytes = archive->size_bytes;
+    archive->spool_reader =
+        object_reader_open(archive->spool->descriptor, archive->spool_key, &spool_name, error);
+    return archive->spool_reader != NULL;
+}
+
+/* ------------------------------------------------------------------ both */
+
+ssize_t version_archive_read(struct version_archive *archive, void *out, size_t size_max,
+                             GError **error)
+{
+    if (archive->cancelled) {
+        error_set(error, ERROR_AGAIN, "the transfer was cancelled");
+        return -1;
+    }
+    if (archive->spool == NULL) return read_merged(archive, out, size_max, error);
+    ssize_t count =
+        object_reader_read(archive->spool_reader, out, size_max, archive->spool_offset, error);
+    if (count > 0) archive->spool_offset += (uint64_t)count;
+    return count;
+}
+
+static bool copy_to_upload(struct version_archive *archive, struct object_upload *upload,
+                           GError **error)
+{
+    g_autofree uint8_t *buffer = g_malloc(OBJECT_RECORD_BYTES);
+    for (;;) {
+        ssize_t count = version_archive_read(archive, buffer, OBJECT_RECORD_BYTES, error);
+        if (count < 0) return false;
+        if (count == 0) return object_upload_finish(upload, error);
+        if (!object_upload_write(upload, buffer, (size_t)count, error)) return false;
+    }
+}
+
+struct object_upload *version_archive_store(struct version_archive *archive,
+                                            const Brood__FilesCopy *copy, GError **error)
+{
+    struct object_upload *upload = object_upload_open(archive->store, copy, error);
+    if (upload == NULL) return NULL;
+    if (copy_to_upload(archive, upload, error)) return upload;
+    object_upload_close(upload);
+    return NULL;
+}

@@ -1,0 +1,210 @@
+#include "http/api/objects/archive_transfer.h"
+#include "http/api/log_source.h"
+#include "http/api/objects/object_transfer.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+#include "lib/client/call.h"
+#include "lib/model/json/json_tree.h"
+#include "raft_fsm/store/child_files.h"
+#include "raft_fsm/store/data_locations.h"
+#include <inttypes.h>
+
+#define SAVE_MS 60000 /* the save continues after that, so a repeated request finds it done */
+
+static void cancel_archive(void *data)
+{
+    const struct archive_transfer *transfer = data;
+    version_archive_cancel(transfer->archive);
+}
+
+void *archive_transfer_begin(struct request *request, size_t size, void (*clear)(void *transfer),
+                             struct fault *fault)
+{
+    const struct http_server *server = request->thread->server;
+    struct archive_transfer *transfer = transfer_begin(request, ARCHIVE_FILTER, NULL, size, fault);
+    if (transfer == NULL) {
+        fault->code = FAULT_OVERLOADED; /* so that clients repeat the request by themselves */
+        return NULL;
+    }
+    transfer->archive = version_archive_new(server->objects, server->options.unpacker);
+    transfer->inbound.transfer.clear = clear;
+    transfer->inbound.transfer.cancel = cancel_archive;
+    return transfer;
+}
+
+void archive_transfer_clear(struct archive_transfer *transfer)
+{
+    version_archive_free(transfer->archive);
+    inbound_clear(&transfer->inbound);
+    g_free(transfer->source);
+    g_free(transfer->save.error);
+}
+
+/* ------------------------------------------------------------------ the latest writes */
+
+/* Whether the child's assignment may have changed the valid copy of its files. */
+static bool may_be_writing(const struct child_record *child)
+{
+    return child->node != NULL && child->assigned->saves_revision != 0 &&
+           child->assigned->files->copy_epoch == child->copy_epoch && !child_awaits_data(child);
+}
+
+/* Why the newest version may lack some of the child's files, for g_free; or NULL. */
+static char *describe_unsaved(const struct archive_transfer *transfer,
+                              const struct child_record *child)
+{
+    if (child == NULL) return NULL;
+    if (may_be_writing(child) && child->epoch == transfer->save.epoch) {
+        if (transfer->save.error == NULL) return NULL;
+        /* Until the first process starts, the agent has nothing to save and refuses. */
+        if (child->incarnation == 0 && !child_has_unsaved_files(child)) return NULL;
+        return g_strdup_printf("'%s' cannot save its latest changes on '%s': %s", child->name,
+                               child->node, transfer->save.error);
+    }
+    if (child_has_unsaved_files(child))
+        return g_strdup_printf("'%s' has files on '%s' that are not saved", child->name,
+                               child->rare->files_on);
+    if (child->spec->saved || !saved_files_has_versions(child->files)) return NULL;
+    return g_strdup_printf("the files of '%s' are no longer saved", child->name);
+}
+
+static void finish_save(struct request *request)
+{
+    struct archive_transfer *transfer = request->data;
+    g_autoptr(child_scope) child =
+        state_child_or_sleeper(request_read_lock(request), transfer->save.child);
+    request_read_unlock(request);
+    g_autofree char *unsaved = describe_unsaved(transfer, child);
+    if (unsaved == NULL) transfer->save.then(request);
+    else
+        response_problem(request, FAULT_CONFLICT, transfer->save.field, "%s; %s", unsaved,
+                         transfer->save.advice);
+}
+
+static void on_caught_up(struct request *request, struct operation *barrier)
+{
+    if (barrier->result.fault.code == FAULT_NONE) finish_save(request);
+    else response_fault(request, &barrier->result.fault);
+}
+
+static void on_saved(const struct client_response *response, void *data)
+{
+    struct request *request = data;
+    if (g_steal_pointer(&request->wait.call) == NULL) return; /* cancelled */
+    struct archive_transfer *transfer = request->data;
+    if (response->outcome != CLIENT_RESPONDED) {
+        transfer->save.error = g_strdup_printf("its agent does not respond: %s", response->error);
+    } else if (response->status != MHD_HTTP_OK) {
+        g_autoptr(cJSON) document = cJSON_ParseWithLength(response->body, response->size);
+        const char *detail = call_problem_read(document).detail;
+        transfer->save.error =
+            g_strdup_printf("%.200s", detail != NULL ? detail : "its agent has refused");
+    }
+    request_barrier(request, on_caught_up); /* this server may not have applied the save yet */
+}
+
+/* With the read lock held. Returns NULL if the node has no agent. */
+static struct client_call *ask_agent(struct request *request, const struct node_record *node,
+                                     const struct child_record *child)
+{
+    if (node == NULL || node->registration->instance == NULL) return NULL;
+    g_autofree char *instance = g_uri_escape_string(node->registration->instance, NULL, FALSE);
+    g_autofree char *name = g_uri_escape_string(child->name, NULL, FALSE);
+    g_autofree char *path = g_strdup_printf("/v1/save?instance=%s&name=%s&epoch=%" PRIu64, instance,
+                                            name, child->epoch);
+    const struct client_request call = {.method = "POST",
+                                        .timeout_ms = SAVE_MS,
+                                        .body_size_max = LIMIT_BODY_BYTES,
+                                        .data = request,
+                                        .done = on_saved};
+    return send_to_agent_for(request, node, path, call);
+}
+
+void archive_transfer_save(struct request *request, const char *child, const char *field,
+                           const char *advice, archive_continuation *then)
+{
+    struct archive_transfer *transfer = request->data;
+    g_clear_pointer(&transfer->save.error, g_free);
+    transfer->save.child = child;
+    transfer->save.epoch = 0;
+    transfer->save.field = field;
+    transfer->save.advice = advice;
+    transfer->save.then = then;
+    const struct state *state = request_read_lock(request);
+    const struct child_record *record = state_child(state, child);
+    if (record != NULL && may_be_writing(record)) {
+        transfer->save.epoch = record->epoch;
+        request->wait.call = ask_agent(request, state_node(state, record->node), record);
+        if (request->wait.call == NULL) transfer->save.error = g_strdup("its agent is unknown");
+    }
+    request_read_unlock(request);
+    if (request->wait.call == NULL) finish_save(request);
+}
+
+/* ------------------------------------------------------------------ the version that is read */
+
+/* Returns the child for child_unref, or NULL after responding with a problem. */
+static struct child_record *find_source(struct request *request, const char *name)
+{
+    struct fault fault;
+    const struct state *state = request_read_lock(request);
+    struct child_record *child = NULL;
+    if (access_name(state, request->caller.rules, BROOD__RULE__RIGHT__OPERATE, name, &fault)) {
+        child = state_child_or_sleeper(state, name);
+        if (child == NULL) state_no_child(state, name, "", &fault);
+    }
+    request_read_unlock(request);
+    if (child == NULL) auth_refuse(request, &fault);
+    return child;
+}
+
+static void select_version(struct request *request)
+{
+    struct archive_transfer *transfer = request->data;
+    g_autoptr(child_scope) child = find_source(request, transfer->source);
+    if (child == NULL) return;
+    uint64_t number = transfer->version.number;
+    transfer->files_id = saved_files_id(child->files);
+    transfer->version =
+        number != 0 ? saved_files_find(child->files, number) : saved_files_newest(child->files);
+    if (transfer->version.number != 0) transfer->selected(request);
+    else if (number != 0)
+        response_problem(request, FAULT_NOT_FOUND, "/version", "'%s' has no version %" PRIu64,
+                         child->name, number);
+    else response_problem(request, FAULT_NOT_FOUND, "", "'%s' has no saved files", child->name);
+}
+
+void archive_transfer_select(struct request *request, const char *child, uint64_t number,
+                             archive_continuation *then)
+{
+    struct archive_transfer *transfer = request->data;
+    transfer->source = g_strdup(child);
+    transfer->version.number = number;
+    transfer->selected = then;
+    if (number != 0 || request->stale || request->dry_run || request->head) {
+        select_version(request);
+        return;
+    }
+    g_autoptr(child_scope) permitted = find_source(request, child);
+    if (permitted == NULL) return;
+    archive_transfer_save(request, transfer->source, "/version",
+                          "select an earlier state with --version ('version' in the API)",
+                          select_version);
+}
+
+void archive_transfer_fail(struct archive_transfer *transfer, const GError *error)
+{
+    g_autoptr(GError) named = g_error_copy(error);
+    g_prefix_error(&named, "cannot read version %" PRIu64 " of '%s': ", transfer->version.number,
+                   transfer->source);
+    object_fault_set(&transfer->inbound.transfer.fault, named);
+}
+
+void archive_transfer_load(void *data)
+{
+    struct archive_transfer *transfer = data;
+    g_autoptr(GError) error = NULL;
+    if (!version_archive_load(transfer->archive, transfer->source, transfer->files_id,
+                              &transfer->version, &error))
+        archive_transfer_fail(transfer, error);
+}

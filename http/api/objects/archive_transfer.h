@@ -1,0 +1,51 @@
+/* archive_transfer.h — what downloading and replacing a child's files have in common. HTTP thread
+ * only, except for archive_transfer_load. */
+#ifndef BROOD_HTTP_API_OBJECTS_ARCHIVE_TRANSFER_H
+#define BROOD_HTTP_API_OBJECTS_ARCHIVE_TRANSFER_H
+
+#include "controlplane/objects/version_archive.h"
+#include "http/api/blobs/transfer_body.h"
+
+typedef void archive_continuation(struct request *request);
+
+/* The first member of a handler's own struct. */
+struct archive_transfer {
+    struct inbound inbound; /* only an upload uses more than its `transfer` */
+    struct version_archive *archive;
+    /* The stored version that is read, once archive_transfer_select has found it. */
+    char *source;
+    uint64_t files_id;
+    Brood__FilesVersion version;
+
+    /* Private. */
+    archive_continuation *selected;
+    struct {
+        const char *child;
+        uint64_t epoch; /* whose agent was asked; 0: none */
+        char *error;
+        const char *field, *advice;
+        archive_continuation *then;
+    } save;
+};
+
+/* As transfer_begin. `clear` must call archive_transfer_clear. */
+void *archive_transfer_begin(struct request *request, size_t size, void (*clear)(void *transfer),
+                             struct fault *fault);
+void archive_transfer_clear(struct archive_transfer *transfer);
+
+/* Calls `then` once the newest version of `child` has all that its processes wrote before this
+ * call. If it cannot have that, responds with 409, which names `field` and ends with `advice`. The
+ * strings must last as long as the request. */
+void archive_transfer_save(struct request *request, const char *child, const char *field,
+                           const char *advice, archive_continuation *then);
+
+/* Finds a version of `child`, which needs the right `operate`, and calls `then`; or responds with a
+ * problem. A `number` of 0 means the present files, for which a running child saves first. */
+void archive_transfer_select(struct request *request, const char *child, uint64_t number,
+                             archive_continuation *then);
+/* A step: begins to read that version, or sets the transfer's fault. */
+void archive_transfer_load(void *transfer);
+/* Sets the transfer's fault for an error in reading that version. Any thread. */
+void archive_transfer_fail(struct archive_transfer *transfer, const GError *error);
+
+#endif

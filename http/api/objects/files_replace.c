@@ -1,0 +1,393 @@
+/* files_replace.c — makes an uploaded archive, an earlier version or another child's files the
+ * newest version of a child. On the leader, each of them takes the same steps:
+ *
+ *  1. The command is tried, so that nothing is transferred in vain.
+ *  2. The source is opened. It then stays readable, even if the next save displaces its version.
+ *  3. A running child saves, so that the version that is replaced has its latest writes.
+ *  4. The source is stored as a new base, in which a recovered cluster can also find it.
+ *  5. The command is proposed. */
+#include "http/api/children.h"
+#include "http/api/handlers.h"
+#include "http/api/objects/archive_transfer.h"
+#include "http/api/objects/object_transfer.h"
+#include "http/forward.h"
+#include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
+#include "http/response.h"
+#include "http/waiting.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/manifest/replica.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/store/child_files.h"
+#include "raft_fsm/store/object_settings.h"
+#include <inttypes.h>
+
+/* What tar may add to each file: headers for a long name, and padding. */
+#define ENTRY_OVERHEAD_BYTES 2048
+
+struct replacement {
+    struct archive_transfer transfer;
+    Brood__ReplaceFiles *command;
+    bool may_overwrite;
+    uint64_t max_bytes, body_bytes; /* of an upload: its files' limit, and what has arrived */
+    Brood__FilesCopy *header;       /* of the new object */
+    struct object_upload *upload;
+};
+
+static void replacement_clear(void *data)
+{
+    struct replacement *replacement = data;
+    object_upload_close(replacement->upload);
+    message_free(replacement->header);
+    message_free(replacement->command);
+    archive_transfer_clear(&replacement->transfer);
+}
+
+static struct fault *fault_of(struct replacement *replacement)
+{
+    return &replacement->transfer.inbound.transfer.fault;
+}
+
+/* ------------------------------------------------------------------ the request */
+
+static bool has_body(const struct request *request)
+{
+    const char *length = request_header(request, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    return request_header(request, MHD_HTTP_HEADER_TRANSFER_ENCODING) != NULL ||
+           (length != NULL && g_ascii_strtoull(length, NULL, 10) > 0);
+}
+
+/* The body is taken, so the parameters of a new key are in the query. */
+static bool read_parameters(const struct request *request, Brood__ReplaceFiles *command,
+                            struct fault *fault)
+{
+    const char *given = request_parameter(request, "parameters");
+    if (given == NULL) return true;
+    g_autofree char *text = g_strdup_printf("{\"parameters\":%s}", given);
+    message_autofree Brood__WorkerPut *put =
+        (void *)json_decode_text(&brood__worker_put__descriptor, text, strlen(text), NULL);
+    if (put == NULL)
+        return fault_set(fault, FAULT_INVALID, "/parameters",
+                         "query parameter 'parameters' must be a JSON object of strings");
+    EACH_REPEATED (const Brood__StringEntry, entry, put, parameters)
+        MESSAGE_APPEND(command, parameters, message_copy(&entry->base));
+    return true;
+}
+
+static bool read_query(const struct request *request, struct replacement *replacement,
+                       struct fault *fault)
+{
+    const struct target *target = &request->target;
+    Brood__ReplaceFiles *command = replacement->command;
+    uint64_t number = 0;
+    bool abandons_data = false;
+    if (!child_name_check(request->arguments[0], "/name", fault)) return false;
+    if (!target_number(target, "version", 1, INT64_MAX, &number, fault)) return false;
+    if (!target_flag(target, "replace", &replacement->may_overwrite, fault)) return false;
+    if (!target_flag(target, "abandon_data", &abandons_data, fault)) return false;
+    if (!read_parameters(request, command, fault)) return false;
+    command->name = g_strdup(request->arguments[0]);
+    if (abandons_data) MESSAGE_SET(command, abandon_data, true);
+    if (number != 0) MESSAGE_SET(command, number, number);
+    if (request_parameter(request, "from") != NULL) command->origin = ORIGIN(COPY);
+    else command->origin = number != 0 ? ORIGIN(RESTORE) : ORIGIN(UPLOAD);
+    if (command->origin == ORIGIN(RESTORE)) replacement->may_overwrite = true;
+    if (command->origin == ORIGIN(UPLOAD) || !has_body(request)) return true;
+    return fault_set(fault, FAULT_INVALID, "",
+                     "a request with 'version' or 'from' must not have a body");
+}
+
+/* Returns request->data, or NULL after responding with a problem. */
+static struct replacement *replacement_begin(struct request *request)
+{
+    struct fault fault;
+    Brood__Condition *condition = NULL;
+    if (!wait_check(request)) return NULL;
+    if (!request_condition(request, &condition)) return NULL;
+    struct replacement *replacement =
+        archive_transfer_begin(request, sizeof *replacement, replacement_clear, &fault);
+    if (replacement != NULL) {
+        replacement->command = message_new(&brood__replace_files__descriptor);
+        if (condition != NULL) replacement->command->condition = message_copy(&condition->base);
+        if (read_query(request, replacement, &fault)) return replacement;
+    }
+    response_fault(request, &fault);
+    return NULL;
+}
+
+/* ------------------------------------------------------------------ trying the command */
+
+/* Returns the child or sleeper for child_unref, or NULL. */
+static struct child_record *find_target(const struct state *state, const char *name)
+{
+    const struct key_record *sleeper = state_sleeper(state, name);
+    if (sleeper != NULL) return key_as_child(state, sleeper);
+    const struct child_record *child = state_child(state, name);
+    return child != NULL && !child->removing ? child_ref(child) : NULL;
+}
+
+static bool check_overwrite(const struct replacement *replacement, const struct child_record *child,
+                            struct fault *fault)
+{
+    if (replacement->may_overwrite || child == NULL || !saved_files_has_versions(child->files))
+        return true;
+    return fault_set(fault, FAULT_EXISTS, "/replace",
+                     "'%s' already has files; to replace them, confirm with --replace ('replace' "
+                     "in the API)",
+                     child->name);
+}
+
+/* Also chooses the files_id, and an object id that stands for the real one. */
+static bool try_command(struct request *request, const struct state *state, struct fault *fault)
+{
+    struct replacement *replacement = request->data;
+    Brood__ReplaceFiles *replace = replacement->command;
+    g_autoptr(child_scope) child = find_target(state, replace->name);
+    MESSAGE_SET(replace, files_id, child != NULL ? child_files_id(child) : state_index(state));
+    MESSAGE_SET(replace, base_id, state_index(state) << OBJECT_INDEX_SHIFT);
+    Brood__Caller caller = auth_caller(request);
+    Brood__Command *command = COMMAND(REPLACE_FILES, .replace_files = replace);
+    command->caller = &caller;
+    if (!token_allows_all(request->caller.rules, BROOD__RULE__RIGHT__ADMIN) &&
+        !access_command(state, command, fault))
+        return false;
+    struct apply_result result = {0};
+    state_try(state, command, &result);
+    *fault = result.fault;
+    apply_result_clear(&result);
+    return fault->code == FAULT_NONE && check_overwrite(replacement, child, fault);
+}
+
+static bool check_command(struct request *request, struct fault *fault)
+{
+    bool would_succeed = try_command(request, request_read_lock(request), fault);
+    request_read_unlock(request);
+    return would_succeed;
+}
+
+/* ------------------------------------------------------------------ storing and proposing */
+
+static void on_written(struct request *request, struct apply_result *result)
+{
+    unsigned status = result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK;
+    bool should_run =
+        result->child != NULL && result->child->desired != BROOD__DESIRED__DESIRED_STOPPED;
+    if (request->dry_run) response_put_action(request, MHD_HTTP_OK, result);
+    else if (!should_run || !wait_begin(request, result, status, NULL))
+        children_respond_written(request, status, result);
+}
+
+static void propose(struct request *request)
+{
+    const struct replacement *replacement = request->data;
+    Brood__ReplaceFiles command = *replacement->command;
+    Brood__Condition condition = BROOD__CONDITION__INIT;
+    if (command.condition != NULL) condition = *command.condition;
+    /* The child's first save may be committed meanwhile. */
+    if (!replacement->may_overwrite) MESSAGE_SET(&condition, absent, true);
+    command.condition = &condition;
+    if (auth_check_again(request))
+        request_write(request, COMMAND(REPLACE_FILES, .replace_files = &command), on_written);
+}
+
+static void store_archive(void *data)
+{
+    struct replacement *replacement = data;
+    struct archive_transfer *transfer = data;
+    g_autoptr(GError) error = NULL;
+    replacement->upload = version_archive_store(transfer->archive, replacement->header, &error);
+    if (replacement->upload != NULL) return;
+    if (transfer->source != NULL && error_is(error, ERROR_DAMAGED))
+        archive_transfer_fail(transfer, error);
+    else fault_set(fault_of(replacement), FAULT_UNAVAILABLE, "", "%s", error->message);
+}
+
+static void on_stored(struct request *request, struct operation *operation)
+{
+    struct replacement *replacement = request->data;
+    (void)operation;
+    if (fault_of(replacement)->code != FAULT_NONE) {
+        response_fault(request, fault_of(replacement));
+        return;
+    }
+    replacement->command->base_id = object_upload_id(replacement->upload);
+    propose(request);
+}
+
+/* What a recovered cluster needs to adopt the version, for message_free. */
+static Brood__FilesCopy *header_new(const struct state *state, const Brood__ReplaceFiles *command)
+{
+    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
+    Brood__FilesCopy copy = BROOD__FILES_COPY__INIT;
+    version.number = 1;
+    version.saved_at = clock_wall_ms();
+    version.size_bytes = command->size_bytes;
+    version.origin = command->origin;
+    copy.name = command->name;
+    copy.files_id = command->files_id;
+    copy.copy_epoch = state_index(state) + 1; /* it supersedes every copy that a node has now */
+    copy.version = &version;
+    MESSAGE_BORROW(&copy, parameters, command);
+    g_autoptr(child_scope) child = find_target(state, command->name);
+    if (child != NULL) {
+        version.number = saved_files_newest(child->files).number + 1;
+        version.revision = child_revision(child);
+        MESSAGE_BORROW(&copy, parameters, child->rare);
+        if (child->rare->key_number != 0) MESSAGE_SET(&copy, key_number, child->rare->key_number);
+    }
+    return message_copy(&copy.base);
+}
+
+static void store(struct request *request)
+{
+    struct replacement *replacement = request->data;
+    struct fault fault;
+    const struct state *state = request_read_lock(request);
+    if (try_command(request, state, &fault))
+        replacement->header = header_new(state, replacement->command);
+    request_read_unlock(request);
+    if (replacement->header != NULL) transfer_step(request, store_archive, on_stored);
+    else auth_refuse(request, &fault);
+}
+
+static void save_and_store(struct request *request)
+{
+    const struct replacement *replacement = request->data;
+    if (request->dry_run) propose(request);
+    else if (replacement->command->abandon_data) store(request);
+    else
+        archive_transfer_save(request, request->arguments[0], "/abandon_data",
+                              "to give them up, confirm with --abandon-data ('abandon_data' in "
+                              "the API)",
+                              store);
+}
+
+/* ------------------------------------------------------------------ a stored version */
+
+static void on_loaded(struct request *request, struct operation *operation)
+{
+    (void)operation;
+    const struct fault *fault = fault_of(request->data);
+    if (fault->code != FAULT_NONE) response_fault(request, fault);
+    else save_and_store(request);
+}
+
+/* A new key that is copied from a key of the same service runs the same way. */
+static void inherit_parameters(const struct state *state, struct replacement *replacement)
+{
+    Brood__ReplaceFiles *command = replacement->command;
+    g_autofree char *service = worker_name_service(command->name);
+    g_autoptr(child_scope) source = state_child_or_sleeper(state, replacement->transfer.source);
+    g_autoptr(child_scope) target = find_target(state, command->name);
+    if (service == NULL || source == NULL || target != NULL) return;
+    if (g_strcmp0(source->spec->service, service) != 0) return;
+    const size_t given_count = command->n_parameters;
+    EACH_REPEATED (const Brood__StringEntry, entry, source->rare, parameters) {
+        bool is_given = false;
+        for (size_t i = 0; i < given_count; i++)
+            is_given |= g_str_equal(command->parameters[i]->key, entry->key);
+        if (!is_given) MESSAGE_APPEND(command, parameters, message_copy(&entry->base));
+    }
+}
+
+static void on_selected(struct request *request)
+{
+    struct replacement *replacement = request->data;
+    struct fault fault;
+    MESSAGE_SET(replacement->command, size_bytes, replacement->transfer.version.size_bytes);
+    inherit_parameters(request_read_lock(request), replacement);
+    request_read_unlock(request);
+    if (check_command(request, &fault)) transfer_step(request, archive_transfer_load, on_loaded);
+    else auth_refuse(request, &fault);
+}
+
+/* The request has no body. */
+void files_put(struct request *request)
+{
+    const struct replacement *replacement = replacement_begin(request);
+    if (replacement == NULL) return;
+    const Brood__ReplaceFiles *command = replacement->command;
+    struct fault fault;
+    if (command->origin == ORIGIN(RESTORE))
+        archive_transfer_select(request, request->arguments[0], command->number, on_selected);
+    else if (command->origin == ORIGIN(COPY))
+        archive_transfer_select(request, request_parameter(request, "from"), command->number,
+                                on_selected);
+    else if (!request->dry_run)
+        response_problem(request, FAULT_INVALID, "",
+                         "the request needs an archive as its body, or 'version' or 'from'");
+    else if (check_command(request, &fault)) propose(request);
+    else auth_refuse(request, &fault);
+}
+
+/* ------------------------------------------------------------------ an upload */
+
+/* saves.max_size of the child, or of the service of a new key. */
+static uint64_t find_max_bytes(struct request *request)
+{
+    const char *name = request->arguments[0];
+    g_autofree char *service_name = worker_name_service(name);
+    const struct state *state = request_read_lock(request);
+    g_autoptr(child_scope) child = find_target(state, name);
+    const struct service_record *service =
+        service_name != NULL ? state_service(state, service_name) : NULL;
+    message_autofree Brood__ChildSpec *spec = NULL;
+    if (child != NULL) spec = spec_unpack(child->spec);
+    else if (service != NULL) spec = spec_unpack(service->spec);
+    request_read_unlock(request);
+    return spec != NULL ? spec_saves(spec)->max_size_bytes : LIMIT_FILES_BYTES;
+}
+
+static bool check_body_size(uint64_t body_bytes, uint64_t max_bytes, struct fault *fault)
+{
+    if (body_bytes <= max_bytes + (uint64_t)LIMIT_FILES_ENTRIES * ENTRY_OVERHEAD_BYTES) return true;
+    return fault_set(fault, FAULT_TOO_LARGE, "",
+                     "the archive is too large: saves.max_size is %" PRIu64 " bytes", max_bytes);
+}
+
+static void write_archive(void *data, const GByteArray *bytes, bool is_last)
+{
+    struct replacement *replacement = data;
+    struct version_archive *archive = replacement->transfer.archive;
+    struct fault *fault = fault_of(replacement);
+    g_autoptr(GError) error = NULL;
+    uint64_t size_bytes = 0;
+    bool is_first = replacement->body_bytes == 0;
+    replacement->body_bytes += bytes->len;
+    if (!check_body_size(replacement->body_bytes, replacement->max_bytes, fault)) return;
+    if (replacement->body_bytes == 0) error_set(&error, ERROR_INVALID, "it is empty");
+    else if (is_first) version_archive_begin(archive, replacement->max_bytes, &error);
+    if (error == NULL) version_archive_write(archive, bytes->data, bytes->len, &error);
+    if (error == NULL && is_last) version_archive_finish(archive, &size_bytes, &error);
+    MESSAGE_SET(replacement->command, size_bytes, size_bytes);
+    if (error_is(error, ERROR_INVALID))
+        fault_set(fault, FAULT_INVALID, "", "the archive is invalid: %s", error->message);
+    else if (error_is(error, ERROR_TOO_LARGE))
+        fault_set(fault, FAULT_TOO_LARGE, "", "the archive is too large: %s", error->message);
+    else if (error != NULL) fault_set(fault, FAULT_UNAVAILABLE, "", "%s", error->message);
+}
+
+bool files_receive(struct request *request, struct fault *fault)
+{
+    if (!has_body(request)) return true;
+    const char *length = request_header(request, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    uint64_t max_bytes = find_max_bytes(request);
+    if (length != NULL && !check_body_size(g_ascii_strtoull(length, NULL, 10), max_bytes, fault))
+        return false;
+    if (!target_flag(&request->target, "dry_run", &request->dry_run, fault)) return false;
+    if (!target_flag(&request->target, "redirect", &request->redirect, fault)) return false;
+    if (forward_unless_leader(request)) return true;
+    struct replacement *replacement = replacement_begin(request);
+    if (replacement == NULL) return true;
+    if (!check_command(request, fault)) return false;
+    replacement->max_bytes = max_bytes;
+    replacement->transfer.inbound.write = write_archive;
+    replacement->transfer.inbound.received = save_and_store;
+    inbound_begin(request);
+    return true;
+}
