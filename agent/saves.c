@@ -176,6 +176,7 @@ void saves_forget_child(struct saves *saves, const char *name)
     struct copy *copy = find_copy(saves, name);
     if (copy == NULL) return;
     copy->holds_end = false;
+    sweep_resume(saves);
     if (copy->owes_sweep || copy_is_unsaved(copy)) sweep_add(copy);
     if (copy_awaits_final_save(copy)) save_soon(copy);
 }

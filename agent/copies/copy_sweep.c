@@ -44,6 +44,12 @@ static void send_by(struct saves *saves, uint64_t due_ms)
         deadline_set(&saves->sweep.next, due_ms);
 }
 
+void sweep_resume(struct saves *saves)
+{
+    saves->sweep.all_due_ms = MIN(saves->sweep.all_due_ms, clock_boot_ms() + SWEEP_ALL_MS);
+    send_by(saves, saves->sweep.all_due_ms);
+}
+
 void sweep_add(struct copy *copy)
 {
     copy->owes_sweep = is_assigned(copy);
@@ -161,7 +167,8 @@ static void send_batch(void *data)
         saves->sweep.completes = SWEEP_COMPLETE_SENT;
     }
     if (sent->len == 0 && !sweep->complete) {
-        deadline_set(&saves->sweep.next, saves->sweep.all_due_ms);
+        if (g_hash_table_size(saves->copies) > 0) sweep_resume(saves);
+        else saves->sweep.all_due_ms = COPY_NOT_DUE;
         return;
     }
     saves->sweep.sent = g_steal_pointer(&sent);
@@ -213,6 +220,8 @@ void saves_on_sweep_index(struct saves *saves, uint64_t sweep_index)
 void saves_review_disk(struct saves *saves, const Brood__MachineResources *resources)
 {
     if (saves->stage != SAVES_WORKING || saves->removals > 0) return;
+    /* A child may be bound to the node until a sweep has shown that its copy is saved. */
+    if (saves->sweep.all_ms == 0 || saves->sweep.sent != NULL) return;
     struct copy_shortage shortage =
         copy_measure_shortage((struct supply){resources->free_bytes, resources->total_bytes},
                               (struct supply){resources->free_inodes, resources->total_inodes});
@@ -221,7 +230,9 @@ void saves_review_disk(struct saves *saves, const Brood__MachineResources *resou
     while (next != NULL && count < EVICTIONS_MAX && (shortage.bytes > 0 || shortage.inodes > 0)) {
         struct copy *copy = next->data;
         next = next->next;
-        if (copy->phase != COPY_IDLE || is_assigned(copy)) continue;
+        if (copy->phase != COPY_IDLE || is_assigned(copy) ||
+            g_hash_table_contains(saves->sweep.names, copy->name))
+            continue;
         const Brood__FilesVersion *version = copy->record->copy->version;
         uint64_t bytes = BLOCK_BYTES + (version != NULL ? version->size_bytes : 0);
         shortage.bytes -= MIN(shortage.bytes, bytes);

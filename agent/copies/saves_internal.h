@@ -137,6 +137,8 @@ void save_waiters_finish(GSList *waiters, const char *error);
 /* copy_sweep.c */
 void sweep_open(struct saves *saves);
 void sweep_close(struct saves *saves);
+/* Schedules the periodic sweep, which pauses while the node has no copies. */
+void sweep_resume(struct saves *saves);
 /* Reports the copy soon, or else when its child has left the node. */
 void sweep_add(struct copy *copy);
 

@@ -13,8 +13,10 @@ from tests.lib.cluster import Cluster, child_path, file_name
 from tests.lib.harness import assert_stays, call, isolate_mounts, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import fetch
+from tests.lib.saver import objects_on
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.children.test_runner_features import node_in, require_wrapper
+from tests.system.e2e.security.test_dynamic_users import FIRST_UID, var_lib  # noqa: F401
 
 # Runs each message as a shell command in its data directory, and replies with the output. The
 # message "=TEXT" instead writes through a mapping of the file `mapped`, which it keeps.
@@ -304,3 +306,39 @@ def test_an_ordinary_user_without_cgroups_saves_files_too(cluster):
     with node_in(cluster, wrapper) as (_, data):
         deploy(cluster, saves=OFTEN)
         check_restore(cluster, data.parent.parent)
+
+
+@pytest.mark.root
+@pytest.mark.cluster(servers=1, agents=0)
+def test_restored_files_belong_to_a_dynamic_user(cluster, var_lib):  # noqa: F811
+    require_wrapper("unshare", "--mount", "--ipc", "setpriv", f"--reuid={FIRST_UID}")
+    deploy(cluster, saves=OFTEN, dynamic_user=True)
+    check_restore(cluster, var_lib / "agent")
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_key_waits_for_a_missing_object(cluster):
+    deploy(cluster)
+    run(cluster, "echo a >notes")
+    stop(cluster)
+    shutil.rmtree(directory(cluster, "n1"))
+    objects = {path: path.read_bytes() for path in objects_on(cluster.server(1)).values()}
+    for path in objects:
+        path.unlink()
+    brood(cluster, "start", ANN, "--no-wait")
+    wait_until("it says why", lambda: "cannot restore version" in cluster.child(ANN)["reason"])
+    assert not directory(cluster, "n1").exists()
+    for path, content in objects.items():
+        path.write_bytes(content)
+    wait_until("it has its files", lambda: run(cluster, "cat notes") == "a")
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
+def test_a_machine_that_leaves_its_cluster_names_its_unsaved_files(cluster):
+    deploy(cluster, saves={"max_size_bytes": 4096}, placement={"require": ["node == n2"]})
+    run(cluster, "head -c 20000 /dev/zero >large")
+    assert cluster.programs["agent-n2"].stop() == 0
+    done = cluster.on(2, "leave", "--dir", str(cluster.home(2)))
+    assert done.returncode == 0, done.stderr
+    assert f"'{directory(cluster, 'n2')}' may have the only copy" in done.stderr
+    assert (directory(cluster, "n2") / "large").exists()
