@@ -158,7 +158,10 @@ static void set_transfer_options(struct exchange *exchange)
     curl_easy_setopt(easy, CURLOPT_READDATA, exchange);
     curl_easy_setopt(easy, CURLOPT_SEEKFUNCTION, on_seek);
     curl_easy_setopt(easy, CURLOPT_SEEKDATA, exchange);
-    add_header(exchange, "Expect:"); /* it would cost a round trip */
+    /* Waiting for "100 Continue" would cost a round trip. The header Expect cannot be removed for a
+     * bucket, because libcurl 7.88 would sign it nevertheless. */
+    if (call->signer == NULL) add_header(exchange, "Expect:");
+    else curl_easy_setopt(easy, CURLOPT_EXPECT_100_TIMEOUT_MS, 0L);
 }
 
 static void set_server_options(struct exchange *exchange)

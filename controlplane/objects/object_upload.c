@@ -11,7 +11,7 @@
 
 /* The counter begins with the low bits of the term, because the next leader, or this one after a
  * restart, may have applied the same index. */
-#define SEQUENCE_BITS 14
+#define SEQUENCE_BITS 11
 #define SEQUENCE_MASK ((UINT64_C(1) << SEQUENCE_BITS) - 1)
 #define TERMS (1u << (OBJECT_INDEX_SHIFT - SEQUENCE_BITS))
 /* A server gets no further pushes while so many are overdue. It repairs itself later. */

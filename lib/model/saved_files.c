@@ -10,8 +10,7 @@
 #define FLAGS_MASK 0x3f
 
 /* An object's id is an index and a counter, each of which is close to that of its neighbour. */
-#define COUNTER_BITS 20
-#define COUNTER_MASK ((UINT64_C(1) << COUNTER_BITS) - 1)
+#define COUNTER_MASK ((UINT64_C(1) << OBJECT_INDEX_SHIFT) - 1)
 
 #define VARINT_BYTES_MAX 10
 #define PACKED_BYTES_MAX ((1 + SAVED_FILES_MAX * 9) * VARINT_BYTES_MAX)
@@ -45,7 +44,7 @@ static void put_step(struct writer *writer, uint64_t from, uint64_t to)
 
 static void put_object(struct writer *writer, uint64_t from, uint64_t to)
 {
-    put_step(writer, from >> COUNTER_BITS, to >> COUNTER_BITS);
+    put_step(writer, from >> OBJECT_INDEX_SHIFT, to >> OBJECT_INDEX_SHIFT);
     put_step(writer, from & COUNTER_MASK, to & COUNTER_MASK);
 }
 
@@ -126,8 +125,8 @@ static uint64_t get_step(struct reader *reader, uint64_t from)
 
 static uint64_t get_object(struct reader *reader, uint64_t from)
 {
-    uint64_t index = get_step(reader, from >> COUNTER_BITS);
-    return index << COUNTER_BITS | (get_step(reader, from & COUNTER_MASK) & COUNTER_MASK);
+    uint64_t index = get_step(reader, from >> OBJECT_INDEX_SHIFT);
+    return index << OBJECT_INDEX_SHIFT | (get_step(reader, from & COUNTER_MASK) & COUNTER_MASK);
 }
 
 static struct reader reader_of(const struct saved_files *files)

@@ -9,6 +9,9 @@
 #include <stdbool.h>
 
 #define ORIGIN(origin) BROOD__FILES_VERSION__ORIGIN__##origin
+/* An object's id is INDEX << OBJECT_INDEX_SHIFT | COUNTER. Up to LIMIT_INDEX, it is exact in JSON.
+ */
+#define OBJECT_INDEX_SHIFT 16
 #define SAVED_FILES_MAX (LIMIT_FILES_VERSIONS + LIMIT_FILES_RETAINED)
 
 /* Immutable and reference-counted. Functions accept NULL, which has no versions, unless noted. */

@@ -8,9 +8,8 @@
 #ifndef BROOD_RAFT_FSM_STORE_OBJECT_SETTINGS_H
 #define BROOD_RAFT_FSM_STORE_OBJECT_SETTINGS_H
 
+#include "lib/model/saved_files.h"
 #include "raft_fsm/store/state.h"
-
-#define OBJECT_INDEX_SHIFT 20 /* an id is INDEX << OBJECT_INDEX_SHIFT | COUNTER */
 
 /* Sealing authenticates these names. No variable can have them, so the values cannot be passed off
  * as a child's secrets. */

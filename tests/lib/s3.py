@@ -64,7 +64,18 @@ class S3Server(Program):
     def curl(self, method, path, *options):
         signature = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{ACCESS_KEY_ID}:{SECRET}"]
         signature += ["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
-        command = ["curl", "-sf", "--noproxy", "*", "-X", method, *signature, *options]
+        command = [
+            "curl",
+            "-sf",
+            "--max-time",
+            "20",
+            "--noproxy",
+            "*",
+            "-X",
+            method,
+            *signature,
+            *options,
+        ]
         return subprocess.run([*command, self.url + path], capture_output=True, check=False)
 
     def settings(self, **changes):
@@ -107,7 +118,9 @@ class SeaweedFs(S3Server):
         identity = {"name": "brood", "credentials": credentials, "actions": ["Admin"]}
         config = self.directory / "identities.json"
         config.write_text(json.dumps({"identities": [identity]}))
-        services = enumerate(("s3", "master", "volume", "filer"))
+        # The default ports for gRPC would be among the ephemeral ones.
+        services = ("s3", "master", "volume", "filer")
+        ports = [f"-{name}.port{kind}" for kind in ("", ".grpc") for name in services]
         return [
             "server",
             f"-dir={self.directory}",
@@ -118,7 +131,7 @@ class SeaweedFs(S3Server):
             "-master.volumeSizeLimitMB=64",
             "-volume.max=32",
             "-volume.minFreeSpace=0",
-            *(f"-{service}.port={self.port + offset}" for offset, service in services),
+            *(f"{option}={self.port + offset}" for offset, option in enumerate(ports)),
         ]
 
 
@@ -129,10 +142,19 @@ def wait_migrated(cluster):
     wait_until("all versions are in the selected store", settled, 60 * cluster.slow)
 
 
+def change_store(cluster, settings):
+    """Returns the cluster's description. The leader may be changing the settings itself."""
+
+    def accepted():
+        response = cluster.request("PATCH", "/v1/cluster", {"files_store": settings}, timeout=60)
+        if response.status != 200 and not response.json["retryable"]:
+            pytest.fail(f"the store is refused: {response.text}")
+        return response.status == 200 and response.json
+
+    return wait_until("the leader accepts the store", accepted)
+
+
 def select_store(cluster, settings):
     """Changes the store, and waits until the versions have moved. {"url": ""} selects the disks."""
-    wait_until(
-        "the leader accepts the store",
-        lambda: cluster.api("PATCH", "/v1/cluster", {"files_store": settings}, timeout=60),
-    )
+    change_store(cluster, settings)
     wait_migrated(cluster)

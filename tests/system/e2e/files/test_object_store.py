@@ -11,7 +11,15 @@ import pytest
 from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import assert_stays, wait_until
 from tests.lib.programs import Server, fetch
-from tests.lib.s3 import ACCESS_KEY_ID, SECRET, Rclone, SeaweedFs, select_store, wait_migrated
+from tests.lib.s3 import (
+    ACCESS_KEY_ID,
+    SECRET,
+    Rclone,
+    SeaweedFs,
+    change_store,
+    select_store,
+    wait_migrated,
+)
 from tests.lib.saver import Saver, objects_on
 from tests.system.e2e.security.test_secrets import holders
 from tests.system.e2e.security.test_secrets_keys import KeyedCluster
@@ -193,7 +201,7 @@ def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluste
     saver, contents = new_saver(cluster, keep=32), {}
 
     def move(settings):
-        cluster.api("PATCH", "/v1/cluster", {"files_store": settings}, timeout=60)
+        change_store(cluster, settings)
         for content in (os.urandom(100), LARGE):
             contents[saver.commit(content)["base_id"]] = content
         wait_migrated(cluster)
