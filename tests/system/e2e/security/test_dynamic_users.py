@@ -229,7 +229,8 @@ def test_a_key_keeps_its_files_when_it_moves_on_a_share_with_root_squash(cluster
             stack.callback(machine.agent.stop)
             machine.mount(share)
         directory = {"type": "state", "path": "shared/${BROOD_NAME}", "shared": True}
-        deploy(cluster, "room", directories=[directory])
+        # These agents are squashed on their own disks too, so they could not save any files.
+        deploy(cluster, "room", directories=[directory], files="disposable")
         first = shell(cluster, ANN, "echo $BROOD_NODE | tee $STATE_DIRECTORY/f")
         brood(cluster, "drain", first)
         assert shell(cluster, ANN, "echo $BROOD_NODE") != first
