@@ -632,7 +632,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->starts = starts_new(agent, agent_finish_turn);
     agent->data_watch =
         data_watch_open(&agent->loop, options->data_dir, agent->manager, on_files_found, agent);
-    agent->files = child_files_open(agent);
+    agent->files = child_directories_open(agent);
     open_usage(agent);
     notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir, options->ports);
@@ -681,7 +681,7 @@ void agent_close(struct agent *agent)
     child_checks_close(agent->checks);
     cleanups_close(agent->cleanups);
     data_watch_close(agent->data_watch);
-    child_files_close(agent->files);
+    child_directories_close(agent->files);
     job_pool_close(agent->accounts);
     job_pool_close(agent->owner_changes);
     artifact_refs_close(agent->artifacts);

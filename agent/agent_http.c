@@ -56,7 +56,7 @@ struct pending {
     struct pending **save; /* the data of the save's callback, which may outlast the request */
     char *reader;          /* the client in whose quota it counts; NULL for a link */
     struct agent_http *http;
-    struct MHD_Connection *suspended; /* while it waits for child_files.h or saves.h */
+    struct MHD_Connection *suspended; /* while it waits for child_directories.h or saves.h */
 };
 
 /* ---------------------------------------------------------------- responses */
@@ -248,7 +248,7 @@ static enum MHD_Result begin_files(struct agent_http *http, struct MHD_Connectio
         return respond_overloaded(connection);
     struct pending *pending = *slot =
         pending_open(http, connection, (struct pending){.http = http});
-    if (!child_files_begin(http->hooks.files, name, on_files, pending))
+    if (!child_directories_begin(http->hooks.files, name, on_files, pending))
         return respond_problem(connection, FAULT_CONFLICT, "",
                                "the files are in use, or are already being deleted");
     pending->suspended = connection;

@@ -20,7 +20,7 @@
 #ifndef BROOD_AGENT_AGENT_HTTP_H
 #define BROOD_AGENT_AGENT_HTTP_H
 
-#include "agent/child_files.h"
+#include "agent/child_directories.h"
 #include "agent/eviction.h"
 #include "agent/exec/exec_session.h"
 #include "agent/exposure.h"
@@ -52,7 +52,7 @@ struct agent_http_hooks {
     struct usage *usage;
     const struct saves *saves;
     const char *instance; /* only its servers know it, which protects the data even without TLS */
-    struct child_files *files; /* none of its callbacks may follow agent_http_close */
+    struct child_directories *files; /* none of its callbacks may follow agent_http_close */
 };
 
 struct agent_http;

@@ -1,9 +1,9 @@
 /* agent_internal.h — the state that the files of the agent's shell share. Loop thread only.
  *
  * Each of these files calls only the ones before it: child_records.c, starts.c, child_reports.c,
- * idle.c, effects.c, leave.c, warden_events.c and agent.c. child_files.c and saves.c are outside
- * this order: a start or a report waits while they work on the child's files, and they then resume
- * it. */
+ * idle.c, effects.c, leave.c, warden_events.c and agent.c. child_directories.c and saves.c are
+ * outside this order: a start or a report waits while they work on the child's files, and they then
+ * resume it. */
 #ifndef BROOD_AGENT_AGENT_INTERNAL_H
 #define BROOD_AGENT_AGENT_INTERNAL_H
 
@@ -11,7 +11,7 @@
 #include "agent/agent_http.h"
 #include "agent/artifacts/artifact_refs.h"
 #include "agent/checks/checks.h"
-#include "agent/child_files.h"
+#include "agent/child_directories.h"
 #include "agent/data_watch.h"
 #include "agent/decide/manager/manager.h"
 #include "agent/decide/reports.h"
@@ -60,7 +60,7 @@ struct agent {
     struct exec_sessions *execs;
     struct artifact_refs *artifacts;
     struct logs *logs;
-    struct child_files *files;
+    struct child_directories *files;
     struct data_watch *data_watch;
     struct saves *saves;
     struct certificate_renewal *certificate; /* NULL without --tls-dir */

@@ -113,7 +113,7 @@ static void carry_out_forget(struct agent *agent, const char *name, uint64_t epo
     api_files_forget(agent->api_files, name);
     data_watch_forget(agent->data_watch, name);
     saves_forget_child(agent->saves, name);
-    child_files_sweep_soon(agent->files);
+    child_directories_sweep_soon(agent->files);
     artifact_refs_update(agent->artifacts, name);
     agent_forget_record(agent, name);
 }

@@ -4,7 +4,7 @@ agent_libagent_a_SOURCES = \
 	agent/agent.c agent/agent.h \
 	agent/agent_http.c agent/agent_http.h \
 	agent/agent_internal.h \
-	agent/child_files.c agent/child_files.h \
+	agent/child_directories.c agent/child_directories.h \
 	agent/data_watch.c agent/data_watch.h \
 	agent/exposure.c agent/exposure.h \
 	agent/child_records.c \

@@ -431,7 +431,7 @@ void starts_begin(struct starts *starts, const struct manager_effect *effect)
     };
     g_hash_table_insert(starts->waiting, start->name, start);
     if (cleanups_is_pending(agent->cleanups, start->name) ||
-        child_files_are_busy(agent->files, start->name))
+        child_directories_are_busy(agent->files, start->name))
         enter(start, START_AWAITS_CLEANUP);
     else continue_after_cleanup(start);
 }

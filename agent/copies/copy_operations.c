@@ -549,7 +549,7 @@ void copy_advance(struct copy *copy)
     copy_set_due(copy, COPY_NOT_DUE);
     const Brood__CopyRecord *record = copy->record;
     if (record != NULL && record->state == COPY_STATE(RESTORING)) copy->removal = COPY_ERASE;
-    if (child_files_are_busy(copy->saves->agent->files, copy->name)) {
+    if (child_directories_are_busy(copy->saves->agent->files, copy->name)) {
         copy_set_due(copy, clock_boot_ms() + POSTPONE_MS);
     } else if (copy->start != NULL) {
         copy->removal = COPY_KEEP;

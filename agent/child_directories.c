@@ -24,7 +24,7 @@
 #define STEP_MS 60000    /* a smaller change of the clock is followed at once */
 #define THREADS 4
 
-struct child_files {
+struct child_directories {
     struct agent *agent;
     struct job_pool *readers, *removers; /* separate, so that no start waits for a listing */
     GHashTable *busy;                    /* names, borrowed from their jobs */
@@ -36,8 +36,8 @@ struct child_files {
 
 /* It may outlive the agent, so its thread uses only copies. */
 struct job {
-    struct child_files *files;
-    child_files_done *done; /* NULL: it is part of a sweep */
+    struct child_directories *files;
+    child_directories_done *done; /* NULL: it is part of a sweep */
     void *data;
     char *top, *name;   /* without a name it is a listing */
     int64_t expired_ms; /* the date up to which output has expired */
@@ -162,11 +162,11 @@ static void on_permitted(struct call_response *response, void *files)
     const Brood__Sweep *permitted = response->message;
     if (permitted == NULL) return;
     EACH_REPEATED (const char, name, permitted, names)
-        child_files_begin(files, name, NULL, NULL);
+        child_directories_begin(files, name, NULL, NULL);
 }
 
 /* Only the servers know whether a child that is not running still exists. */
-static void ask_servers(struct child_files *files, const Brood__NodeData *list)
+static void ask_servers(struct child_directories *files, const Brood__NodeData *list)
 {
     struct call_request request = {"POST", .path = "/sweep", .data = files, .done = on_permitted};
     request.response_type = &brood__sweep__descriptor;
@@ -207,7 +207,7 @@ static void on_finished(void *data, bool abandoned)
 
 /* The date up to which output has expired. A clock that jumps ahead is accepted only after one
  * retention period, when all output from before the jump has expired anyway. */
-static int64_t advance_expiry(struct child_files *files)
+static int64_t advance_expiry(struct child_directories *files)
 {
     int64_t retention_ms = files->agent->options->log_retention_ms;
     int64_t now_ms = (int64_t)clock_boot_ms(), boot_date_ms = (int64_t)clock_wall_ms() - now_ms;
@@ -219,12 +219,12 @@ static int64_t advance_expiry(struct child_files *files)
     return files->boot_date_ms + now_ms - retention_ms;
 }
 
-bool child_files_begin(struct child_files *files, const char *name, child_files_done *done,
-                       void *data)
+bool child_directories_begin(struct child_directories *files, const char *name,
+                             child_directories_done *done, void *data)
 {
     if (name != NULL &&
         (!files_name_is_valid(name) || may_be_on_node(files->agent, name) ||
-         child_files_are_busy(files, name) || saves_are_busy(files->agent->saves, name)))
+         child_directories_are_busy(files, name) || saves_are_busy(files->agent->saves, name)))
         return false;
     const struct agent_options *options = files->agent->options;
     struct job *job = g_new(struct job, 1);
@@ -237,28 +237,28 @@ bool child_files_begin(struct child_files *files, const char *name, child_files_
     return true;
 }
 
-bool child_files_are_busy(const struct child_files *files, const char *name)
+bool child_directories_are_busy(const struct child_directories *files, const char *name)
 {
     return g_hash_table_contains(files->busy, name);
 }
 
 static void on_sweep(void *data)
 {
-    struct child_files *files = data;
+    struct child_directories *files = data;
     int64_t interval_ms = CLAMP(files->agent->options->log_retention_ms, 1000, SWEEP_MS);
     deadline_set(&files->sweep, clock_boot_ms() + (uint64_t)interval_ms + files->pause_ms);
-    if (!files->is_scanning) files->is_scanning = child_files_begin(files, NULL, NULL, NULL);
+    if (!files->is_scanning) files->is_scanning = child_directories_begin(files, NULL, NULL, NULL);
 }
 
-void child_files_sweep_soon(struct child_files *files)
+void child_directories_sweep_soon(struct child_directories *files)
 {
     uint64_t due_ms = clock_boot_ms() + SWEEP_SOON_MS + files->pause_ms;
     if (due_ms < files->sweep.due_ms) deadline_set(&files->sweep, due_ms);
 }
 
-struct child_files *child_files_open(struct agent *agent)
+struct child_directories *child_directories_open(struct agent *agent)
 {
-    struct child_files *files = g_new0(struct child_files, 1);
+    struct child_directories *files = g_new0(struct child_directories, 1);
     files->agent = agent;
     advance_expiry(files);
     files->readers = job_pool_open(&agent->loop, THREADS);
@@ -270,7 +270,7 @@ struct child_files *child_files_open(struct agent *agent)
     return files;
 }
 
-void child_files_close(struct child_files *files)
+void child_directories_close(struct child_directories *files)
 {
     if (files == NULL) return;
     job_pool_close(files->readers);
