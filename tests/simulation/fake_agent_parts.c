@@ -143,23 +143,23 @@ char **api_files_variables(const char *runtime_dir, const Brood__Assignment *ass
     return NULL;
 }
 
-struct child_files *child_files_open(struct agent *agent)
+struct child_directories *child_directories_open(struct agent *agent)
 {
     (void)agent;
-    return (struct child_files *)&nothing;
+    return (struct child_directories *)&nothing;
 }
 
-void child_files_close(struct child_files *files)
+void child_directories_close(struct child_directories *files)
 {
     (void)files;
 }
 
-void child_files_sweep_soon(struct child_files *files)
+void child_directories_sweep_soon(struct child_directories *files)
 {
     (void)files;
 }
 
-bool child_files_are_busy(const struct child_files *files, const char *name)
+bool child_directories_are_busy(const struct child_directories *files, const char *name)
 {
     (void)files, (void)name;
     return false;
