@@ -1351,6 +1351,7 @@ paths:
         "200":
           description: "A tar archive, compressed with zstd"
           content: {"application/zstd": {"schema": {"type": "string", "format": "binary"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}

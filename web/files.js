@@ -8,11 +8,17 @@ import {element, formatBytes, formatNumber, plural, redraw, tableElement, timeEl
 
 const poll_ms = 2000; // a save has no event
 const download_ms = 3600000;
-const origins = {save: 'saved', upload: 'uploaded', copy: 'copied', restore: 'restored'};
+const origins = {
+  save: 'saved',
+  upload: 'uploaded',
+  copy: 'copied',
+  restore: 'restored'
+};
 
 function formatSize(bytes) {
   if (bytes < 1024) return plural(bytes, 'byte');
-  return bytes < 2 ** 20 ? `${formatNumber(Math.floor(bytes / 1024))}\u00a0KiB` : formatBytes(bytes);
+  return bytes < 2 ** 20 ? `${formatNumber(Math.floor(bytes / 1024))}\u00a0KiB`
+                         : formatBytes(bytes);
 }
 
 // A plain link would lack the session's header. It would also keep an interrupted archive.
@@ -53,7 +59,9 @@ function content(child) {
       may('operate', child) ? downloadButton(child.name, version.number) : '',
   ];
   const headings = ['Version', 'Saved', 'Size', 'Origin', 'Archive'];
-  return [element('h3', {}, 'Files'), facts, newest ? tableElement(headings, versions.map(cells)) : ''];
+  return [
+    element('h3', {}, 'Files'), facts, newest ? tableElement(headings, versions.map(cells)) : ''
+  ];
 }
 
 export class FilesView {
