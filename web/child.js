@@ -213,9 +213,9 @@ export class ChildDrawer extends Drawer {
                                           : `${artifact.to} (inline text)`))]),
       ...daemonRows(spec),
       portsOf.length ? ['Ports', portsOf.join(', ')] : null,
-      spec.channel
-          ? ['Channel', `yes: brood call ${spec.name.replace(/[ !-$&-*;<>?[-^`{-~]/g, '\\$&')} '…'`]
-          : null,
+      spec.channel ?
+        ['Channel', `yes: brood call ${spec.name.replace(/[ !-$&-*;<>?[-^`{-~]/g, '\\$&')} '…'`] :
+        null,
       child.groups?.length ? ['Groups', child.groups.join(', ')] : null,
       ...Object.entries(spec.secrets ?? {}).map(([name,
         secret]) => ['Secret', secret.name ? `${name}, from ${secret.name}` : name]),

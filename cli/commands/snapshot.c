@@ -1,6 +1,7 @@
 /* snapshot save, inspect, restore: save the cluster's state to a file, and create a single-server
  * cluster from such a file. */
 #include "cli/command.h"
+#include "cli/download_file.h"
 #include "cli/output/show.h"
 #include "controlplane/authority.h"
 #include "controlplane/consensus/raft_directory.h"
@@ -18,7 +19,6 @@
 #include "lib/model/json/json.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
 #include "raft_fsm/store/sealed_secrets.h"
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -61,7 +61,7 @@ static void print_description(const Brood__SnapshotDescription *description)
     printf("sha256       %s\n", description->sha256);
 }
 
-/* A pipe or a device cannot be mapped, and saving would replace it. The file need not exist. */
+/* A pipe or a device cannot be mapped. The file need not exist. */
 static bool check_regular(const char *path, GError **error)
 {
     bool is_special =
@@ -188,22 +188,6 @@ static bool check_and_keep(struct saving *saving, struct api *api, const char *p
     return true;
 }
 
-static char *unfinished; /* the partial file, which on_end_signal() removes */
-
-static void on_end_signal(int signal)
-{
-    unlink(unfinished);
-    raise(signal); /* terminates the process, because of SA_RESETHAND */
-}
-
-static void remove_at_end_signal(const struct new_file *file)
-{
-    struct sigaction action = {.sa_handler = on_end_signal, .sa_flags = (int)SA_RESETHAND};
-    unfinished = g_strdup(new_file_part(file));
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGTERM, &action, NULL);
-}
-
 static const struct cli_option save_options[] = {
     {"plain-secrets", 0, OPTION_FLAG(&options.plain_secrets),
      "Save even if the file will hold secrets that are unencrypted (not sealed)"},
@@ -213,15 +197,10 @@ static const struct cli_option save_options[] = {
 static int run_snapshot_save(const struct invocation *call)
 {
     const char *path = call->arguments[0];
-    g_autoptr(GError) error = NULL;
-    if (!check_regular(path, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
-    if (g_file_test(path, G_FILE_TEST_IS_SYMLINK)) /* such as a redirected /dev/stdout */
-        return command_fail(EXIT_USAGE, "'%s' is a symbolic link, not a regular file", path);
-    struct saving saving = {.file = new_file_open(path, &error)};
-    g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
-    if (saving.file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
-    remove_at_end_signal(saving.file);
+    struct saving saving = {.file = download_file_open(path, &exit_code)};
+    if (saving.file == NULL) return exit_code;
+    g_auto(api_response) response = {0};
     struct api_request request = {.method = "GET", .path = "/v1/cluster/snapshot"};
     if (options.plain_secrets) request.path = "/v1/cluster/snapshot?plain_secrets";
     api_stream(call->api, &request, on_bytes, &saving, &response);

@@ -95,7 +95,9 @@ static bool read_bucket(struct request *request, const Brood__FilesStore *wanted
     const char *secret = wanted->secret_access_key;
     if (wanted->url[0] == '\0') {
         if (secret == NULL && wanted->access_key_id == NULL) return true;
-        return fault_set(fault, FAULT_INVALID, "/files_store/url", "credentials require a 'url'");
+        const char *field =
+            secret != NULL ? "/files_store/secret_access_key" : "/files_store/access_key_id";
+        return fault_set(fault, FAULT_INVALID, field, "credentials require a 'url'");
     }
     Brood__Bucket *bucket = *result = message_new(&brood__bucket__descriptor);
     size_t size = strlen(wanted->url);

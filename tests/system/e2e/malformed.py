@@ -37,6 +37,8 @@ def sample(schema):
             return schema[key]
     if "enum" in schema:
         return schema["enum"][0]
+    if schema.get("format") == "date-time":
+        return "2026-01-31T12:00:00.000Z"
     if schema.get("type") == "object":
         return {name: sample(schema["properties"][name]) for name in schema.get("required", [])}
     if schema.get("type") == "array":

@@ -14,6 +14,7 @@ import pytest
 
 from tests.lib.cluster import DevCluster
 from tests.lib.harness import DEADLINE_S, free_port, wait_until
+from tests.system.e2e.files.test_versions import archive
 from tests.system.web.webdriver import Browser
 
 pytestmark = [
@@ -31,7 +32,7 @@ class Api:
         self.server = server
 
     def ask(self, method, path, body=None):
-        data = None if body is None else json.dumps(body).encode()
+        data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         request = urllib.request.Request(
             self.server + path,
             data=data,
@@ -279,14 +280,12 @@ def test_keys_are_listed_in_pages_looked_up_and_deleted(view):
 
 def test_the_versions_of_saved_files_are_listed_and_downloaded(view):
     path, browser = "/v1/services/dash-files", view.browser
-    # Its first process leaves 3 KiB, and its second one too much.
-    script = 'head -c 3072 /dev/zero >> "$BROOD_DATA_DIR/page"'
-    spec = {"count": "on_demand", "saves": {"max_size": "4KiB"}}
+    script = 'head -c 8192 /dev/zero > "$BROOD_DATA_DIR/large"; exec sleep 100000'
+    spec = {"count": "on_demand", "saves": {"max_size": "4KiB", "interval": "1s"}}
     view.api.ask("PUT", path, spec | {"command": ["/bin/sh", "-c", script]})
-    view.api.ask("PUT", f"{path}/workers/ann?async")
-    view.go("#/child/dash-files/ann")
+    view.api.ask("PUT", "/v1/children/dash-files%2Fann/files", archive({"page": bytes(3072)}))
+    browser.open(view.api.server + "/#/child/dash-files/ann")
     view.wait_text(".files-view table", "3\u00a0KiB")
-    wait_until("it is asleep", lambda: view.api.ask("GET", f"{path}/workers/ann")["asleep"])
     view.api.ask("PUT", f"{path}/workers/ann?async")
     view.wait_text(".files-error", "max_size")
     browser.run("document.querySelector('.files-view').scrollIntoView();")
@@ -296,7 +295,7 @@ def test_the_versions_of_saved_files_are_listed_and_downloaded(view):
         "HTMLAnchorElement.prototype.click = function() { window.downloaded = this.download; };"
     )
     view.click("[data-action=download-files]")
-    browser.wait("return window.downloaded === 'dash-files-ann-1.tar.zst';")
+    browser.wait("return /^dash-files-ann-[0-9]+[.]tar[.]zst$/.test(window.downloaded);")
     browser.run("HTMLAnchorElement.prototype.click = window.realClick;")
     view.go("#/children")
     view.api.ask("DELETE", f"{path}?purge&wait")

@@ -160,7 +160,8 @@ static char *target_of(const char *pattern, const cJSON *operation)
         const char *example = text_of(item, "example");
         if (example == NULL) continue;
         g_autofree char *braces = g_strdup_printf("{%s}", text_of(item, "name"));
-        g_string_replace(path, braces, example, 1);
+        g_autofree char *escaped = g_uri_escape_string(example, NULL, FALSE);
+        g_string_replace(path, braces, escaped, 1);
     }
     if (query != NULL) g_string_append_printf(path, "?%s", query);
     return g_string_free(path, FALSE);
