@@ -6,7 +6,8 @@ static void transfer_free(void *data)
 {
     struct transfer *transfer = data;
     if (transfer->clear != NULL) transfer->clear(transfer);
-    blob_store_end_transfer(transfer->store, transfer->kind, transfer->caller);
+    if (transfer->caller != NULL)
+        blob_store_end_transfer(transfer->store, transfer->kind, transfer->caller);
     g_free(transfer->caller);
     g_free(transfer);
 }
@@ -21,7 +22,12 @@ static void transfer_unref(void *data)
 static void transfer_release(void *data)
 {
     struct transfer *transfer = data;
-    if (transfer->cancel != NULL) transfer->cancel(transfer);
+    if (transfer->cancel != NULL) {
+        transfer->cancel(transfer);
+        /* The client's next request must not be refused because of the clean-up. */
+        blob_store_end_transfer(transfer->store, transfer->kind, transfer->caller);
+        g_clear_pointer(&transfer->caller, g_free);
+    }
     transfer_unref(transfer);
 }
 

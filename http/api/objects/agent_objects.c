@@ -70,6 +70,8 @@ static bool read_commit(struct request *request, Brood__CommitSave *commit, stru
     bool is_final = false;
     commit->node = (char *)request->arguments[0];
     commit->name = (char *)request->arguments[1];
+    if (!name_is_valid(commit->node))
+        return fault_set(fault, FAULT_INVALID, "/name", "the node's name is invalid");
     if (!child_name_is_valid(commit->name))
         return fault_set(fault, FAULT_INVALID, "/child", "the child's name is invalid");
     if (!read_required(request, "files_id", LIMIT_INDEX, &commit->files_id, fault)) return false;
@@ -145,6 +147,7 @@ bool agents_receive_save(struct request *request, struct fault *fault)
     uint64_t size;
     if (!read_commit(request, &commit, fault)) return false;
     if (!target_flag(&request->target, "dry_run", &request->dry_run, fault)) return false;
+    if (!target_flag(&request->target, "redirect", &request->redirect, fault)) return false;
     if (!inbound_read_size(request, OBJECT_BYTES_MAX, &size, fault)) return false;
     if (size == 0 && !request->dry_run)
         return fault_set(fault, FAULT_INVALID, "", "the request has no body");

@@ -93,6 +93,8 @@ static bool read_bucket(struct request *request, const Brood__FilesStore *wanted
                         Brood__Bucket **result, struct fault *fault)
 {
     const char *secret = wanted->secret_access_key;
+    if (strlen(wanted->region) > LIMIT_TEXT_BYTES)
+        return fault_set(fault, FAULT_INVALID, "/files_store/region", "the region is too long");
     if (wanted->url[0] == '\0') {
         if (secret == NULL && wanted->access_key_id == NULL) return true;
         const char *field =
