@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/message.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/files.h"
 #include "raft_fsm/store/child_files.h"
 

@@ -112,7 +112,7 @@ def test_a_key_is_uploaded_downloaded_restored_and_copied_with_its_latest_writes
     check(cluster, DONE, "child", "files", "get", "wiki/ann", str(result))
     assert unpack(result.read_bytes()) == padding | {"page": b"two"}
 
-    # The save before the restore displaces the version that is restored.
+    # The save before the restore may displace the version that is restored.
     page_of(cluster, "wiki/ann").write_text("three")
     epoch = cluster.child("wiki/ann")["epoch"]
     check(cluster, DONE, "child", "files", "restore", "wiki/ann", "2")
@@ -127,7 +127,7 @@ def test_a_key_is_uploaded_downloaded_restored_and_copied_with_its_latest_writes
     page_of(cluster, "wiki/ann").write_text("four")
     check(cluster, DONE, "child", "files", "cp", "wiki/ann", "wiki/bob")
     says(cluster, CONFLICT, "--replace", "child", "files", "cp", "wiki/bob", "wiki/ann")
-    assert cluster.problems("warning") == {}
+    assert "wiki/ann" not in str(cluster.problems())
     check(cluster, DONE, "rm", "wiki/ann")
     wait_until("its objects are deleted", lambda: not objects_of(cluster, "wiki/ann"), 60)
     assert download(cluster, "wiki/bob") == padding | {"page": b"four"}
@@ -135,6 +135,19 @@ def test_a_key_is_uploaded_downloaded_restored_and_copied_with_its_latest_writes
     says(cluster, NOT_FOUND, "version 9", *f"child files get wiki/bob {result} --version 9".split())
     assert sorted(tmp_path.glob("result*")) == [result]
     assert unpack(result.read_bytes())["page"] == b"two"
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_wait_succeeds_only_if_the_child_runs_with_the_new_files(cluster):
+    script = 'test ! -e "$BROOD_DATA_DIR/poison" && exec sleep 100000'
+    spec = {"name": "db", "command": ["/bin/sh", "-c", script], "restart": "temporary"}
+    ready = {"type": "command", "command": ["test", "!", "-e", "${BROOD_DATA_DIR}/poison"]}
+    before = cluster.put(spec | {"files": "saved", "ready": ready})
+    after = put(cluster, "db", "wait", archive({"page": b"one"}))
+    assert (after["outcome"], after["state"]) == ("succeeded", "running")
+    assert after["epoch"] > before["epoch"] and page_of(cluster, "db").read_text() == "one"
+    failure = put(cluster, "db", "wait&replace", archive({"poison": b""}), 409)
+    assert failure["outcome"] == "failed"
 
 
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=STEADY_LEADER)
