@@ -2,7 +2,10 @@
 server is missing."""
 
 import contextlib
+import fcntl
+import itertools
 import json
+import os
 import pathlib
 import shutil
 import subprocess
@@ -31,12 +34,16 @@ class S3Server(Program):
         self.executable = find_program(self.program)
         if self.executable is None:
             pytest.skip(f"{self.program} is not installed; see conda_s3 in build-aux/packages.sh")
-        self.host, self.port = host, cluster.port + 500 + 10 * number
+        self.cluster = cluster
+        self.host, self.port = host, self.choose_port(number)
         self.directory = pathlib.Path(cluster.directory, f"s3-{number}")
         self.directory.mkdir(exist_ok=True)
         self.url = f"http://{host}:{self.port}/{BUCKET}"
         super().__init__(cluster, self.directory.name, [self.executable, *self.prepare()])
         self.environment["HOME"] = str(self.directory)
+
+    def choose_port(self, number):
+        return self.cluster.port + 500 + number
 
     def __enter__(self):
         with contextlib.ExitStack() as failure:
@@ -112,6 +119,22 @@ class SeaweedFs(S3Server):
     """Takes several seconds to start."""
 
     program = "weed"
+
+    def choose_port(self, number):
+        """It names sockets in /tmp after its ports, so they must differ even between network
+        namespaces. The lock lasts until the test's process exits."""
+        for port in itertools.count(12000, 10):
+            lock = os.open(f"/tmp/brood-seaweedfs-{port}.lock", os.O_RDONLY | os.O_CREAT, 0o644)
+            with contextlib.suppress(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                return port
+            os.close(lock)
+
+    def __exit__(self, *_):
+        self.end()
+        for port in range(self.port, self.port + 10):
+            for path in pathlib.Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
+                path.unlink()
 
     def prepare(self):
         credentials = [{"accessKey": ACCESS_KEY_ID, "secretKey": SECRET}]

@@ -50,10 +50,10 @@ tests_unit_controlplane_test_key_steps_SOURCES = \
 	tests/unit/controlplane/test_key_steps.c
 tests_unit_controlplane_test_key_steps_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/controlplane/test_objects
-tests_unit_controlplane_test_objects_SOURCES = tests/unit/controlplane/test_objects.c \
+check_PROGRAMS += tests/unit/controlplane/objects/test_objects
+tests_unit_controlplane_objects_test_objects_SOURCES = tests/unit/controlplane/objects/test_objects.c \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
-tests_unit_controlplane_test_objects_LDADD = $(OBJECTS_LIBS) $(CHECK_LIBS)
+tests_unit_controlplane_objects_test_objects_LDADD = $(OBJECTS_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_leases
 tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_leases.c \
