@@ -266,10 +266,10 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
     child_forget_unsaved_files(next);
     if (next->rare->restore_error != NULL) string_set(&next->rare->worker_failure, NULL);
     string_set(&next->rare->restore_error, NULL);
-    if (next->node != NULL && !next->want_down)
-        child_plan_stop(state, next, STOP_FOR(RESTART), "its files were replaced");
+    bool restarts = next->node != NULL && !next->want_down;
+    if (restarts) child_plan_stop(state, next, STOP_FOR(RESTART), "its files were replaced");
     result->save = save_response_new(SAVE_RESULT(COMMITTED), next->files);
-    child_store(state, next, NULL);
+    child_store(state, next, restarts ? "restart" : NULL);
     result->child = child_ref(state_child(state, command->name));
 }
 

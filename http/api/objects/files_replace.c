@@ -365,11 +365,12 @@ static void write_archive(void *data, const GByteArray *bytes, bool is_last)
     if (error == NULL) version_archive_write(archive, bytes->data, bytes->len, &error);
     if (error == NULL && is_last) version_archive_finish(archive, &size_bytes, &error);
     MESSAGE_SET(replacement->command, size_bytes, size_bytes);
+    if (error == NULL) return;
     if (error_is(error, ERROR_INVALID))
         fault_set(fault, FAULT_INVALID, "", "the archive is invalid: %s", error->message);
     else if (error_is(error, ERROR_TOO_LARGE))
         fault_set(fault, FAULT_TOO_LARGE, "", "the archive is too large: %s", error->message);
-    else if (error != NULL) fault_set(fault, FAULT_UNAVAILABLE, "", "%s", error->message);
+    else fault_set(fault, FAULT_UNAVAILABLE, "", "%s", error->message);
 }
 
 bool files_receive(struct request *request, struct fault *fault)
