@@ -176,8 +176,10 @@ static void try_operation(const char *pattern, const char *method, const cJSON *
     const cJSON *example = cJSON_GetObjectItemCaseSensitive(
         cJSON_GetObjectItemCaseSensitive(content, "application/json"), "example");
     char *body = example == NULL ? NULL : cJSON_PrintUnformatted(example);
-    struct response *response =
-        send_request(upper, path, "Content-Type: application/json\r\n", body);
+    const char *bytes =
+        text_of(cJSON_GetObjectItem(content, "application/octet-stream"), "example");
+    struct response *response = send_request(upper, path, "Content-Type: application/json\r\n",
+                                             body != NULL ? body : bytes);
     g_autofree char *status = g_strdup_printf("%u", response->status);
 
     ck_assert_msg(

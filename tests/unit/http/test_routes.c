@@ -72,8 +72,8 @@ START_TEST(every_route_declares_its_location_and_required_right)
                           "%s refuses ?stale", path);
             continue;
         }
-        if (route->right == RIGHT_SERVER &&
-            g_str_has_suffix(path, "/copy")) { /* to each one's disk */
+        bool is_copy = g_str_has_suffix(path, "/copy") || g_str_has_prefix(path, "/v1/objects/");
+        if (route->right == RIGHT_SERVER && is_copy) { /* to each one's disk */
             ck_assert_int_eq(route->where, HERE);
             continue;
         }

@@ -17,7 +17,6 @@ from tests.lib.s3 import (
     Rclone,
     SeaweedFs,
     change_store,
-    select_store,
     wait_migrated,
 )
 from tests.lib.saver import Saver, objects_on
@@ -310,4 +309,7 @@ def test_the_secrets_of_the_store_are_never_shown_and_survive_a_new_secrets_key(
         cluster.key(server.name).write_text(newest + "\n", "ascii")
         cluster.start()
         assert saver.read(base_id).body == b"content"
-        select_store(cluster, DISKS)
+        done = cluster.run("cluster", "set", "--files-store", "servers", "--timeout", "1ms")
+        assert done.returncode in (0, 7), done
+        wait_migrated(cluster)
+        assert objects_on(server).keys() == {saver.object_name(base_id)}
