@@ -4,6 +4,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
@@ -181,6 +182,29 @@ START_TEST(a_key_rotation_refuses_early_and_outdated_steps)
 }
 END_TEST
 
+static bool has_plain_secrets(void)
+{
+    struct snapshot *snapshot = snapshot_take(state);
+    bool has_any = snapshot_has_plain_secrets(snapshot);
+    snapshot_free(snapshot);
+    return has_any;
+}
+
+START_TEST(the_secrets_of_buckets_restrict_backups_until_they_are_sealed)
+{
+    DO(select_store(state, NULL));
+    ck_assert(!has_plain_secrets()); /* the object key alone does not count */
+    DO(select_store(state, "https://s3.example/files"));
+    ck_assert(has_plain_secrets());
+    DO(select_store(state, NULL)); /* it is now the previous store */
+    ck_assert(has_plain_secrets());
+    all_report_keys("'NEWKEY'");
+    DO(reseal_stored(state, "NEWKEY"));
+    ck_assert(!has_plain_secrets());
+    ck_assert_str_eq(state_object_settings(state)->key->value->sealed_with, "NEWKEY");
+}
+END_TEST
+
 Suite *suite_sealed_secrets(void)
 {
     Suite *suite = suite_create("sealed_secrets");
@@ -189,6 +213,7 @@ Suite *suite_sealed_secrets(void)
     tcase_add_checked_fixture(tests, set_up_servers, tear_down);
     tcase_add_loop_test(tests, a_reseal_reaches_every_copy_of_a_secret_and_changes_nothing_else, 0,
                         2);
+    tcase_add_test(tests, the_secrets_of_buckets_restrict_backups_until_they_are_sealed);
     tcase_add_test(tests, a_reseal_is_refused_unless_all_servers_seal_with_its_key);
     tcase_add_loop_test(tests, a_plain_secret_is_refused_once_a_server_or_a_stored_secret_has_a_key,
                         0, 2);

@@ -7,7 +7,6 @@
 #include "lib/base/message.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/sealed_secrets.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <stdlib.h>
 #include <unistd.h>
@@ -246,7 +245,7 @@ START_TEST(the_disks_are_emptied_only_after_a_move_that_has_missed_no_upload)
     ck_assert_int_eq(fate(&saved, PLACE_DISK), FATE_KEEP);
 }
 
-START_TEST(a_rehearsal_of_a_recovery_deletes_nothing_from_the_bucket)
+START_TEST(nothing_is_deleted_while_a_recovery_awaits_a_node)
 {
     DO(select_store(state, BUCKET));
     DO(update(0, false));
@@ -259,19 +258,6 @@ START_TEST(a_rehearsal_of_a_recovery_deletes_nothing_from_the_bucket)
     ck_assert_int_eq(fate(&unknown, PLACE_DISK), FATE_KEEP);
     ck_assert_int_eq(fate(&unknown, PLACE_BUCKET), FATE_KEEP);
     ck_assert(!state_owns_bucket(state));
-}
-
-START_TEST(only_a_plain_secret_of_a_bucket_restricts_backups_and_a_reseal_covers_it)
-{
-    const bool expected[] = {false, true, false};
-    for (size_t step = 0; step < G_N_ELEMENTS(expected); step++) {
-        if (step == 1) DO(select_store(state, BUCKET));
-        if (step == 2) DO(reseal_stored(state, "NEWKEY"));
-        struct snapshot *snapshot = snapshot_take(state);
-        ck_assert_int_eq(snapshot_has_plain_secrets(snapshot), expected[step]);
-        snapshot_free(snapshot);
-    }
-    ck_assert_str_eq(state_object_settings(state)->key->value->sealed_with, "NEWKEY");
 }
 
 int main(void)
@@ -288,8 +274,7 @@ int main(void)
     tcase_add_test(tests, a_url_that_could_not_be_signed_or_has_a_password_is_refused);
     tcase_add_test(tests, an_object_is_collected_only_once_its_commit_would_be_refused);
     tcase_add_test(tests, the_disks_are_emptied_only_after_a_move_that_has_missed_no_upload);
-    tcase_add_test(tests, a_rehearsal_of_a_recovery_deletes_nothing_from_the_bucket);
-    tcase_add_test(tests, only_a_plain_secret_of_a_bucket_restricts_backups_and_a_reseal_covers_it);
+    tcase_add_test(tests, nothing_is_deleted_while_a_recovery_awaits_a_node);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
