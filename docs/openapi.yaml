@@ -310,7 +310,7 @@ paths:
     post:
       operationId: permitSweep
       tags: ["agents"]
-      summary: "Ask which children no longer use their files on a node"
+      summary: "Ask which children no longer use their files on a node, and which copies of saved files are valid"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -3363,6 +3363,7 @@ paths:
       summary: "Remove a node that has left or is lost"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "abandon_data", "in": "query", "description": "Remove it even if it has the only copy of a child's files", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -3377,7 +3378,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The node has not left and is not lost"
+          description: "The node has not left and is not lost, or has the only copy of a child's files"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -4043,11 +4044,12 @@ paths:
       operationId: removeMachine
       tags: ["cluster"]
       summary: "Remove a machine"
-      description: "Removes its server, drains its node, revokes its certificate, and removes the node when its lease has expired. If it is or was a server, replaces the secrets key and the CA. Returns 409 `conflict` if its server cannot be removed now."
+      description: "Removes its server, drains its node, revokes its certificate, and removes the node when its lease has expired. If it is or was a server, replaces the secrets key and the CA. Returns 409 `conflict` if its server cannot be removed now, or if its node has the only copy of a child's files."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"name": "force", "in": "query", "description": "Revoke the certificate at once, without a drain", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"name": "dead", "in": "query", "description": "Confirm that the machine is off. If it is not, a child may run twice", "allowEmptyValue": true, "schema": {"type": "boolean"}}
+        - {"name": "abandon_data", "in": "query", "description": "Remove it even if it has the only copy of a child's files", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}

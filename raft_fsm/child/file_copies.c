@@ -119,8 +119,7 @@ static char *reported_save_error(const struct child_record *child, const Brood__
 {
     if (status->saves != NULL && status->saves->error != NULL)
         return copy_bound_text(status->saves->error);
-    bool is_settled = status->saves != NULL && !child_has_unsaved_files(child);
-    return is_settled ? NULL : g_strdup(child->rare->save_error);
+    return child_has_unsaved_files(child) ? g_strdup(child->rare->save_error) : NULL;
 }
 
 static char *reported_restore_error(const struct child_record *child,

@@ -215,7 +215,9 @@ static bool do_event(char **words)
     } else if (strcmp(verb, "uncordon") == 0) {
         workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__UNCORDON), NULL, NULL);
     } else if (strcmp(verb, "remove-node") == 0) {
-        workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__REMOVE_NODE), NULL, NULL);
+        Brood__Command *removal = workload_node(name, BROOD__NODE_CHANGE__KIND__REMOVE_NODE);
+        MESSAGE_SET(removal->node_change, abandon_data, true);
+        workload_submit(removal, NULL, NULL);
     } else if (strcmp(verb, "rebind") == 0) {
         Brood__Command *command = workload_child(name, BROOD__CHILD_REQUEST__KIND__MOVE, words[2]);
         MESSAGE_SET(command->child_request, rebind, true);

@@ -273,6 +273,15 @@ static Brood__Command *random_worker_request(const struct draw *draw)
     return command;
 }
 
+static Brood__Command *random_replace_files(const struct draw *draw)
+{
+    const char *service = NULL;
+    EACH_SERVICE (each, draw->state, NULL)
+        if (one_in(draw, 2)) find_on_demand(each, &service);
+    g_autofree char *name = service != NULL ? worker_name(service, "key") : g_strdup(any_name(draw));
+    return replace_files(draw->state, name, state_index(draw->state));
+}
+
 static Brood__Command *random_put_blob(const struct draw *draw)
 {
     g_autofree char *sum = g_strnfill(64, one_in(draw, 2) ? 'a' : 'b');
@@ -318,6 +327,7 @@ static const struct {
     {KIND(CHILD_REQUEST), 2, random_child_request},
     {KIND(SERVICE_REQUEST), 8, random_service_request},
     {KIND(WORKER_REQUEST), 2, random_worker_request},
+    {KIND(REPLACE_FILES), 2, random_replace_files},
     {KIND(ROLLOUT_REQUEST), 6, random_rollout_request},
     {KIND(PUT_SUPERVISOR), 1, random_put_supervisor},
     {KIND(DELETE_SUPERVISOR), 1, random_delete_supervisor},

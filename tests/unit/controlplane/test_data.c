@@ -76,7 +76,10 @@ START_TEST(a_reinstalled_node_counts_only_once_an_operator_accepts_it)
     start_on_n1(STATE_DIRECTORY);
     n1_dies();
     if (_i == 1) {
-        must(node_change("n1", NODE(REMOVE_NODE)));
+        Brood__Command *removal = node_change("n1", NODE(REMOVE_NODE));
+        ck_assert_int_eq(apply_code(state, message_copy(&removal->base)), FAULT_CONFLICT);
+        MESSAGE_SET(removal->node_change, abandon_data, true);
+        must(removal);
         ck_waits("unavailable (removed)");
     }
     must(register_node("n1", "another id", "another boot"));

@@ -728,6 +728,26 @@ START_TEST(an_unwanted_process_that_does_not_end_is_a_problem)
 }
 END_TEST
 
+START_TEST(a_failed_save_names_its_key_until_a_save_succeeds_however_long_it_sleeps)
+{
+    submit(apply_manifest("{'children':[{'name':'web','count':'on_demand','command':['1']}]}"));
+    submit(worker_request("a", false));
+    submit(assign(state, "web/a", "n1"));
+    for (int ends = 0; ends < 2; ends++) {
+        Brood__Command *command =
+            report(state, "web/a", ends ? CHILD(COMPLETED) : CHILD(RUNNING), ends);
+        message_free(status_in(command)->saves);
+        status_in(command)->saves = message_of(&brood__save_status__descriptor, "{'error':'full'}");
+        submit(command);
+        now_ms += DAY;
+        ck_assert_ptr_nonnull(strstr(summary(find()), "web/a=save_failed"));
+    }
+    ck_assert_ptr_null(state_child(state, "web/a"));
+    submit(commit_save(state, "web/a", 1));
+    ck_assert_str_eq(summary(find()), "");
+}
+END_TEST
+
 START_TEST(healthy_children_are_not_examined)
 {
     crash_twice("a");
@@ -779,6 +799,7 @@ TCase *problem_tests(void)
     tcase_add_test(tests, replicas_on_one_node_are_noted_if_another_node_fits);
     tcase_add_test(tests, a_lost_state_is_a_warning_for_a_while);
     tcase_add_test(tests, an_unwanted_process_that_does_not_end_is_a_problem);
+    tcase_add_test(tests, a_failed_save_names_its_key_until_a_save_succeeds_however_long_it_sleeps);
     tcase_add_test(tests, healthy_children_are_not_examined);
     return tests;
 }

@@ -1,6 +1,7 @@
 /* The outcome of requests, rollouts and drains; what a child waits for; a service's state. */
 #include "controlplane/decide/verdict/verdict.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "raft_fsm/store/keys.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 #include <stdlib.h>
@@ -254,6 +255,32 @@ START_TEST(a_drain_fails_if_a_sleeping_key_cannot_wake_elsewhere)
 }
 END_TEST
 
+/* With _i == 1, the machine is being removed. */
+START_TEST(a_drain_does_not_move_a_child_whose_final_save_fails_and_says_so)
+{
+    DO(register_node("n2", "n2", "boot"));
+    DO(apply_manifest("{'children':[{'name':'db','files':'saved','command':['1']}]}"));
+    DO(assign(state, "db", "n2"));
+    DO(report(state, "db", BROOD__CHILD_STATE__RUNNING, false));
+    if (_i == 0) await(NODE("n2", DRAIN), GOAL_DRAINED, "n2");
+    else await(remove_machine("n2", 0, false), GOAL_MACHINE_REMOVED, "n2");
+    Brood__Command *end = report(state, "db", BROOD__CHILD_STATE__STOPPED, true);
+    end->report->report->children[0]->saves->complete = false;
+    end->report->report->children[0]->saves->error = g_strdup("too large");
+    DO(end);
+    DO(assign(state, "db", "n1"));
+    DO(assign(state, "db", NULL));
+    AFTER(0, PENDING);
+    ck_assert_int_eq(outcome_after(OUTCOME_GRACE_MS), _i == 0 ? OUTCOME(UNPLACED) : OUTCOME(BLOCKED));
+    g_autofree char *text = json_encode_text(&verdict->base, NULL);
+    ck_assert_ptr_nonnull(strstr(text, _i == 0 ? "save has failed: too large" : "--abandon-data"));
+    DO(commit_save(state, "db", 1));
+    bring_up("db");
+    if (_i == 1) DO(NODE("n2", LOST));
+    AFTER(0, SUCCEEDED);
+}
+END_TEST
+
 static Brood__Service__State state_of_web(void)
 {
     message_autofree Brood__Service *web = service_describe(state, state_service(state, "web"));
@@ -292,6 +319,7 @@ int main(void)
     tcase_add_test(tests, a_stop_of_a_service_reports_the_lost_state_of_a_worker_that_now_sleeps);
     tcase_add_loop_test(tests, a_drain_fails_if_a_sleeping_key_cannot_wake_elsewhere, 0,
                         G_N_ELEMENTS(ties));
+    tcase_add_loop_test(tests, a_drain_does_not_move_a_child_whose_final_save_fails_and_says_so, 0, 2);
     tcase_add_test(tests, a_service_without_a_ready_replica_is_down);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

@@ -4,6 +4,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/object_settings.h"
@@ -297,6 +298,50 @@ Brood__Command *report_spent(const struct state *state, const char *name)
     status->has_limit_reached = status->limit_reached = true;
     status->has_failure = true;
     status->failure = BROOD__CHILD_STATUS__FAILURE__CRASH;
+    return command;
+}
+
+Brood__Command *commit_save(const struct state *state, const char *name, uint64_t object_id)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_COMMIT_SAVE);
+    Brood__CommitSave *save = command->commit_save = message_new(&brood__commit_save__descriptor);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    bool has_copy = child != NULL && child->copy_epoch != 0;
+    save->name = g_strdup(name);
+    save->node = g_strdup(has_copy ? child->rare->copy_on : "nowhere");
+    save->base_id = save->size_bytes = object_id;
+    if (!has_copy) return command;
+    save->files_id = child_files_id(child);
+    save->copy_epoch = child->copy_epoch;
+    save->after = saved_files_newest(child->files).number;
+    MESSAGE_SET(save, epoch, child->epoch);
+    MESSAGE_SET(save, is_final, child->node == NULL);
+    return command;
+}
+
+Brood__Command *replace_files(const struct state *state, const char *name, uint64_t object_id)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_REPLACE_FILES);
+    Brood__ReplaceFiles *replace = message_new(&brood__replace_files__descriptor);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    replace->name = g_strdup(name);
+    replace->origin = ORIGIN(UPLOAD);
+    MESSAGE_SET(replace, files_id, child != NULL ? child_files_id(child) : state_index(state));
+    MESSAGE_SET(replace, base_id, object_id);
+    command->replace_files = replace;
+    return command;
+}
+
+Brood__Command *review_files(const struct state *state, const char *node,
+                             const Brood__FilesCopy *copy)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_REVIEW_FILES);
+    Brood__ReviewFiles *review = message_new(&brood__review_files__descriptor);
+    review->node = g_strdup(node);
+    if (state_node(state, node) != NULL)
+        MESSAGE_SET(review, session, state_node(state, node)->session);
+    MESSAGE_APPEND(review, copies, message_copy(&copy->base));
+    command->review_files = review;
     return command;
 }
 

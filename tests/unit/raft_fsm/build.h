@@ -23,6 +23,7 @@ Suite *suite_sealed_secrets(void);
 Suite *suite_secrets(void);
 Suite *suite_service_revisions(void);
 Suite *suite_keys(void);
+Suite *suite_files(void);
 Suite *suite_workers(void);
 Suite *suite_whole_releases(void);
 Suite *suite_workloads(void);
@@ -125,6 +126,13 @@ Brood__Command *delete_blob(const char *sum);
 Brood__Command *with_blob(Brood__Command *put, const char *sum);
 /* The child runs, and its prefetch has ended; `trouble` NULL: well. */
 Brood__Command *report_fetched(const struct state *state, const char *name, const char *trouble);
+
+/* The next save from the valid copy of the child or sleeper, with this object as its base. */
+Brood__Command *commit_save(const struct state *state, const char *name, uint64_t object_id);
+/* An upload, which may also create a key. */
+Brood__Command *replace_files(const struct state *state, const char *name, uint64_t object_id);
+Brood__Command *review_files(const struct state *state, const char *node,
+                             const Brood__FilesCopy *copy);
 
 /* With a channel and hand-offs; always the same spec. */
 Brood__Command *put_channel_child(const char *name);

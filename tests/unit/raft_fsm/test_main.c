@@ -40,6 +40,7 @@ int main(void)
     srunner_add_suite(runner, suite_whole_releases());
     srunner_add_suite(runner, suite_workloads());
     srunner_add_suite(runner, suite_keys());
+    srunner_add_suite(runner, suite_files());
     srunner_add_suite(runner, suite_workers());
     srunner_add_suite(runner, suite_services());
     srunner_add_suite(runner, suite_serving());

@@ -213,8 +213,11 @@ START_TEST(a_per_node_member_ends_with_the_removal_of_its_node_or_binding)
 {
     deploy_db(1);
     lose_first(DEAD);
-    DO(_i == 0 ? NODE("n1", REMOVE_NODE)
-               : apply_manifest("{'children':[{'name':'db','count':'per_node','command':['3']}]}"));
+    Brood__Command *command =
+        _i == 0 ? NODE("n1", REMOVE_NODE)
+                : apply_manifest("{'children':[{'name':'db','count':'per_node','command':['3']}]}");
+    if (_i == 0) MESSAGE_SET(command->node_change, abandon_data, true);
+    DO(command);
     ck_assert_ptr_null(state_child(state, db[0]));
     if (_i == 0) DO(DB("'restart'"));
     ck_assert(member(1)->want_down);

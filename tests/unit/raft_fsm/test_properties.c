@@ -6,6 +6,7 @@
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/affinity.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/planned_stop.h"
@@ -78,6 +79,8 @@ static void bind_randomly(GRand *random, Brood__ChildSpec *spec)
     }
     if (g_rand_int_range(random, 0, 4) == 0)
         MESSAGE_SET(spec, files, g_rand_boolean(random) ? FILES(LOCAL) : FILES(DISPOSABLE));
+    else if (!spec_has_local_state(spec) && g_rand_boolean(random))
+        MESSAGE_SET(spec, files, FILES(SAVED));
 }
 
 static void add_random_schedule(GRand *random, Brood__ChildSpec *spec)
@@ -259,6 +262,39 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
     }
 }
 
+/* A save, a replacement, a sweep, or a report of a failure. Some are outdated. */
+static Brood__Command *random_files_command(GRand *random, const struct state *state,
+                                            const struct child_record *child)
+{
+    Brood__Command *command = commit_save(state, child->name, state_index(state));
+    Brood__CommitSave *save = command->commit_save;
+    save->epoch -= g_rand_int_range(random, 0, 4) == 0;
+    int kind = g_rand_int_range(random, 0, 6);
+    if (kind > 2) return command;
+    message_autofree Brood__Command *model = command;
+    if (kind == 0) {
+        command = replace_files(state, child->name, state_index(state));
+        MESSAGE_SET(command->replace_files, abandon_data, g_rand_boolean(random));
+    } else if (kind == 1) {
+        Brood__FilesCopy copy = BROOD__FILES_COPY__INIT;
+        copy.name = save->name;
+        copy.files_id = save->files_id;
+        copy.copy_epoch = save->copy_epoch - (g_rand_int_range(random, 0, 4) == 0);
+        MESSAGE_SET(&copy, epoch, save->epoch);
+        MESSAGE_SET(&copy, unsaved, g_rand_boolean(random));
+        copy.error = copy.unsaved ? (char *)"too large" : NULL;
+        command = review_files(state, save->node, &copy);
+    } else {
+        bool ends = g_rand_boolean(random);
+        command = report(state, child->name,
+                         ends ? BROOD__CHILD_STATE__STOPPED : BROOD__CHILD_STATE__RUNNING, ends);
+        Brood__ChildStatus *status = command->report->report->children[0];
+        message_free(status->saves);
+        status->saves = message_of(&brood__save_status__descriptor, "{'error':'full'}");
+    }
+    return command;
+}
+
 static Brood__Command *random_supervisor(GRand *random)
 {
     Brood__Command *command = put_supervisor("shop", g_rand_int_range(random, -1, 8));
@@ -384,6 +420,8 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
     const struct child_record *found = state_child(state, child);
     if (found != NULL && found->spec->scheduled && dice < 12)
         return random_schedule_command(random, found);
+    if (found != NULL && found->spec->saved && dice >= 16)
+        return random_files_command(random, state, found);
     return random_child_command(random, state, child);
 }
 
@@ -433,6 +471,19 @@ static void ck_delays(const struct state *state)
     }
 }
 
+/* A process with saved files runs only on the node of the valid copy, and of any unsaved files. */
+static void ck_copies(const struct state *state)
+{
+    EACH_CHILD (child, walk_children(state, NULL)) {
+        if (!child->spec->saved || child->node == NULL || child->want_down ||
+            child->prefetch != NULL)
+            continue;
+        ck_assert_pstr_eq(child->rare->copy_on, child->node);
+        ck_assert_uint_eq(child->assigned->files->copy_epoch, child->copy_epoch);
+        if (child_has_unsaved_files(child)) ck_assert_str_eq(child_binding(child)->node, child->node);
+    }
+}
+
 /* The alarm about a missing key relies on this. */
 static void ck_key_is_noted(const char *name, const Brood__SecretEntry *secret, void *state)
 {
@@ -461,6 +512,7 @@ START_TEST(random_commands_preserve_invariants_and_determinism)
         ck_assert_msg(fault == NULL, "seed %u, step %d: %s", seed, step, fault);
         ck_placements(first);
         ck_delays(first);
+        ck_copies(first);
         state_each_secret(first, ck_key_is_noted, first);
         for (int i = 0; i < 12; i++) { /* an epoch of a name never falls */
             char name[8];

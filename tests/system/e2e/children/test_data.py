@@ -204,7 +204,8 @@ def test_a_job_finds_the_data_of_a_replica_and_a_drain_names_it(cluster):
         assert named in brood(cluster, "drain", "n2"), "the drain names the data"
         cluster.kill("warden-n2", signal.SIGTERM)
         wait_until("n2 has left", lambda: cluster.api("GET", "/v1/nodes/n2")["state"] == "left")
-        assert named in brood(cluster, "nodes", "rm", "n2"), "the removal names the data"
+        assert "--abandon-data" in brood(cluster, "nodes", "rm", "n2", exits=4)
+        assert named in brood(cluster, "nodes", "rm", "n2", "--abandon-data")
     finally:
         shutil.rmtree(f"/var/lib/{top}", ignore_errors=True)
 

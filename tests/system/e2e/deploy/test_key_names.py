@@ -110,7 +110,8 @@ def test_a_drain_a_removal_and_the_status_report_a_sleeper_that_cannot_wake(clus
     brood(cluster, "node", "uncordon", "n2")
     assert cluster.problems("error") == {}
 
-    assert f"{name} cannot wake" in brood(cluster, "machine", "rm", "n2", exits=5)
+    assert name in brood(cluster, "machine", "rm", "n2", exits=4)
+    assert f"{name} cannot wake" in brood(cluster, "machine", "rm", "n2", "--abandon-data", exits=5)
     problem = cluster.problems("error")["data_unavailable"]
     advised = problem.rpartition("run 'brood ")[2].rpartition("' to")[0]
     words = subprocess.check_output(["sh", "-c", "printf '%s\\n' " + advised], text=True)

@@ -41,6 +41,7 @@ Suite *manifest_suite(void);
 Suite *constraint_suite(void);
 Suite *cron_suite(void);
 Suite *restart_policy_suite(void);
+Suite *saved_files_suite(void);
 Suite *signals_suite(void);
 Suite *pattern_suite(void);
 Suite *secrets_suite(void);

@@ -38,7 +38,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'within_ms':60000},'ready':{'type':'none','timeout_ms':30000,'stable_ms':0,'port':null,"
         "'path':'/','command':[],'headers':{},'status':null},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'apart_from':[],'strategy':'spread',"
-        "'same_node_as':null},'files':null,'saves':null,"
+        "'same_node_as':null},"
         "'partition':'auto','retain_ms':null,'channel':false,"
         "'handoff_timeout_ms':0,'limits':null,"
         "'logs':{'max_bytes':10485760,'keep':5},'success_signals':[],'owner':null,"
@@ -47,7 +47,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'stop_delay_ms':0,'time_limit_ms':null,'retries':null,'keep_runs':10,"
         "'schedule':null,'on_demand':null,'may_call':[],'stop_before':[],'api':null,"
         "'expose':null,'dynamic_user':false,'may_run_twice':false,'dynamic_user_of':null,'local_"
-        "ports':[]}");
+        "ports':[],'files':null,'saves':null}");
     brood__child_spec__free_unpacked(spec, NULL);
 }
 END_TEST

@@ -58,6 +58,22 @@ START_TEST(an_entry_with_a_count_is_the_template_of_a_service)
 }
 END_TEST
 
+START_TEST(only_keys_without_a_state_directory_are_saved_by_default)
+{
+    struct manifest manifest = good_manifest(
+        "{'children':[{'name':'a','command':['a'],'count':'on_demand'},"
+        "{'name':'b','command':['a'],'count':'on_demand','files':'disposable'},"
+        "{'name':'c','command':['a'],'count':'on_demand',"
+        "'directories':[{'type':'state','path':'${BROOD_NAME}'}]},"
+        "{'name':'d','command':['a'],'count':2}]}");
+    static const Brood__ChildSpec__Files expected[] = {FILES(SAVED), FILES(DISPOSABLE),
+                                                       FILES(LOCAL), FILES(DISPOSABLE)};
+    for (size_t i = 0; i < G_N_ELEMENTS(expected); i++)
+        ck_assert_int_eq(spec_files(manifest.children[i]), expected[i]);
+    manifest_clear(&manifest);
+}
+END_TEST
+
 START_TEST(without_a_supervisor_each_child_keeps_its_own)
 {
     struct manifest manifest = good_manifest("{'supervisor':null,'prune':false,'children':["
@@ -80,6 +96,16 @@ END_TEST
 static const struct refusal refusals[] = {
     {"[]", "", "a manifest must be an object, not an array"},
     {"{}", "/children", "'children' is required"},
+    {"{'children':[{'name':'a','command':['a'],'files':'saved',"
+     "'directories':[{'type':'state','path':'a'}]}]}",
+     "/children/0/files", "files: local"},
+    {"{'children':[{'name':'a','command':['a'],'saves':{'keep':2}}]}", "/children/0/saves",
+     "requires 'files: saved'"},
+    {"{'children':[{'name':'a','command':['a'],'count':'on_demand',"
+     "'saves':{'durable_responses':true}}]}",
+     "/children/0/saves/durable_responses", "set 'expose'"},
+    {"{'children':[{'name':'a','command':['a'],'files':'saved','start_first':true}]}",
+     "/children/0/start_first", "only one writer"},
     {"{'children':[{'name':'a','command':['a'],'update':{'max_failures':0}}]}",
      "/children/0/update/max_failures", "between"},
     {"{'manifests':[]}", "/manifests", "an array of 1 to"},
@@ -259,6 +285,7 @@ Suite *manifest_suite(void)
     Suite *suite = suite_create("manifest");
     TCase *cases = tcase_create("manifest");
     tcase_add_test(cases, an_entry_with_a_count_is_the_template_of_a_service);
+    tcase_add_test(cases, only_keys_without_a_state_directory_are_saved_by_default);
     tcase_add_test(cases, without_a_supervisor_each_child_keeps_its_own);
     tcase_add_test(cases, the_entries_of_all_manifests_have_one_limit);
     tcase_add_test(cases, a_file_name_is_harmless_and_identifies_its_child);

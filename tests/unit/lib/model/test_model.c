@@ -51,6 +51,7 @@ int main(void)
     srunner_add_suite(runner, constraint_suite());
     srunner_add_suite(runner, cron_suite());
     srunner_add_suite(runner, restart_policy_suite());
+    srunner_add_suite(runner, saved_files_suite());
     srunner_add_suite(runner, signals_suite());
     srunner_add_suite(runner, pattern_suite());
     srunner_add_suite(runner, secrets_suite());

@@ -1,0 +1,23 @@
+/* fake_copy_jobs.h — agent/copies/copy_job.h on simulated disks and over the simulated network. The
+ * rest of agent/saves.h, its rules and its freezes are the real ones. */
+#ifndef BROOD_SIMULATION_FAKE_COPY_JOBS_H
+#define BROOD_SIMULATION_FAKE_COPY_JOBS_H
+
+#include "tests/simulation/kernel.h"
+
+struct state;
+
+void copy_jobs_open(void);
+/* Call it after the agents have ended. */
+void copy_jobs_close(void);
+/* Until then, the store refuses all uploads for some of the time. */
+void copy_jobs_begin_failures(moment until);
+
+/* A program begins, and reads its files. `state` is the newest one, or NULL. */
+void copies_executed(const struct state *state, const struct task *task);
+/* A process ends, and may write just before that. */
+void copies_ended(const struct task *task);
+/* The node loses some of the writes that were not flushed. */
+void copies_power_off(unsigned node);
+
+#endif

@@ -1,0 +1,267 @@
+#include "tests/simulation/file_checks.h"
+#include "lib/base/each.h"
+#include "lib/base/message.h"
+#include "raft_fsm/commands/files.h"
+#include "raft_fsm/store/child_files.h"
+#include "tests/simulation/coverage.h"
+#include "tests/simulation/server.h"
+#include "tests/simulation/workload.h"
+#include <inttypes.h>
+
+#define COUNTER_BITS 20 /* of an object's id */
+
+enum object_state { OBJECT_UPLOADED, OBJECT_COMMITTED, OBJECT_COLLECTED };
+
+struct object {
+    uint64_t contents;
+    enum object_state state;
+};
+
+/* What the next process of one name must find. */
+struct promise {
+    uint64_t files_id;
+    uint64_t stopped; /* the contents at the last end that its agent has reported, or 0 */
+    unsigned stopped_on;
+    /* The last write of the newest epoch that has written: */
+    uint64_t written, written_epoch;
+    unsigned written_on;
+};
+
+static struct {
+    GArray *parents;      /* uint64_t, by contents */
+    GArray *objects;      /* struct object, by the counter in their id */
+    GHashTable *promises; /* name → struct promise */
+    uint64_t index;       /* of the last command */
+    bool has_lost_power, is_recovered;
+    moment replacements_until;
+} files;
+
+void file_checks_open(void)
+{
+    memset(&files, 0, sizeof files);
+    files.parents = g_array_set_size(g_array_new(FALSE, TRUE, sizeof(uint64_t)), 1);
+    files.objects = g_array_set_size(g_array_new(FALSE, TRUE, sizeof(struct object)), 1);
+    files.promises = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+}
+
+void file_checks_close(void)
+{
+    g_array_unref(files.parents);
+    g_array_unref(files.objects);
+    g_hash_table_unref(files.promises);
+}
+
+/* ---- objects */
+
+static struct object *object_of(uint64_t id)
+{
+    return &g_array_index(files.objects, struct object, id % (1u << COUNTER_BITS));
+}
+
+uint64_t objects_put(uint64_t contents)
+{
+    struct object object = {contents, OBJECT_UPLOADED};
+    g_array_append_val(files.objects, object);
+    return files.index << COUNTER_BITS | (files.objects->len - 1);
+}
+
+uint64_t objects_contents(const Brood__FilesVersion *version)
+{
+    if (version == NULL) return 0;
+    return object_of(version->difference_id ?: version->base_id)->contents;
+}
+
+bool objects_have(const Brood__FilesVersion *version)
+{
+    return object_of(version->base_id)->state != OBJECT_COLLECTED &&
+           object_of(version->difference_id)->state != OBJECT_COLLECTED;
+}
+
+/* A server that follows only the journal must have exactly the objects that the lists name. */
+static void check_objects(const struct state *state)
+{
+    g_autoptr(GHashTable) listed = g_hash_table_new(NULL, NULL);
+    g_autofree char *after = NULL;
+    g_autoptr(GPtrArray) lists = state_files_page(state, &after, SIZE_MAX);
+    EACH_POINTER (const struct named_files, list, lists) {
+        uint64_t ids[2 * SAVED_FILES_MAX];
+        for (size_t count = saved_files_objects(list->files, ids); count > 0; count--) {
+            const struct object *object = object_of(ids[count - 1]);
+            g_hash_table_add(listed, (void *)object);
+            if (object->state != OBJECT_COMMITTED)
+                world_fail("a version of %s has an object that was collected, or not announced",
+                           list->name);
+        }
+    }
+    EACH_ELEMENT (const struct object, object, files.objects)
+        if (object->state == OBJECT_COMMITTED && !g_hash_table_contains(listed, object))
+            world_fail("an object belongs to no version, but was not released");
+}
+
+static void collect_objects(const struct state *state)
+{
+    g_autoptr(GPtrArray) changes = state_object_changes(state, state_index(state) - 1);
+    EACH_POINTER (const struct object_change, change, changes) {
+        struct object *object = object_of(change->object_id);
+        if (!change->is_referenced) coverage_count(COVERED_OBJECT_COLLECTED);
+        if (!change->is_referenced) object->state = OBJECT_COLLECTED;
+        else if (object->state == OBJECT_UPLOADED) object->state = OBJECT_COMMITTED;
+    }
+    if (changes->len > 0 || state_index(state) % 16 == 0) check_objects(state);
+}
+
+/* ---- contents */
+
+static struct promise *promise_of(const char *name)
+{
+    if (!g_hash_table_contains(files.promises, name))
+        g_hash_table_insert(files.promises, g_strdup(name), g_new0(struct promise, 1));
+    return g_hash_table_lookup(files.promises, name);
+}
+
+static uint64_t contents_new(uint64_t parent)
+{
+    g_array_append_val(files.parents, parent);
+    return files.parents->len - 1;
+}
+
+static bool descends_from(uint64_t contents, uint64_t ancestor)
+{
+    while (contents > ancestor)
+        contents = g_array_index(files.parents, uint64_t, contents);
+    return contents == ancestor;
+}
+
+uint64_t file_checks_write(const struct task *task, uint64_t contents)
+{
+    struct promise *promise = promise_of(task->name);
+    uint64_t written = contents_new(contents);
+    if (task->epoch < promise->written_epoch) return written;
+    promise->written = written;
+    promise->written_epoch = task->epoch;
+    promise->written_on = task->node;
+    return written;
+}
+
+void file_checks_started(const struct state *state, const struct task *task, uint64_t contents)
+{
+    const struct child_record *child = state_child(state, task->name);
+    if (files.is_recovered || child == NULL || child->node == NULL || child->want_down ||
+        child->epoch != task->epoch || child->assigned->saves_revision == 0)
+        return;
+    Brood__FilesVersion newest = saved_files_newest(child->files);
+    /* Unsaved files are all that there is, even after a loss of power. */
+    bool may_be_torn = files.has_lost_power && child_has_unsaved_files(child);
+    if (!may_be_torn && !descends_from(contents, objects_contents(&newest)))
+        world_fail("%s starts on n%u with the contents %" PRIu64 ", which lack those of its newest "
+                   "version, %" PRIu64,
+                   task->name, task->node, contents, objects_contents(&newest));
+    const struct promise *promise = promise_of(task->name);
+    if (promise->files_id == child_files_id(child) && !descends_from(contents, promise->stopped))
+        world_fail("%s starts on n%u with the contents %" PRIu64 ", but had %" PRIu64
+                   " when it was stopped on n%u",
+                   task->name, task->node, contents, promise->stopped, promise->stopped_on);
+    if (child_has_unsaved_files(child)) coverage_count(COVERED_BACK_AT_UNSAVED_FILES);
+}
+
+void file_checks_power_off(unsigned node)
+{
+    files.has_lost_power = true;
+    EACH_HASH_VALUE (struct promise, promise, files.promises) {
+        if (promise->stopped_on == node) promise->stopped = 0;
+        if (promise->written_on == node) promise->written = 0;
+    }
+}
+
+void file_checks_forget_history(void)
+{
+    files.is_recovered = true;
+}
+
+/* ---- commands */
+
+/* An end counts once, in the command that takes the child off its node. */
+static void follow_report(const struct state *state, const Brood__Report *report)
+{
+    EACH_REPEATED (const Brood__ChildStatus, status, report->report, children) {
+        g_autoptr(child_scope) child = state_child_or_sleeper(state, status->name);
+        struct promise *promise = promise_of(status->name);
+        if (!status->ended || child == NULL || child->modify_index != state_index(state) ||
+            child->epoch != status->epoch || promise->written_epoch != status->epoch ||
+            child->copy_epoch == 0 || child->copy_epoch > status->epoch)
+            continue;
+        promise->files_id = child_files_id(child);
+        promise->stopped = promise->written;
+        promise->stopped_on = promise->written_on;
+    }
+}
+
+static void abandon(const char *name)
+{
+    promise_of(name)->stopped = promise_of(name)->written = 0;
+    promise_of(name)->written_epoch = files.index;
+}
+
+void file_checks_applied(const struct state *state, const Brood__Command *command,
+                         const struct apply_result *result)
+{
+    files.index = state_index(state);
+    if (files.is_recovered) return;
+    collect_objects(state);
+    switch (command->kind_case) {
+    case BROOD__COMMAND__KIND_REPORT: follow_report(state, command->report); break;
+    case BROOD__COMMAND__KIND_CHILD_REQUEST:
+        if (command->child_request->rebind) abandon(command->child_request->name);
+        break;
+    case BROOD__COMMAND__KIND_REPLACE_FILES:
+        if (result->save == NULL) break; /* it was repeated */
+        coverage_count(COVERED_FILES_REPLACED);
+        abandon(command->replace_files->name);
+        break;
+    case BROOD__COMMAND__KIND_COMMIT_SAVE:
+        if (result->save->result == SAVE_RESULT(COMMITTED)) coverage_count(COVERED_SAVE_COMMITTED);
+        if (result->save->result == SAVE_RESULT(FENCED)) coverage_count(COVERED_SAVE_FENCED);
+        break;
+    default: break;
+    }
+}
+
+/* ---- the operator */
+
+/* Restores the oldest version, or uploads new contents. */
+static Brood__Command *replacement_new(const struct named_files *list)
+{
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    size_t count = saved_files_list(list->files, versions);
+    Brood__ReplaceFiles *replace = message_new(&brood__replace_files__descriptor);
+    replace->name = g_strdup(list->name);
+    replace->origin = count > 1 ? ORIGIN(RESTORE) : ORIGIN(UPLOAD);
+    MESSAGE_SET(replace, number, versions[count - 1].number);
+    MESSAGE_SET(replace, files_id, saved_files_id(list->files));
+    MESSAGE_SET(replace, base_id, objects_put(contents_new(0)));
+    MESSAGE_SET(replace, abandon_data, random_happens(RANDOM_FILES, 500));
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_REPLACE_FILES;
+    command->replace_files = replace;
+    command->idempotency_key =
+        g_strdup_printf("replace the files of %s (%u)", list->name, files.objects->len);
+    return command;
+}
+
+static void replace_some(void *data)
+{
+    if (world_now() >= files.replacements_until) return;
+    world_in(random_below(RANDOM_FILES, 40 * SECOND), NULL, replace_some, NULL, data);
+    if (servers_leader() == NULL) return;
+    g_autofree char *after = NULL;
+    g_autoptr(GPtrArray) lists = state_files_page(server_state(servers_leader()), &after, SIZE_MAX);
+    if (lists->len == 0) return;
+    workload_submit(replacement_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL,
+                    NULL);
+}
+
+void file_checks_begin_replacements(moment until)
+{
+    files.replacements_until = until;
+    world_in(10 * SECOND, NULL, replace_some, NULL, NULL);
+}

@@ -1,0 +1,37 @@
+/* file_checks.h — models the contents of saved files and of their objects, and checks that no child
+ * starts with less than it must. Violations go to world_fail.
+ *
+ * The contents of a directory are one number, and 0 if it is empty. Each write makes a new number,
+ * which *descends* from the previous one. */
+#ifndef BROOD_SIMULATION_FILE_CHECKS_H
+#define BROOD_SIMULATION_FILE_CHECKS_H
+
+#include "raft_fsm/fsm.h"
+#include "tests/simulation/kernel.h"
+
+void file_checks_open(void);
+void file_checks_close(void);
+
+/* Returns the contents after a process has written to a directory that had `contents`. */
+uint64_t file_checks_write(const struct task *task, uint64_t contents);
+/* The program of `task` begins with these contents. `state` is the newest one. */
+void file_checks_started(const struct state *state, const struct task *task, uint64_t contents);
+/* The node has lost writes that were not flushed. */
+void file_checks_power_off(unsigned node);
+/* A recovery has lost versions, so none of the checks applies any more. */
+void file_checks_forget_history(void);
+/* Call it once for each command. It also collects the objects that the command has released. */
+void file_checks_applied(const struct state *state, const Brood__Command *command,
+                         const struct apply_result *result);
+
+/* Stores an object, and returns its id. */
+uint64_t objects_put(uint64_t contents);
+/* The contents of a version, which may be NULL. */
+uint64_t objects_contents(const Brood__FilesVersion *version);
+/* Whether neither of its objects has been collected. */
+bool objects_have(const Brood__FilesVersion *version);
+
+/* Makes an operator replace the files of random children until then. */
+void file_checks_begin_replacements(moment until);
+
+#endif
