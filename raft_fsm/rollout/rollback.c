@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/manifest/manifest.h"
+#include "lib/model/saved_files.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/service_changes.h"
@@ -44,9 +45,13 @@ bool removal_has_states(const struct state *state, const char *workload, uint64_
 {
     const struct key_table *kept = rollout != 0 ? removed_states(state, workload, rollout) : NULL;
     if (kept == NULL) return false;
-    /* A key may have files or parameters. Any other record may be for a hand-off without a state.
-     */
-    return kept->head->on_demand ? name_set_count(kept->keys) > 0 : kept->with_state > 0;
+    /* A key may have files or parameters. Any other record may be for a hand-off without a state,
+     * or for a final save without files. */
+    if (kept->head->on_demand) return name_set_count(kept->keys) > 0;
+    struct name_cursor names = name_set_after(kept->keys, NULL);
+    for (const struct key_record *record; (record = key_of_name(name_cursor_next(&names))) != NULL;)
+        if (saved_files_has_versions(record->files) || record->has_files) return true;
+    return kept->with_state > 0;
 }
 
 struct removal {

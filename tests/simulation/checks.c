@@ -10,6 +10,8 @@
 #include "raft_fsm/store/state_internal.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/fake_copy_jobs.h"
+#include "tests/simulation/file_checks.h"
 #include "tests/simulation/key_checks.h"
 #include "tests/simulation/lease_checks.h"
 #include "tests/simulation/node.h"
@@ -60,6 +62,7 @@ void checks_open(const struct checks_options *options)
     lease_checks_open();
     state_checks_open();
     key_checks_open();
+    file_checks_open();
     scheduled_jobs_open();
     checks.live = g_ptr_array_new();
     checks.histories = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
@@ -81,6 +84,7 @@ void checks_close(void)
     lease_checks_close();
     state_checks_close();
     key_checks_close();
+    file_checks_close();
     scheduled_jobs_close();
 }
 
@@ -248,6 +252,7 @@ void checks_executed(const struct task *task)
 {
     const struct state *state = newest_state();
     const struct child_record *child = state != NULL ? state_child(state, task->name) : NULL;
+    copies_executed(state, task);
     if (child == NULL || checks.recovered_at != 0) return;
     check_shared_writer(task, child);
     if (!child->spec->bound) return;
@@ -285,6 +290,7 @@ static bool is_stopped_by_agent(const struct task *task, const struct child_reco
 
 void checks_ended(const struct task *task)
 {
+    copies_ended(task);
     g_ptr_array_remove(checks.live, (void *)(uintptr_t)task);
     if (!checks.options.gentle || !task->main || task->ended || !task->executed) return;
     const struct state *state = newest_state();
@@ -341,6 +347,7 @@ uint64_t checks_readable(void)
 
 void checks_forget_history(moment copied_at, uint64_t era_index)
 {
+    file_checks_forget_history();
     /* A copy that has missed a recovery may begin below that one's era: docs/guides/recovery.md. */
     if (copied_at < checks.recovered_at) checks.acknowledged = MIN(checks.acknowledged, era_index);
     checks.recovered_at = world_now();
@@ -407,6 +414,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     lease_checks_applied(state, command, result);
     state_checks_applied(state, command, result);
     key_checks_applied(state, command);
+    file_checks_applied(state, command, result);
     rollout_checks_applied(state, command);
     scheduled_jobs_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN ||

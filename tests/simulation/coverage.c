@@ -123,6 +123,13 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_STARTED_WITHOUT_LEASE] = "restarted without a lease",
     [COVERED_DUE_TIME_RAN] = "due time executed",
     [COVERED_DUE_TIME_MISSED] = "due time missed",
+    [COVERED_SAVE_COMMITTED] = "save committed",
+    [COVERED_SAVE_FENCED] = "save fenced",
+    [COVERED_FILES_RESTORED] = "files restored",
+    [COVERED_FILES_REPLACED] = "files replaced",
+    [COVERED_COPY_TORN] = "copy torn by a loss of power",
+    [COVERED_BACK_AT_UNSAVED_FILES] = "started with unsaved files",
+    [COVERED_OBJECT_COLLECTED] = "object collected",
 };
 
 const char *coverage_name(enum covered what)

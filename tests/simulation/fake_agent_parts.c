@@ -373,6 +373,8 @@ static void dispatch(const struct agent_node *node, const void *message)
     case WARDEN_EMPTY: hooks->empty(message, hooks->data); break;
     case WARDEN_FENCED: hooks->fenced(hooks->data); break;
     case WARDEN_UNKILLABLE: hooks->unkillable(message, hooks->data); break;
+    case WARDEN_FROZEN:
+    case WARDEN_THAWED: hooks->freeze(message, hooks->data); break;
     default: g_assert_not_reached();
     }
 }
@@ -505,6 +507,14 @@ bool warden_link_extend(struct warden_link *link, const struct warden_identity *
                                   .identity = *identity,
                                   .extend = 1,
                                   .kill_after_ms = kill_after_ms};
+    return send_message(link, &message, sizeof message, error);
+}
+
+bool warden_link_freeze(struct warden_link *link, enum warden_message_kind kind, const char *name,
+                        GError **error)
+{
+    struct warden_freeze message = {.header = warden_header(kind, sizeof message)};
+    g_strlcpy(message.name, name, sizeof message.name);
     return send_message(link, &message, sizeof message, error);
 }
 

@@ -231,7 +231,7 @@ void __wrap_job_pool_submit(struct job_pool *pool, void (*run)(void *data),
         return;
     }
     struct step_run *step = g_new(struct step_run, 1);
-    *step = (struct step_run){data, run, done, node_of_process(world_current()), STEP_FIRST};
+    *step = (struct step_run){data, run, done, .node = node_of_process(world_current())};
     g_ptr_array_add(copies.steps, step);
     loop_turn_in(&step->node->running->loop, random_below(RANDOM_FILES, STEP_MAX), run_step, NULL,
                  step);

@@ -21,6 +21,8 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/fake_store.c tests/simulation/fake_system.c tests/simulation/fake_uv.c tests/simulation/loop.h \
 	tests/simulation/fake_witness_socket.c lib/httpd/route_message.c \
 	tests/simulation/fake_agent_links.c tests/simulation/fake_agent_links.h \
+	tests/simulation/fake_copy_jobs.c tests/simulation/fake_copy_jobs.h \
+	tests/simulation/file_checks.c tests/simulation/file_checks.h \
 	tests/simulation/fake_http_thread.c tests/simulation/fake_http_thread.h http/evictor.c \
 	tests/simulation/http.c tests/simulation/http.h \
 	tests/simulation/kernel.c tests/simulation/kernel.h tests/simulation/kernel_internal.h \
@@ -45,7 +47,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/world.c tests/simulation/world.h
 tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fsm_new -Wl,--wrap=waits_any_uninterruptible \
 	-Wl,--wrap=lease_holder_apply_grant -Wl,--wrap=lease_vouched -Wl,--wrap=identity_save_cluster \
-	-Wl,--wrap=spec_needs_runner -Wl,--wrap=resolver_prefetch
+	-Wl,--wrap=spec_needs_runner -Wl,--wrap=resolver_prefetch -Wl,--wrap=job_pool_submit
 # Shortcuts, for speed. Sanitizers are to see every allocation, every argument of a trace, and all JSON.
 if !SANITIZERS
 tests_simulation_simulate_SOURCES += tests/simulation/allocator.c tests/simulation/packed_renewals.c

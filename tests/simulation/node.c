@@ -1,6 +1,7 @@
 #include "tests/simulation/node.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/fake_copy_jobs.h"
 #include <signal.h>
 #include <string.h>
 
@@ -227,6 +228,7 @@ void node_reboot(unsigned number, moment away)
     end_agent(node);
     checks_warden_died(number);
     kernel_power_off(node->kernel);
+    copies_power_off(number);
     world_in(away, NULL, boot_again, NULL, node);
 }
 

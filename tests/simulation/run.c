@@ -4,6 +4,8 @@
 #include "tests/simulation/callers.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/fake_agent_links.h"
+#include "tests/simulation/fake_copy_jobs.h"
+#include "tests/simulation/file_checks.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
@@ -73,6 +75,7 @@ static void open_world(const struct setting *setting, const char *scratch)
     checks_open(&setting->checks);
     programs_open();
     callers_open();
+    copy_jobs_open();
     fake_agent_links_open();
     servers_open(&setting->servers);
     nodes_open(setting->nodes, setting->servers.count, setting->servers.count, scratch);
@@ -99,6 +102,7 @@ static void close_world(void)
     servers_close();
     world_close();
     fake_agent_links_close();
+    copy_jobs_close();
     callers_close();
     programs_close();
     checks_close();
@@ -259,6 +263,8 @@ struct run_result run_seed(const struct run_options *options)
     faults_begin(faults, options->skipped);
     if (options->seed % 7 == 3 && !setting.faults.gentle) delay_other_nodes(&setting);
     workload_begin();
+    file_checks_begin_replacements(setting.faults.until);
+    if (!setting.faults.gentle) copy_jobs_begin_failures(setting.faults.until);
     bool is_crowded = options->seed % 15 == 0 || options->seed % 15 == 9;
     /* A recovery loses states, and in a gentle world no crash of an agent may restart a process. */
     if (options->seed % 3 == 0 && !setting.faults.recoveries && !setting.faults.gentle)

@@ -4,6 +4,7 @@
 #include "controlplane/decide/agent_responses.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/commands/files.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/worker_places.h"
 #include "tests/simulation/checks.h"
@@ -28,6 +29,8 @@ struct pending {
     unsigned life;
     struct request *request;
     bool renewal, registration;
+    Brood__Sweep *sweep; /* or NULL */
+    char node[24];       /* of that sweep */
 };
 
 /* ---- consistent reads */
@@ -123,11 +126,21 @@ static char *granted_text(const struct server *server, const struct operation *o
 
 static char *reported_text(const struct apply_result *result)
 {
+    if (result->save != NULL) return json_encode_text(&result->save->base, NULL);
     Brood__ReportResponse message = BROOD__REPORT_RESPONSE__INIT;
     message.index = result->index;
     if (result->awaits_surge) MESSAGE_SET(&message, awaits_surge, true);
     if (result->states != NULL) MESSAGE_BORROW_ARRAY(&message, states, result->states);
     return json_encode_text(&message.base, NULL);
+}
+
+static char *swept_text(const struct pending *pending)
+{
+    const struct state *state = shared_state_peek(pending->server->plane->state);
+    message_autofree Brood__Sweep *verdicts = message_new(&brood__sweep__descriptor);
+    EACH_REPEATED (const Brood__FilesCopy, copy, pending->sweep, copies)
+        MESSAGE_APPEND(verdicts, copies, files_judge_copy(state, pending->node, copy));
+    return json_encode_text(&verdicts->base, NULL);
 }
 
 static void on_done(struct operation *operation)
@@ -144,6 +157,8 @@ static void on_done(struct operation *operation)
         respond_fault(server, pending->request, &result->fault, result->index);
     } else if (pending->renewal) {
         response(server, pending->request, 200, granted_text(server, operation));
+    } else if (pending->sweep != NULL) {
+        response(server, pending->request, 200, swept_text(pending));
     } else if (pending->registration) {
         response(server, pending->request, 200, registered_text(server, result));
     } else {
@@ -155,6 +170,7 @@ static void on_done(struct operation *operation)
         if (result->index % 4 == 0) read_everywhere();
     }
     apply_result_clear(&operation->result);
+    message_free(pending->sweep);
     g_free(pending);
 }
 
@@ -223,6 +239,32 @@ static void handle_report(struct server *server, struct request *request, char *
     command.report = &report;
     proposals_submit(server->plane->proposals, &pending_new(server, request)->operation, &command);
     brood__agent_report__free_unpacked(report.report, NULL);
+}
+
+static void handle_sweep(struct server *server, struct request *request, char *name)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    struct pending *pending = pending_new(server, request);
+    g_strlcpy(pending->node, name, sizeof pending->node);
+    Brood__Sweep *sweep = pending->sweep = (Brood__Sweep *)json_decode_text(
+        &brood__sweep__descriptor, request->body, request->body_size, &fault);
+    g_assert(sweep != NULL);
+    g_autoptr(GPtrArray) news = g_ptr_array_new();
+    EACH_REPEATED (Brood__FilesCopy, copy, sweep, copies)
+        if (files_copy_has_news(shared_state_peek(server->plane->state), name, copy))
+            g_ptr_array_add(news, copy);
+    if (news->len == 0) {
+        on_done(&pending->operation);
+        return;
+    }
+    Brood__Command command = BROOD__COMMAND__INIT;
+    Brood__ReviewFiles review = BROOD__REVIEW_FILES__INIT;
+    review.node = name;
+    MESSAGE_SET(&review, session, sweep->session);
+    MESSAGE_BORROW_ARRAY(&review, copies, news);
+    command.kind_case = BROOD__COMMAND__KIND_REVIEW_FILES;
+    command.review_files = &review;
+    proposals_submit(server->plane->proposals, &pending->operation, &command);
 }
 
 /* ---- blocking queries for assignments */
@@ -428,6 +470,8 @@ static void handle(void *data)
         handle_command(server, request);
     } else if (strcmp(rest, "/lease") == 0) {
         handle_renewal(server, request, name);
+    } else if (strcmp(rest, "/sweep") == 0) {
+        handle_sweep(server, request, name);
     } else if (strcmp(rest, "/reports") == 0) {
         handle_report(server, request, name);
     } else {

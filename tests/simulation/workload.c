@@ -164,6 +164,7 @@ static char *describe(const Brood__Command *command)
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
     case BROOD__COMMAND__KIND_ROLLOUT_REQUEST:
     case BROOD__COMMAND__KIND_WORKER_REQUEST:
+    case BROOD__COMMAND__KIND_REPLACE_FILES:
     case BROOD__COMMAND__KIND_SERVICE_REQUEST: return g_strdup(command->idempotency_key);
     default:
         return g_strdup_printf(
@@ -328,8 +329,11 @@ static char *draw_placement(const char *name, const char *supervisor)
     if (name_hash / 601 % 2 == 0) /* these may form cycles */
         g_string_append_printf(text, "\"stop_before\":[\"web-%u\"],",
                                (unsigned)(name_hash / 701 % 4));
-    g_string_append_printf(text, "\"files\":\"%s\",\"placement\":{",
-                           name_hash / 1009 % 4 == 0 ? "local" : "disposable");
+    const char *files = name_hash / 1009 % 4 == 0 ? "local" : "disposable";
+    if (name_hash / 1009 % 4 == 1 && !world_has_state_paths()) files = "saved";
+    g_string_append_printf(
+        text, "\"files\":\"%s\",%s\"placement\":{", files,
+        g_str_equal(files, "saved") ? "\"saves\":{\"interval_ms\":3000,\"keep\":2}," : "");
     if (may_wait && name_hash / 401 % 3 == 0 && number > 0)
         g_string_append_printf(text, "\"same_node_as\":\"web-%u\"",
                                (unsigned)random_below(RANDOM_WORKLOAD, MIN(number, 3)));

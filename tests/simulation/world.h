@@ -25,6 +25,7 @@ enum random_stream {
     RANDOM_DISK,
     RANDOM_SERVERS,
     RANDOM_CALLS,
+    RANDOM_FILES,
     RANDOM_STREAMS
 };
 /* Below `limit`, which is not 0. */

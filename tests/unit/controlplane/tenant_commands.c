@@ -278,7 +278,8 @@ static Brood__Command *random_replace_files(const struct draw *draw)
     const char *service = NULL;
     EACH_SERVICE (each, draw->state, NULL)
         if (one_in(draw, 2)) find_on_demand(each, &service);
-    g_autofree char *name = service != NULL ? worker_name(service, "key") : g_strdup(any_name(draw));
+    g_autofree char *name =
+        service != NULL ? worker_name(service, "key") : g_strdup(any_name(draw));
     return replace_files(draw->state, name, state_index(draw->state));
 }
 

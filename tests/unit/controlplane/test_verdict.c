@@ -271,7 +271,8 @@ START_TEST(a_drain_does_not_move_a_child_whose_final_save_fails_and_says_so)
     DO(assign(state, "db", "n1"));
     DO(assign(state, "db", NULL));
     AFTER(0, PENDING);
-    ck_assert_int_eq(outcome_after(OUTCOME_GRACE_MS), _i == 0 ? OUTCOME(UNPLACED) : OUTCOME(BLOCKED));
+    ck_assert_int_eq(outcome_after(OUTCOME_GRACE_MS),
+                     _i == 0 ? OUTCOME(UNPLACED) : OUTCOME(BLOCKED));
     g_autofree char *text = json_encode_text(&verdict->base, NULL);
     ck_assert_ptr_nonnull(strstr(text, _i == 0 ? "save has failed: too large" : "--abandon-data"));
     DO(commit_save(state, "db", 1));
@@ -319,7 +320,8 @@ int main(void)
     tcase_add_test(tests, a_stop_of_a_service_reports_the_lost_state_of_a_worker_that_now_sleeps);
     tcase_add_loop_test(tests, a_drain_fails_if_a_sleeping_key_cannot_wake_elsewhere, 0,
                         G_N_ELEMENTS(ties));
-    tcase_add_loop_test(tests, a_drain_does_not_move_a_child_whose_final_save_fails_and_says_so, 0, 2);
+    tcase_add_loop_test(tests, a_drain_does_not_move_a_child_whose_final_save_fails_and_says_so, 0,
+                        2);
     tcase_add_test(tests, a_service_without_a_ready_replica_is_down);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

@@ -283,7 +283,8 @@ START_TEST(a_key_with_failing_saves_leaves_a_lost_node_only_if_it_has_a_version)
     message_autofree Brood__FilesCopy *copy = copy_of(KEY);
     DO(NODE("n1", LOST));
     ck_assert_pstr_eq(bound_node(KEY), _i == 1 ? NULL : "n1");
-    if (_i == 1) ck_assert_ptr_nonnull(strstr(state_child(state, KEY)->rare->incident, "version 1"));
+    if (_i == 1)
+        ck_assert_ptr_nonnull(strstr(state_child(state, KEY)->rare->incident, "version 1"));
     else DO(rebind(KEY));
     start_on(KEY, "n2");
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
@@ -292,7 +293,7 @@ START_TEST(a_key_with_failing_saves_leaves_a_lost_node_only_if_it_has_a_version)
 
     complete(KEY);
     DO(register_node("n1", "n1", "boot"));
-    MESSAGE_SET(copy, unsaved, true);
+    MESSAGE_SET(copy, set_aside, true);
     DO(review_files(state, "n1", copy));
     ck_assert_ptr_nonnull(strstr(state_sleeper(state, KEY)->rare->incident, "set aside"));
     ck_assert(!files_copy_has_news(state, "n1", copy));
@@ -381,6 +382,7 @@ START_TEST(a_replacement_stops_the_process_fences_it_and_keeps_the_last_version)
     start_on(KEY, "n1");
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
     ck_assert_uint_gt(files->copy_epoch, stopping->copy_epoch);
+    ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     ck_assert(files->version->number == 3 && files->version->base_id == first);
     ck_assert(saved_files_find(state_child(state, KEY)->files, 2).retained);
 }
@@ -399,7 +401,7 @@ START_TEST(an_upload_creates_a_sleeping_key_but_overwrites_no_unsaved_files)
     upload = replace_files(state, KEY, ++last_object);
     REFUSED(message_copy(&upload->base), CONFLICT);
     MESSAGE_SET(upload->replace_files, abandon_data, true);
-    g_autofree char *token = token_with("{'right':'operate','scope':'*'}");
+    g_autofree char *token = token_with("{'right':'operate','scope':'all'}");
     REFUSED(by_token(token, message_copy(&upload->base)), FORBIDDEN);
     DO(upload);
     ck_assert_ptr_null(bound_node(KEY));
@@ -437,6 +439,11 @@ START_TEST(a_deleted_key_is_erased_and_its_successor_starts_empty)
     ck_assert_int_eq(verdict_on("n1", copy), VERDICT(ERASE));
     ck_assert_uint_eq(count_lists(), 1);
 
+    index = state_index(state);
+    DO(worker_request("b", true));
+    g_autoptr(GPtrArray) changes = state_object_changes(state, index);
+    ck_assert_uint_eq(changes->len, 1);
+
     copy->files_id = copy->copy_epoch = state_index(state) + 1; /* this server lags */
     ck_assert_int_eq(verdict_on("n1", copy), VERDICT(KEEP));
 }
@@ -469,7 +476,7 @@ START_TEST(an_undone_removal_brings_back_the_final_save_and_a_purge_erases_it)
     deploy(undo);
     ck_assert_uint_eq(newest(name).base_id, object);
     ck_assert_pstr_eq(bound_node(name), "n1");
-    DO(WEB("'purge'"));
+    DO(WEB("'remove','purge':true"));
     ck_assert_int_eq(verdict_on("n1", copy), VERDICT(ERASE));
     ck_assert_uint_eq(count_lists(), 0);
 }
@@ -564,7 +571,8 @@ Suite *suite_files(void)
     TCase *tests = tcase_create("a key with saved files");
     tcase_set_timeout(tests, 120);
     tcase_add_checked_fixture(tests, set_up_key, tear_down);
-    tcase_add_test(tests, a_key_starts_elsewhere_with_its_newest_version_and_its_old_copy_is_fenced);
+    tcase_add_test(tests,
+                   a_key_starts_elsewhere_with_its_newest_version_and_its_old_copy_is_fenced);
     tcase_add_test(tests, a_save_must_follow_the_newest_version_and_its_base);
     tcase_add_test(tests, a_save_wakes_neither_the_agent_nor_watchers);
     tcase_add_test(tests, a_reinstalled_node_has_no_valid_copy);
@@ -572,23 +580,28 @@ Suite *suite_files(void)
     tcase_add_test(tests, a_key_whose_final_save_fails_is_bound_until_its_node_has_saved);
     tcase_add_test(tests, an_end_without_a_final_save_binds_only_if_a_process_may_have_run);
     tcase_add_test(tests, a_sweep_releases_a_key_unless_it_describes_an_earlier_epoch);
-    tcase_add_loop_test(tests, a_key_with_failing_saves_leaves_a_lost_node_only_if_it_has_a_version, 0, 2);
+    tcase_add_loop_test(tests, a_key_with_failing_saves_leaves_a_lost_node_only_if_it_has_a_version,
+                        0, 2);
     tcase_add_test(tests, a_node_with_the_only_copy_is_removed_only_if_that_is_abandoned);
-    tcase_add_loop_test(tests, the_removal_of_a_machine_waits_for_a_save_that_fails_during_its_drain, 0, 2);
+    tcase_add_loop_test(
+        tests, the_removal_of_a_machine_waits_for_a_save_that_fails_during_its_drain, 0, 2);
     tcase_add_test(tests, a_key_that_cannot_be_restored_is_listed_while_it_sleeps);
     tcase_add_test(tests, a_replacement_stops_the_process_fences_it_and_keeps_the_last_version);
     tcase_add_test(tests, an_upload_creates_a_sleeping_key_but_overwrites_no_unsaved_files);
     tcase_add_test(tests, a_deleted_key_is_erased_and_its_successor_starts_empty);
     tcase_add_test(tests, a_key_whose_files_become_local_starts_with_its_newest_version);
-    tcase_add_loop_test(tests, a_rollback_from_disposable_files_continues_them_only_on_the_same_node, 0, 2);
+    tcase_add_loop_test(
+        tests, a_rollback_from_disposable_files_continues_them_only_on_the_same_node, 0, 2);
     tcase_add_test(tests, a_plan_warns_if_files_become_disposable);
     suite_add_tcase(suite, tests);
     tests = tcase_create("other workloads with saved files");
     tcase_set_timeout(tests, 120);
     tcase_add_checked_fixture(tests, set_up_nodes, tear_down);
-    tcase_add_loop_test(tests, an_undone_removal_brings_back_the_final_save_and_a_purge_erases_it, 0, G_N_ELEMENTS(workloads));
+    tcase_add_loop_test(tests, an_undone_removal_brings_back_the_final_save_and_a_purge_erases_it,
+                        0, G_N_ELEMENTS(workloads));
     tcase_add_loop_test(tests, a_replica_that_was_scaled_away_returns_to_its_files, 0, 2);
-    tcase_add_loop_test(tests, files_from_before_saves_bind_the_key_until_they_are_saved, 0, G_N_ELEMENTS(unsaved_modes));
+    tcase_add_loop_test(tests, files_from_before_saves_bind_the_key_until_they_are_saved, 0,
+                        G_N_ELEMENTS(unsaved_modes));
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -480,7 +480,8 @@ static void ck_copies(const struct state *state)
             continue;
         ck_assert_pstr_eq(child->rare->copy_on, child->node);
         ck_assert_uint_eq(child->assigned->files->copy_epoch, child->copy_epoch);
-        if (child_has_unsaved_files(child)) ck_assert_str_eq(child_binding(child)->node, child->node);
+        if (child_has_unsaved_files(child))
+            ck_assert_str_eq(child_binding(child)->node, child->node);
     }
 }
 

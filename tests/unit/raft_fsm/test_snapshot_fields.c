@@ -217,10 +217,10 @@ static void apply_entry(struct state *state, Brood__Command *command, uint64_t p
 static void add_sleeper(struct state *state)
 {
     g_autofree char *name = worker_name("web", "a");
-    apply_entry(
-        state, apply_manifest("{'children':[{'name':'web','count':'on_demand','command':['/w'],"
- "'files':'disposable'}]}"),
-        8);
+    apply_entry(state,
+                apply_manifest("{'children':[{'name':'web','count':'on_demand','command':['/w'],"
+                               "'files':'disposable'}]}"),
+                8);
     for (int run = 0; run < 2; run++) {
         apply_entry(state, worker_request("a", false), 8);
         apply_entry(state, assign(state, name, "n1"), 8);

@@ -60,12 +60,12 @@ END_TEST
 
 START_TEST(only_keys_without_a_state_directory_are_saved_by_default)
 {
-    struct manifest manifest = good_manifest(
-        "{'children':[{'name':'a','command':['a'],'count':'on_demand'},"
-        "{'name':'b','command':['a'],'count':'on_demand','files':'disposable'},"
-        "{'name':'c','command':['a'],'count':'on_demand',"
-        "'directories':[{'type':'state','path':'${BROOD_NAME}'}]},"
-        "{'name':'d','command':['a'],'count':2}]}");
+    struct manifest manifest =
+        good_manifest("{'children':[{'name':'a','command':['a'],'count':'on_demand'},"
+                      "{'name':'b','command':['a'],'count':'on_demand','files':'disposable'},"
+                      "{'name':'c','command':['a'],'count':'on_demand',"
+                      "'directories':[{'type':'state','path':'${BROOD_NAME}'}]},"
+                      "{'name':'d','command':['a'],'count':2}]}");
     static const Brood__ChildSpec__Files expected[] = {FILES(SAVED), FILES(DISPOSABLE),
                                                        FILES(LOCAL), FILES(DISPOSABLE)};
     for (size_t i = 0; i < G_N_ELEMENTS(expected); i++)

@@ -49,7 +49,8 @@ START_TEST(random_versions_survive_packing_and_stay_within_the_limits)
         added[i].base_id = i % 3 != 0 ? added[i - 1].base_id : random_number(random);
         added[i].has_difference_id = g_rand_boolean(random);
         if (added[i].has_difference_id) added[i].difference_id = random_number(random);
-        uint32_t keep = _i % 2 == 0 ? LIMIT_FILES_VERSIONS : (uint32_t)g_rand_int_range(random, 1, 9);
+        uint32_t keep =
+            _i % 2 == 0 ? LIMIT_FILES_VERSIONS : (uint32_t)g_rand_int_range(random, 1, 9);
         saved_files_set(&files, saved_files_add(files, &added[i], keep));
         size_t count = saved_files_list(files, listed), ordinary = 0;
         ck_assert_uint_eq(listed[0].number, i + 1);

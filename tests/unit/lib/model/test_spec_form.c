@@ -209,9 +209,11 @@ static const struct decision {
     {"files", "", "'files':'saved'", true},
     {"files", "'files':'saved'", "'files':'disposable'", true},
     {"saves.interval_ms", "'files':'saved'", "'files':'saved','saves':{'interval_ms':500}", false},
-    {"saves.max_size_bytes", "'files':'saved'", "'files':'saved','saves':{'max_size_bytes':4096}", false},
+    {"saves.max_size_bytes", "'files':'saved'", "'files':'saved','saves':{'max_size_bytes':4096}",
+     false},
     {"saves.keep", "'files':'saved'", "'files':'saved','saves':{'keep':1}", false},
-    {"saves.durable_responses", "'files':'saved','channel':true", "'files':'saved','channel':true,'saves':{'durable_responses':true}", true},
+    {"saves.durable_responses", "'files':'saved','channel':true",
+     "'files':'saved','channel':true,'saves':{'durable_responses':true}", true},
     {"partition", "", "'partition':'hold'", true}, /* its keeper is told at the start */
     {"retain_ms", "", "'retain_ms':1", false},
     {"time_limit_ms", "'restart':'temporary'", "'restart':'temporary','time_limit_ms':1", false},
