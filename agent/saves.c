@@ -199,6 +199,7 @@ static void on_timer(void *data)
 {
     struct saves *saves = data;
     uint64_t now_ms = clock_boot_ms();
+    saves->next_turn_ms = now_ms + 1;
     save_waiters_finish(g_steal_pointer(&saves->refused), "its files are not saved on this node");
     for (unsigned count = 0; count < COPIES_PER_TURN; count++) {
         GTreeNode *first = g_tree_node_first(saves->due);
@@ -207,6 +208,7 @@ static void on_timer(void *data)
         copy_advance(copy);
     }
     saves_set_timer(saves);
+    saves->next_turn_ms = 0;
 }
 
 /* ---------------------------------------------------------------- a leave */

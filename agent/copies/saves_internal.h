@@ -93,6 +93,8 @@ struct saves {
     size_t in_use;      /* copies that a leave waits for */
     unsigned removals;  /* in progress */
     struct deadline timer, leave_limit;
+    /* While the timer fires: the earliest time to set it to. Set to now, it starves the loop. */
+    uint64_t next_turn_ms;
     uint64_t leave_began_ms; /* 0: no leave is waiting */
     uint64_t era_id;         /* in which the records' versions were committed */
     struct job_pool *starts, *uploads, *removers;
