@@ -319,6 +319,7 @@ static bool ask_for_newest(struct copy_job *job, GError **error)
     /* A save since the assignment has covered what was only on this node. */
     if (!copy_versions_equal(files->version, response->version))
         files->unsaved = files->adopts_directory = false;
+    if (response->unsaved) MESSAGE_SET(files, unsaved, true);
     message_free(files->version);
     files->version = g_steal_pointer(&response->version);
     return true;

@@ -76,7 +76,9 @@ Brood__SaveResponse *files_check_save(const struct state *state, const Brood__Co
     bool has_base =
         !save->has_difference_id || (newest.number != 0 && save->base_id == newest.base_id);
     if (save->after == newest.number && has_base) return NULL;
-    return save_response_new(SAVE_RESULT(OUT_OF_SEQUENCE), owner.files);
+    Brood__SaveResponse *response = save_response_new(SAVE_RESULT(OUT_OF_SEQUENCE), owner.files);
+    if (g_strcmp0(owner.unsaved_on, save->node) == 0) MESSAGE_SET(response, unsaved, true);
+    return response;
 }
 
 /* An upload can be delayed until later processes have changed the copy again. */

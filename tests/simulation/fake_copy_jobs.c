@@ -298,6 +298,9 @@ static bool ask_for_newest(struct copy_job *job)
         job->outcome = OUTCOME_FENCED;
         return error_set(&job->error, ERROR_AGAIN, "its files belong to another node now");
     }
+    if (!copy_versions_equal(files->version, response->version))
+        files->unsaved = files->adopts_directory = false;
+    if (response->unsaved) MESSAGE_SET(files, unsaved, true);
     message_free(files->version);
     files->version = response->version != NULL ? message_copy(&response->version->base) : NULL;
     return true;
