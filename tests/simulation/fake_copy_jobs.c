@@ -18,6 +18,8 @@
 
 struct directory {
     uint64_t contents, flushed;
+    /* A loss of power takes contents, not names: unsaved files that vanish need an operator. */
+    bool has_debris;
     Brood__CopyRecord *record;  /* or NULL */
     const struct task *program; /* that is using it, or NULL */
 };
@@ -125,8 +127,11 @@ void copies_ended(const struct task *task)
 
 void copies_power_off(unsigned node)
 {
-    EACH_HASH_VALUE (struct directory, directory, copies.directories[node])
-        if (random_happens(RANDOM_FILES, 500)) directory->contents = directory->flushed;
+    EACH_HASH_VALUE (struct directory, directory, copies.directories[node]) {
+        if (!random_happens(RANDOM_FILES, 500)) continue;
+        if (directory->contents != 0) directory->has_debris = true;
+        directory->contents = directory->flushed;
+    }
     file_checks_power_off(node);
 }
 
@@ -317,6 +322,7 @@ static void replace_record(struct copy_job *job, Brood__CopyRecord *record)
 void copy_job_erase(void *job)
 {
     directory_of(job)->contents = directory_of(job)->flushed = 0;
+    directory_of(job)->has_debris = false;
     replace_record(job, NULL);
 }
 
@@ -328,9 +334,10 @@ void copy_job_dispose(void *job)
 
 static struct copy_start describe_start(const struct copy_job *job)
 {
+    bool is_filled = directory_of(job)->contents != 0 || directory_of(job)->has_debris;
     return (struct copy_start){.record = job->record,
-                               .directory = directory_of(job)->contents != 0 ? COPY_DIRECTORY_FILLED
-                                                                             : COPY_DIRECTORY_EMPTY,
+                               .directory =
+                                   is_filled ? COPY_DIRECTORY_FILLED : COPY_DIRECTORY_EMPTY,
                                .boot_id = job->node->boot_id,
                                .files = job->assignment->files,
                                .epoch = job->assignment->epoch,
@@ -370,6 +377,7 @@ void copy_job_prepare(void *data)
     if (plan == COPY_REPLACE) {
         directory_of(job)->contents = objects_contents(files->version);
         directory_of(job)->flushed = 0;
+        directory_of(job)->has_debris = false;
     }
     replace_record(job, copy_record_start(&start, job->name, plan));
 }
