@@ -6972,10 +6972,11 @@ components:
     SaveResponse:
       type: "object"
       description: "The response to a save."
-      required: ["result", "version"]
+      required: ["result", "version", "unsaved"]
       properties:
         result: {"type": "string", "enum": ["committed", "out_of_sequence", "fenced"]}
         version: {"$ref": "#/components/schemas/FilesVersion"}
+        unsaved: {"type": "boolean", "nullable": true, "description": "With OUT_OF_SEQUENCE: as in FilesAssignment, but also for a child that is not assigned."}
     Saves:
       type: "object"
       nullable: true

@@ -740,7 +740,7 @@ START_TEST(a_failed_save_names_its_key_until_a_save_succeeds_however_long_it_sle
         status_in(command)->saves = message_of(&brood__save_status__descriptor, "{'error':'full'}");
         submit(command);
         now_ms += DAY;
-        ck_assert_ptr_nonnull(strstr(summary(find()), "web/a/save_failed=save_failed"));
+        ck_assert_ptr_nonnull(strstr(summary(find()), "=save_failed[web/a]"));
     }
     ck_assert_ptr_null(state_child(state, "web/a"));
     submit(commit_save(state, "web/a", 1));
