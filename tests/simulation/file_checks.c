@@ -238,7 +238,8 @@ static Brood__Command *replacement_new(const struct named_files *list)
     replace->origin = count > 1 ? ORIGIN(RESTORE) : ORIGIN(UPLOAD);
     MESSAGE_SET(replace, number, versions[count - 1].number);
     MESSAGE_SET(replace, files_id, saved_files_id(list->files));
-    MESSAGE_SET(replace, base_id, objects_put(contents_new(0)));
+    uint64_t contents = count > 1 ? objects_contents(&versions[count - 1]) : contents_new(0);
+    MESSAGE_SET(replace, base_id, objects_put(contents));
     MESSAGE_SET(replace, abandon_data, random_happens(RANDOM_FILES, 500));
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_REPLACE_FILES;

@@ -363,14 +363,13 @@ END_TEST
 
 START_TEST(a_replacement_stops_the_process_fences_it_and_keeps_the_last_version)
 {
-    uint64_t first = save(KEY);
+    save(KEY);
     save(KEY);
     message_autofree Brood__Command *late = next_save(KEY);
-    Brood__Command *restore = replace_files(state, KEY, 0);
+    uint64_t restored = ++last_object;
+    Brood__Command *restore = replace_files(state, KEY, restored);
     restore->replace_files->origin = ORIGIN(RESTORE);
-    MESSAGE_SET(restore->replace_files, number, 7);
-    REFUSED(message_copy(&restore->base), NOT_FOUND);
-    restore->replace_files->number = 1;
+    MESSAGE_SET(restore->replace_files, number, 1);
     DO(restore);
     ck_assert(state_child(state, KEY)->want_down);
     message_autofree Brood__FilesAssignment *stopping = assigned_files(KEY);
@@ -383,7 +382,7 @@ START_TEST(a_replacement_stops_the_process_fences_it_and_keeps_the_last_version)
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
     ck_assert_uint_gt(files->copy_epoch, stopping->copy_epoch);
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
-    ck_assert(files->version->number == 3 && files->version->base_id == first);
+    ck_assert(files->version->number == 3 && files->version->base_id == restored);
     ck_assert(saved_files_find(state_child(state, KEY)->files, 2).retained);
 }
 END_TEST
