@@ -9,6 +9,7 @@
 #define CONNECT_MS 5000
 #define RECONNECT_MAX_MS 1000
 #define UNRESPONSIVE_MS 2000 /* without a PONG, after which the node gets no new requests */
+#define RESTART_MS 10000     /* how long saves wait for an agent that may only be restarting */
 #define FAILURE_PAUSE_MS 100
 #define LOG_INTERVAL_MS 10000
 #define TURNS_MIN 4 /* fits the smallest usual listen backlog, which is Python's 5 */
@@ -26,6 +27,7 @@ struct node_link {
     uint64_t ping, pong;    /* the numbers of the last ones; at most one is unanswered */
     uint64_t ping_ms;       /* when the last one was sent */
     uint64_t last_save;     /* the number of the last SAVE */
+    uint64_t restart_ms;    /* when processes stop awaiting their offers; 0: none does */
     GHashTable *processes;  /* name → struct process */
     GHashTable *busy;       /* set of those that the agent knows to be in use */
     GHashTable *confirming; /* set of those that may have waits */
@@ -47,6 +49,7 @@ struct process {
     uint64_t save;        /* the number of its unanswered SAVE; 0: there is none */
     GQueue saving;        /* struct route_wait, for that one */
     GQueue awaiting_save; /* struct route_wait, for the next one */
+    bool awaits_offer;    /* since the connection broke; its next SAVE waits for that */
     uint64_t next_log_ms; /* of a failed save */
 };
 
@@ -295,12 +298,29 @@ static void send_save(struct process *process)
     route_message_send(process->link->link, &message);
 }
 
+/* The response to its SAVE is lost. A later one covers the same writes, if the process still runs.
+ */
+static void suspend_saves(struct process *process)
+{
+    process->save = 0;
+    process->awaits_offer = true;
+    while (!g_queue_is_empty(&process->saving))
+        route_wait_enqueue(g_queue_peek_head(&process->saving), &process->awaiting_save);
+}
+
+static void resume_saves(struct process *process)
+{
+    process->awaits_offer = false;
+    if (process->link->is_open) send_save(process);
+    else abandon_saves(process);
+}
+
 void route_await_save(struct route *route, struct route_wait *wait)
 {
     struct process *process = (struct process *)route;
     route_wait_enqueue(wait, &process->awaiting_save);
-    if (process->link != NULL && process->link->is_open) send_save(process);
-    else abandon_saves(process);
+    if (process->link == NULL) abandon_saves(process);
+    else if (!process->awaits_offer) resume_saves(process);
 }
 
 static void take_saved(struct node_link *link, const Brood__RouteMessage *saved)
@@ -359,6 +379,7 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     if (offer->durable_responses) process->route.is_durable = true;
     send_withdrawn(process);
     set_busy(process, is_used(process));
+    resume_saves(process);
     link->links->offered(&process->route, process->destination, link->links->data);
 }
 
@@ -388,6 +409,8 @@ void node_link_subscribe(struct node_link *link, const Brood__RouteWorkload *wor
 
 static void disconnect(struct node_link *link)
 {
+    bool was_open = link->is_open;
+    if (was_open) link->restart_ms = now_ms_of(link) + RESTART_MS;
     link->is_open = false;
     g_clear_pointer(&link->link, call_link_close);
     g_clear_pointer(&link->session, gnutls_deinit);
@@ -395,7 +418,7 @@ static void disconnect(struct node_link *link)
     g_autoptr(GList) processes = g_hash_table_get_values(link->processes);
     EACH_LINKED (struct process, process, processes) {
         process->owes_withdrawn = false;
-        abandon_saves(process);
+        if (was_open) suspend_saves(process);
         withdraw(process);
     }
 }
@@ -484,8 +507,17 @@ static void tick_open(struct node_link *link)
     if (now_ms_of(link) >= link->ping_ms + ROUTE_SILENCE_MS) on_broken("it does not respond", link);
 }
 
+static void stop_awaiting_offers(struct node_link *link)
+{
+    link->restart_ms = 0;
+    g_autoptr(GList) processes = g_hash_table_get_values(link->processes);
+    EACH_LINKED (struct process, process, processes)
+        resume_saves(process);
+}
+
 void node_link_tick(struct node_link *link)
 {
+    if (link->restart_ms != 0 && now_ms_of(link) >= link->restart_ms) stop_awaiting_offers(link);
     bool is_due = now_ms_of(link) >= link->due_ms;
     if (link->is_open) tick_open(link);
     else if (is_due && link->link == NULL) begin_connect(link);
@@ -516,6 +548,7 @@ void node_link_update(struct node_link *link, const Brood__RouteNode *node)
 void node_link_close(struct node_link *link)
 {
     disconnect(link);
+    stop_awaiting_offers(link);
     EACH_HASH_VALUE (struct process, process, link->processes)
         process->link = NULL;
     g_hash_table_unref(link->processes);

@@ -94,7 +94,7 @@ void route_end_turn(struct route *route, struct route_wait *wait);
  * ROUTE_TRY_AGAIN if the connection must be closed. A confirmed connection can be reused. */
 void route_confirm(struct route *route, struct route_wait *wait);
 /* Has the agent of an acquired route commit all that the process has written so far. Ends with
- * ROUTE_SAVED or ROUTE_NOT_SAVED. */
+ * ROUTE_SAVED or ROUTE_NOT_SAVED. It outlasts a restart of that agent. */
 void route_await_save(struct route *route, struct route_wait *wait);
 /* Does nothing unless it is waiting. */
 void route_wait_cancel(struct route_wait *wait);

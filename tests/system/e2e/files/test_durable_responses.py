@@ -192,6 +192,12 @@ def test_a_visitor_sees_nothing_that_could_not_be_saved(cluster):
         directory.grow()
         program.send(OK)
         os.kill(agent, signal.SIGKILL)
+        assert client.read_response() == (200, b"ok"), "the next agent saves the files"
+        assert directory.is_saved()
+
+    with site.exchange(post()) as (client, program):
+        cluster.kill_node("n1")
+        program.send(OK)
         status, text = client.read_response()
         assert status == 502 and NOT_CONFIRMED in text
 
