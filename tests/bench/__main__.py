@@ -24,6 +24,7 @@ from tests.bench import call_figures  # noqa: F401
 from tests.bench import crash_figures  # noqa: F401
 from tests.bench import etcd_figures  # noqa: F401
 from tests.bench import failover_figures  # noqa: F401
+from tests.bench import file_figures  # noqa: F401
 from tests.bench import fleet_figures  # noqa: F401
 from tests.bench import hold_figures  # noqa: F401
 from tests.bench import key_figures  # noqa: F401
@@ -332,6 +333,7 @@ def main():
     parser.add_argument("--scratch", default="/var/tmp", help="a directory on a real disk")
     parser.add_argument("--repeats", type=int, default=3, help="of what is told as a median")
     parser.add_argument("--keys", type=int, default=1000000, help="asleep in key_figures")
+    parser.add_argument("--awake", type=int, default=2000, help="idle keys in file_figures")
     parser.add_argument("--kills", type=int, default=5, help="of each leader in failover_figures")
     parser.add_argument(
         "--minutes", type=float, default=10, help="of load for each setting in election_figures"

@@ -1,7 +1,9 @@
 /* sleepers — the heap that the replicated state needs for a running replica, and for a sleeping
- * worker with a state of one byte. It runs under Check because it uses the unit tests' commands. */
+ * worker with a state of one byte and with versions of its files. It runs under Check because it
+ * uses the unit tests' commands. */
 #include "lib/base/message.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/saved_files.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <malloc.h>
 #include <stdio.h>
@@ -11,20 +13,54 @@
 #define MANIFEST                                                                                   \
     "{'update':{'stable_ms':0},'children':[{'name':'%s','command':['x'],'channel':true,"           \
     "'handoff_timeout_ms':5000,'count':%s}]}"
+#define SAVE_INTERVAL_MS 10000 /* the default */
+#define ENTRIES_PER_SAVE 1000
+
+struct kind {
+    const char *name;
+    bool sleeps;
+    unsigned saves;
+};
+
+static const struct kind kinds[] = {
+    {"replica", false, 0},
+    {"sleeping_worker", true, 0},
+    {"sleeper_with_one_version", true, 1},
+    {"sleeper_with_full_history", true, 12}, /* more than are kept by default */
+};
 
 static struct state *state;
+static uint64_t now_ms = UINT64_C(1800000000000);
 
 static void submit(Brood__Command *command)
 {
     struct apply_result result;
+    command->at_ms = now_ms;
     state_apply(state, command, &result);
     ck_assert_msg(result.changed, "%s", result.fault.detail);
     apply_result_clear(&result);
     message_free(command);
 }
 
-static void add_child(unsigned number, bool sleeps)
+/* Versions are stored as differences between their numbers, so these are as far apart as in a busy
+ * cluster. Every third save makes a new base. */
+static void add_versions(const char *name, unsigned count)
 {
+    uint64_t base_id = 0;
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t id = (state_index(state) * ENTRIES_PER_SAVE) << OBJECT_INDEX_SHIFT;
+        if (i % 3 == 0) base_id = id;
+        Brood__Command *command = commit_save(state, name, base_id);
+        if (id != base_id) MESSAGE_SET(command->commit_save, difference_id, id);
+        command->commit_save->size_bytes = 1000000 + 4096 * i;
+        now_ms += SAVE_INTERVAL_MS;
+        submit(command);
+    }
+}
+
+static void add_child(unsigned number, const struct kind *kind)
+{
+    bool sleeps = kind->sleeps;
     g_autofree char *key = g_strdup_printf("user-%u", number),
                     *node = g_strdup_printf("n%u", number / BATCH);
     g_autofree char *service = sleeps ? g_strdup("web") : g_strdup_printf("web%u", number / BATCH);
@@ -37,6 +73,7 @@ static void add_child(unsigned number, bool sleeps)
     submit(assign(state, name, node));
     submit(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
     if (!sleeps) return;
+    add_versions(name, kind->saves);
     submit(report_handoff(state, name, BROOD__HANDOFF_RESPONSE__KIND__RESUME, "7"));
     submit(report(state, name, BROOD__CHILD_STATE__STOPPED, true));
 }
@@ -53,10 +90,11 @@ START_TEST(measure)
     state = state_new();
     for (unsigned number = 0; number < 2 * BATCHES * BATCH; number++) {
         if (number == BATCHES * BATCH) before = heap_bytes();
-        add_child(number, _i == 1);
+        /* The first keys also fill the ring of changed objects, whose size is constant. */
+        bool fills_ring = kinds[_i].saves > 0 && number < BATCHES * BATCH;
+        add_child(number, &kinds[fills_ring ? G_N_ELEMENTS(kinds) - 1 : (size_t)_i]);
     }
-    printf("heap_per_%s %.0f bytes\n", _i == 1 ? "sleeping_worker" : "replica",
-           (heap_bytes() - before) / (BATCHES * BATCH));
+    printf("heap_per_%s %.0f bytes\n", kinds[_i].name, (heap_bytes() - before) / (BATCHES * BATCH));
     state_free(state);
 }
 END_TEST
@@ -66,7 +104,7 @@ int main(void)
     Suite *suite = suite_create("sleepers");
     TCase *tests = tcase_create("sleepers");
     tcase_set_timeout(tests, 120);
-    tcase_add_loop_test(tests, measure, 0, 2);
+    tcase_add_loop_test(tests, measure, 0, G_N_ELEMENTS(kinds));
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_SILENT);

@@ -1,0 +1,24 @@
+"""The worker of file_figures.py. A POST changes one row of the SQLite database in its directory."""
+
+import http.server
+import os
+import sqlite3
+
+database = sqlite3.connect(os.environ["BROOD_DATA_DIR"] + "/rows.db", isolation_level=None)
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_POST(self):
+        database.execute("UPDATE rows SET text = hex(randomblob(40)) WHERE rowid = 1000")
+        self.send_response(204)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+if __name__ == "__main__":
+    address = os.environ["BROOD_ADDRESS"], int(os.environ["BROOD_PORT_HTTP"])
+    http.server.HTTPServer(address, Handler).serve_forever()
