@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import re
+import shlex
 import shutil
 import ssl
 import subprocess
@@ -129,14 +130,15 @@ def run_page(page, machines, environment):
 
 
 # The cluster that ./quickstart starts. test_quickstart.py tests that script itself.
-QUICKSTART = f"""
-ln -s "$BROOD_BUILD" build
-ln -s {ROOT}/examples examples
+DEV = """
 brood dev --servers 3 --agents 3 --data-dir "$PWD/.brood" >/var/log/dev.log 2>&1 &
 until [ "$(brood node ls 2>/dev/null | grep -c ' ready ')" = 3 ]; do kill -0 $!; sleep 0.1; done
-trap "kill -CONT \\$(cat .brood/server-*.pid); kill $!; wait" EXIT
-brood apply -f {ROOT}/examples/examples.json --wait
+trap "kill -CONT \\$(cat .brood/*-*.pid) || true; kill $!; wait" EXIT
+brood apply -f examples/examples.json --wait
 """
+QUICKSTART = f"""
+ln -s "$BROOD_BUILD" build
+ln -s {ROOT}/examples examples{DEV}"""
 
 
 # The same processes and pid files, but set up by `brood init` and `brood join`. As with /root,
@@ -154,7 +156,8 @@ for n in 1 2 3; do
     ln -s $place/agent .brood/agent-n$n
     brood server --config $place/server.conf --pid-file "$PWD/.brood/server-$n.pid" \\
         --election-ms 1000 >>/var/log/init.log 2>&1 &
-    brood agent --config $place/agent.conf >>/var/log/init.log 2>&1 &
+    brood agent --config $place/agent.conf --agent-pid-file "$PWD/.brood/agent-n$n.pid" \\
+        --warden-pid-file "$PWD/.brood/warden-n$n.pid" >>/var/log/init.log 2>&1 &
     until brood node ls 2>&1 | grep "^n$n  *ready"; do kill -0 $!; sleep 0.2; done
 done
 brood proxy --listen 127.0.0.1:4703 --domain localhost >>/var/log/init.log 2>&1 &
@@ -195,14 +198,36 @@ def try_other_examples(_, machines, environment):
     return "all have started"
 
 
-def try_after_quickstart(page, machines, environment, start=QUICKSTART):
+def script_of(page):
     """A command must succeed, unless "# exits with N" follows it. "# prints TEXT" is checked."""
-    script, begun = "".join(blocks(page, "sh")), time.monotonic()
+    script = "".join(blocks(page, "sh"))
     script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
     script = re.sub(r"(.*)  # prints (.*)", r'[ "$(\1 | xargs)" = "\2" ]', script)
     assert script, "the page has no commands"
-    machines["desk"].shell(f"{start}set -x\n{script}", environment)
+    return f"set -x\n{script}"
+
+
+def try_after_quickstart(page, machines, environment, start=QUICKSTART):
+    begun = time.monotonic()
+    machines["desk"].shell(start + script_of(page), environment)
     return f"{len(blocks(page, 'sh'))} blocks of commands, {time.monotonic() - begun:.1f} s"
+
+
+# The source and the build may be private, so the user gets copies.
+AS_AN_ORDINARY_USER = f"""
+mkdir build
+cp "$BROOD_BUILD"/brood{{,-warden,-runner,-unpack}} build
+cp -r {ROOT}/examples .
+chown -R nobody . /var/log
+chmod a+x .. ../..
+export PATH="$PWD/build:$PATH"
+setpriv --reuid nobody --regid "$(id -g nobody)" --clear-groups bash -euc """
+
+
+def try_as_an_ordinary_user(page, machines, environment):
+    """Such a user has no cgroups."""
+    machines["desk"].shell(AS_AN_ORDINARY_USER + shlex.quote(DEV + script_of(page)), environment)
+    return f"{len(blocks(page, 'sh'))} blocks of commands"
 
 
 def expect_cluster(machine, environment, voters, nodes):
@@ -275,7 +300,7 @@ AFTER_INIT = [
 PAGES = {
     **dict.fromkeys(AFTER_INIT, try_after_init),
     "examples/examples.json#after-init": try_other_examples,
-    "README.md": try_after_quickstart,
+    "README.md": try_as_an_ordinary_user,
     "docs/tutorials/getting-started.md": try_after_quickstart,
     "docs/tutorials/workers.md": try_after_quickstart,
     "docs/tutorials/web-workers.md": try_after_quickstart,
