@@ -1,5 +1,5 @@
 """Performs the operator's actions. The common requests are written twice, as a command and as an
-HTTP request. faults.py adds what happens to machines."""
+HTTP request. files.py adds saved files, and faults.py what happens to machines."""
 
 import json
 import shlex
@@ -11,9 +11,11 @@ from tests.lib.harness import DEADLINE_S, ROOT, wait_until
 from tests.system.product.fleet import is_accepted
 from tests.system.product.model import (
     COUNTER,
+    LEDGERS,
     MIGRATION,
     NOTES,
     OWNER,
+    SAVED,
     TIMER,
     commit_of,
     migration_of,
@@ -196,6 +198,8 @@ class Driver:
             manifest |= {"ports": {"http": 0}, "expose": "http"}
         if name == NOTES:
             manifest["files"] = "local"
+        if name == LEDGERS:
+            manifest["saves"] = {"durable_responses": True}
         if service.idle_ms:
             manifest["on_demand"] = {"idle_ms": service.idle_ms}
         if service.is_hurried:
@@ -427,7 +431,9 @@ class Driver:
             data = json.loads(
                 self.admin.brood("node", "data", "ls", node, "--unused", "-o", "json")
             )
-            if names := {each["name"] for each in data["items"]}:
+            # Stale copies of saved files disappear by themselves, at any moment.
+            names = {each["name"] for each in data["items"] if not each["name"].startswith(SAVED)}
+            if names:
                 self.admin.brood("node", "data", "rm", node, *sorted(names))
 
     # ------------------------------------------------------------ files and tokens

@@ -7,17 +7,17 @@ import socket
 import time
 
 from tests.lib.harness import assert_stays, call, process_alive, wait_until
-from tests.system.product.driver import Driver
+from tests.system.product.files import FilesDriver
 from tests.system.product.fleet import Credentials
 from tests.system.product.model import COUNTER, NOTES, WEB, instance_of
 from tests.system.product.users import HOPELESS_S, NAMES, PAUSE_S, PROXY_PORT, host_header
 
 LEASE_S = 15  # the default
-EXIT_TIMED_OUT, EXIT_REMOVED = 7, 78
+EXIT_REFUSED, EXIT_TIMED_OUT, EXIT_REMOVED = 4, 7, 78
 MIB = 1 << 20
 
 
-class FaultDriver(Driver):
+class FaultDriver(FilesDriver):
     def __init__(self, fleet, users, counted):
         super().__init__(fleet, users, counted)
         self.suspended = []  # (machine, daemon, pid)
@@ -145,7 +145,7 @@ class FaultDriver(Driver):
     def stop_all_servers(self):
         """Running processes must be served for longer than a lease."""
         targets = [WEB, *(key for key in self.model.targets if key.key in ("busy", "sleeper1"))]
-        targets = [target for target in targets if target.service != COUNTER]
+        targets = [target for target in targets if "pages" in target.labels]
         self.wait("the witnesses are chosen", lambda: self.get("cluster")["lease_settled"])
         with self.users.client(self.model.nodes, []) as client, contextlib.ExitStack() as streams:
 
@@ -282,7 +282,15 @@ class FaultDriver(Driver):
                 self.copy_credentials(machine.name)
         self.revoked += [self.stolen[name] for name in names]
         self.leader()
-        return self.cli(["machine", "rm", *names, *flags])
+        return self.remove_with_data("machine", names, *flags)
+
+    def remove_with_data(self, noun, names, *flags):
+        """A machine that has the only copy of a key's files must not be removed by accident."""
+        homes = {self.users.home(key) for key in self.model.keys if key.service == NOTES}
+        if len(names) == 1 and homes & set(names):
+            reply = self.cli([noun, "rm", *names, *flags])
+            assert reply.code == EXIT_REFUSED and "--abandon-data" in reply.text, reply.text
+        return self.cli([noun, "rm", *names, *flags, "--abandon-data"])
 
     def await_exit(self, name):
         machine = self.fleet[name]

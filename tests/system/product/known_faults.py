@@ -6,7 +6,7 @@ whoever fixes a fault must delete its function."""
 
 import typing
 
-from tests.system.product.model import BLOCKED, COUNTER, DRAFTS, TIMER, WEB, Target
+from tests.system.product.model import BLOCKED, COUNTER, TIMER, WEB, Target
 
 KNOWN_FAULTS = {}  # by name
 
@@ -42,30 +42,6 @@ def explanation(violation, seen):
     return None
 
 
-def is_in(seen, operation):
-    return seen.after.situations[-1:] == [operation]
-
-
-# ---------------------------------------------------------------- files
-
-
-@known_fault(LOSS, example="drain_all_nodes_in_turn")
-def a_key_wakes_without_its_files(violation, seen):
-    """Without `bind_to_data`, a key starts on another node with an empty directory."""
-    if violation.target.service != DRAFTS:
-        return False
-    missing, home = seen.audits[violation.target][1], seen.users.home(violation.target)
-    return bool(missing) and all(seen.users.written_on[note] != home for note in missing)
-
-
-@known_fault(LOSS, example="restore_a_backup")
-def a_restore_empties_a_new_key(violation, seen):
-    """A key that was created after the backup starts without the files that its node still has."""
-    has_fewer_servers = len(seen.after.servers) < len(seen.before.servers)
-    is_restore = is_in(seen, "restore_a_backup") and has_fewer_servers
-    return is_restore and violation.target == seen.after.keys[-1] and "missing" in violation.text
-
-
 # ---------------------------------------------------------------- machines
 
 
@@ -73,7 +49,7 @@ def a_restore_empties_a_new_key(violation, seen):
 def a_low_disk_on_the_leader_stops_all_workers(violation, seen):
     """The leader refuses all writes, but does not hand over to a server that would accept them."""
     target = violation.target
-    needs_write = target.service == COUNTER or (target != WEB and not seen.users.is_awake(target))
+    needs_write = "calls" in target.labels or (target != WEB and not seen.users.is_awake(target))
     return needs_write and seen.after.faults.get(seen.driver.leader()) == "low disk"
 
 

@@ -13,8 +13,10 @@ MIGRATION = "migrate"  # the job that precedes each version of `web`
 ANY = "*"  # in a collection of names or labels
 BLOCKED = "a firewall blocks the ports of children"
 
-# The on-demand services. The first two keep notes in files; only the first is bound to them.
-NOTES, DRAFTS, COUNTER = SERVICES = "notes", "drafts", "counter"
+# The on-demand services. The first three keep notes in files. The first has local files, the
+# second saves them as by default, and the third also has durable responses.
+NOTES, DRAFTS, LEDGERS, COUNTER = SERVICES = "notes", "drafts", "ledgers", "counter"
+SAVED = DRAFTS, LEDGERS
 
 
 class Workload(typing.NamedTuple):
@@ -63,14 +65,15 @@ class Target(typing.NamedTuple):
 
     @property
     def labels(self):
-        """The words by which a Step can refer to it."""
-        return {ANY, "calls" if self.service == COUNTER else "pages", self.service, str(self)}
+        """The words by which a Step can refer to it. "calls" need a commit, and "pages" do not."""
+        kind = "calls" if self.service in (COUNTER, LEDGERS) else "pages"
+        return {ANY, kind, self.service, str(self)}
 
 
 WEB, TIMER = Target("web"), Target(COUNTER, "timer")
 FIRST_KEYS = [
     *(Target(NOTES, key) for key in ("busy", "drowsy", "sleeper1", "sleeper2", "sleeper3")),
-    *(Target(DRAFTS, key) for key in ("busy", "sleeper1")),
+    *(Target(service, key) for service in SAVED for key in ("busy", "sleeper1")),
     *(Target(COUNTER, key) for key in ("busy", "lazy", "sleeper1", "sleeper2")),
     TIMER,
 ]
@@ -179,13 +182,13 @@ class Model:
         """Why a fault or the documentation allows a visit to fail, or None. `home` is the machine
         on which the key has last run."""
         if "blocked children" in self.faults.values():
-            may_run_anywhere = target == WEB or target.service == DRAFTS
+            may_run_anywhere = target == WEB or target.service in SAVED
             is_behind = target.service == NOTES and (not home or home in self.faults)
             if may_run_anywhere or is_behind:
                 return BLOCKED
         if target.service == NOTES and home and home not in self.nodes:
             return f"its files are on {home}, which is {self.vacant.get(home, 'removed')}"
-        if target.service in (NOTES, DRAFTS) and self.faults.get(home) == "broken disk":
+        if target.service in (NOTES, *SAVED) and self.faults.get(home) == "broken disk":
             return f"its files are on the broken disk of {home}"
         return None
 
@@ -247,4 +250,6 @@ class Step:
     may_fail: typing.Collection = ()  # requests to these, or through these machines
     avoids: typing.Collection = ()  # these get no requests during the step
     discards: typing.Collection = ()  # likewise, and their data is deleted or may be lost
+    # The machines that may be lost, and with them the drafts that they have not saved yet.
+    loses: typing.Collection = ()
     reports: typing.Collection = ()  # codes of the problems that the step is meant to raise

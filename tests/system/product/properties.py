@@ -19,6 +19,7 @@ from tests.system.product.model import (
     MIGRATION,
     NO_SECRET,
     NOTES,
+    SAVED,
     SERVICES,
     TIMER,
     WEB,
@@ -40,7 +41,8 @@ OUTCOMES = {
     "awaits_promotion": (12, (409,)),
 }
 REFUSALS = {"invalid": (1, (400, 422)), "missing": (3, (404,)), "refused": (4, (409,))}
-RESPONSES = OUTCOMES | REFUSALS | {"accepted": (0, (200, 202))}
+# The last two are successes whose response names no outcome.
+RESPONSES = OUTCOMES | REFUSALS | {"accepted": (0, (200, 202)), "stored": (0, (200, 201))}
 
 # Warnings that are true of a busy machine, or that recall an earlier fault for some minutes.
 OF_THE_HOST = {"slow_flushes", "slow_renewals", "server_distant"}
@@ -337,7 +339,9 @@ def no_request_fails_needlessly(seen):
 def a_request_reaches_only_its_key_and_at_most_once(seen):
     """This includes the requests that have failed."""
     users = seen.users
-    for name, key, node, note in users.arrivals.read():
+    users.read()
+    arrived, users.arrived = users.arrived, []
+    for name, key, node, note in arrived:
         request = users.notes[note]
         assert request.target == (workload_of(name), key), f"{request} reached {name}"
         assert note not in users.written_on, f"{request} arrived twice"
@@ -415,7 +419,7 @@ def visits_reach_the_requested_version(seen):
 
 
 def nothing_acknowledged_is_lost(seen):
-    for target, (complaint, _) in seen.audits.items():
+    for target, complaint in seen.audits.items():
         if complaint:
             yield Violation(complaint, target)
     if missing := seen.users.acknowledged[NAMES] - seen.driver.items("names").keys():
@@ -456,7 +460,7 @@ def every_alarm_fires(seen):
 def an_ordinary_operation_raises_no_problem(seen):
     step, states = seen.step, (seen.before, seen.after)
     outcomes = step.outcome if isinstance(step.outcome, tuple) else (step.outcome,)
-    if outcomes[0] not in ("succeeded", "accepted", "awaits_promotion", "not_tried"):
+    if outcomes[0] not in ("succeeded", "accepted", "stored", "awaits_promotion", "not_tried"):
         return
     reasons = {why for model in states for why in model.vacant.values()}
     hangs = any("hang" in version for model in states for version in model.trials.values())
@@ -466,6 +470,10 @@ def an_ordinary_operation_raises_no_problem(seen):
         # Whatever is bound to a drained node is down.
         is_expected = reasons and (
             problem["code"] == "data_unavailable" or problem["subject"] == NOTES
+        )
+        # A node that was lost reports its unsaved changes some time after it has returned.
+        is_expected = is_expected or (
+            seen.memory.get("has_lost_nodes") and "set aside" in problem["detail"]
         )
         if not (
             is_expected or seen.after.faults or problem["code"] in {*OF_THE_HOST, *step.reports}
@@ -489,6 +497,12 @@ def the_cluster_is_healthy(seen):
     for server in seen.driver.machines(seen.after.servers):
         done = server.inspect("status")
         assert done.returncode == expected, f"on {server}: {done.stdout}{done.stderr}"
+
+
+def every_sleeping_key_is_saved(seen):
+    for target in seen.after.targets:
+        if target.service in SAVED and not seen.users.is_awake(target):
+            assert seen.driver.is_saved(target), f"the newest version of {target} lacks notes"
 
 
 def a_removed_machine_has_no_access(seen):
@@ -530,4 +544,9 @@ INVARIANTS = [
 ]
 
 # These hold eventually after each operation that is not part of another.
-AT_REST = [no_daemon_has_crashed, the_cluster_is_healthy, a_removed_machine_has_no_access]
+AT_REST = [
+    no_daemon_has_crashed,
+    the_cluster_is_healthy,
+    every_sleeping_key_is_saved,
+    a_removed_machine_has_no_access,
+]

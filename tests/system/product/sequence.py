@@ -15,7 +15,7 @@ from tests.system.product import known_faults, properties
 from tests.system.product.driver import PATIENCE_S, Reply, Style
 from tests.system.product.faults import FaultDriver
 from tests.system.product.journal import Journal
-from tests.system.product.model import ANY, Call, Model
+from tests.system.product.model import ANY, DRAFTS, Call, Model
 from tests.system.product.operations import keys, machines, workloads
 from tests.system.product.operations.dice import OPERATIONS, Dice, perform
 from tests.system.product.properties import Observation, violations
@@ -106,6 +106,8 @@ class Sequence:
         self.driver.model = after
         self.choose_admin(before, after)
         term = self.last and self.driver.get("cluster")["term"]
+        drafts = [key for key in before.targets if key.service == DRAFTS and step.loses]
+        saved = {target: self.driver.saved_notes(target) for target in drafts}
         with self.users.traffic(step, before, after), self.status_watched(seen):
             result = self.act(step.action, fault)
             seen.reply = result if isinstance(result, Reply) else None
@@ -114,6 +116,8 @@ class Sequence:
             self.choose_admin(after)
             found = self.reach_goals(seen)
         self.users.discard(step.discards)
+        if step.loses:
+            self.allow_losses(step.loses, saved)
         # With the default timeouts, a stall of this machine can cause an election too.
         has_election = term != self.driver.get("cluster")["term"]
         is_fault = step.is_fault or ANY in step.may_fail or fault is not None
@@ -122,6 +126,12 @@ class Sequence:
         found += self.inspect(seen)
         self.require(found + violations(properties.INVARIANTS, seen), seen)
         self.last = seen
+
+    def allow_losses(self, names, saved):
+        """`saved` has the notes that the drafts' newest versions had before the step."""
+        self.memory["has_lost_nodes"] = True
+        for target, notes in saved.items():
+            self.users.risk_notes(target, notes, names)
 
     def choose_admin(self, *models):
         """The operator prefers a server that is in order in all of these states."""

@@ -18,7 +18,7 @@ from tests.lib.harness import DEADLINE_S, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE, send_request
 from tests.system.product.fleet import set_timeout
 from tests.system.product.journal import NO_KEY, Log
-from tests.system.product.model import ANY, COUNTER, NOTES, TIMER, WEB, Target
+from tests.system.product.model import ANY, COUNTER, LEDGERS, NOTES, TIMER, WEB, Target
 
 PROXY_PORT = 4780
 PAUSE_S = 0.1  # between a user's requests, on average
@@ -170,6 +170,10 @@ def host_header(target):
     return {"Host": f"{target.key}.{target.service}.test".removeprefix(f"{NO_KEY}.")}
 
 
+def notes_in(text):
+    return set(re.findall(r"<(\d+)>", text))
+
+
 def is_durable(target):
     """Whether it is a counter that stores its count with each reply."""
     return target.service == COUNTER and target.key != "lazy" and target != TIMER
@@ -187,7 +191,11 @@ class Users:
         self.notes = {}  # the Request of every note that was ever sent, by its id
         self.acknowledged = collections.defaultdict(set)  # ids of notes, or names, by Target
         self.arrivals = Log(f"{fleet.records}/requests.log")
+        self.arrived = []  # not checked yet: each has the child's name, key and node, and the note
         self.written_on = {}  # the machine on which each note has arrived
+        # Ids of notes, by Target: those that a lost node may have taken with it, those that must
+        # never come back, and those that were copied from other keys.
+        self.at_risk, self.gone, self.inherited = (collections.defaultdict(set) for _ in range(3))
         # By Target: the count at the last visit, and the operations since then.
         self.counts, self.histories = collections.Counter(), collections.defaultdict(list)
         self.least_counts = {}  # by Target, after a recovery
@@ -209,6 +217,7 @@ class Users:
 
     def read(self):
         self.journal.read()
+        self.arrived += self.arrivals.read()
         for record in itertools.starmap(Record, self.counter_log.read()):
             self.records.append(record)
             if record.event == "start":
@@ -245,6 +254,20 @@ class Users:
                 self.histories.pop(target, None)
                 self.counts[target] = None  # whatever the next visit finds
                 self.journal.workers.pop(target, None)
+
+    def replace_notes(self, target, notes):
+        """The operator has given the key these notes, in place of all that it had."""
+        earlier = {id for id, request in self.notes.items() if request.target == target}
+        self.gone[target] = (earlier | self.inherited[target]) - notes
+        self.inherited[target] |= notes
+        self.acknowledged[target] = set(notes)
+
+    def risk_notes(self, target, saved, machines):
+        """What these machines have written may be lost, unless it is among the saved notes."""
+        self.read()
+        nodes = self.written_on | {note: node for _, _, node, note in self.arrived}
+        unsaved = self.acknowledged[target] - saved
+        self.at_risk[target] |= {id for id in unsaved if {ANY, nodes[id]} & set(machines)}
 
     # ------------------------------------------------------------ during a step
 
@@ -341,23 +364,31 @@ class Users:
 
     def audit(self, target, visit):
         """Compares a successful visit with what was acknowledged, and then accepts what it has
-        found as the truth. Returns what is wrong, and the ids of any missing notes."""
+        found as the truth. Returns what is wrong, if anything."""
         if is_durable(target):
             history = [each for each in self.histories.pop(target) if each.ended is not None]
             first, self.counts[target] = self.counts[target], visit.json
             if first is not None:
-                return linearizability_violation(history, first), set()
+                return linearizability_violation(history, first)
             least = self.least_counts.pop(target, None) or 0
-            return visit.json < least and f"its count is {visit.json}, but was {least}", set()
+            return visit.json < least and f"its count is {visit.json}, but was {least}"
         if target == TIMER:
             former, self.counts[target] = self.counts[target], visit.json
             is_wrong = visit.json < 0 and visit.json != former
-            return is_wrong and f"it has {visit.json} reminders", set()
-        if target.service == COUNTER:
-            return None, set()
-        found = set(re.findall(r"<(\d+)>", visit.text))
+            return is_wrong and f"it has {visit.json} reminders"
+        return target.service != COUNTER and self.audit_notes(target, notes_in(visit.text))
+
+    def audit_notes(self, target, found):
         missing = self.acknowledged[target] - found
+        returned = found & self.gone[target]
         self.acknowledged[target] -= missing
-        if foreign := [id for id in found if self.notes[id].target != target]:
-            return f"it has notes of other keys: {foreign}", set()
-        return missing and f"{len(missing)} notes are missing", missing
+        self.gone[target] = (self.gone[target] | missing) - found
+        if target.service == LEDGERS:
+            self.acknowledged[target] |= found  # a durable response shows only what is saved
+        missing -= self.at_risk.pop(target, set())
+        own = found - self.inherited[target]
+        if foreign := [id for id in own if self.notes[id].target != target]:
+            return f"it has notes of other keys: {foreign}"
+        if returned:
+            return f"{len(returned)} notes have come back from a stale copy"
+        return missing and f"{len(missing)} notes are missing"

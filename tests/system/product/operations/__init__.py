@@ -8,4 +8,4 @@ drained, and `web` and `db` exist.
 Most faults lie between two features. An operation that creates a temporary situation therefore
 calls `meanwhile`, which draws other operations to perform in it."""
 
-from tests.system.product.operations import keys, machines, settings, workloads  # noqa: F401
+from tests.system.product.operations import files, keys, machines, settings, workloads  # noqa: F401

@@ -4,9 +4,9 @@ import hashlib
 
 from tests.system.product.model import (
     COUNTER,
-    DRAFTS,
     FIRST_KEYS,
     NOTES,
+    SAVED,
     SERVICES,
     Service,
     Step,
@@ -127,7 +127,7 @@ def remove_and_restore(model, name):
 
 @operation(Kind.KEYS)
 def remove_and_restore_a_notebook(model, dice):
-    yield from remove_and_restore(model, dice.choice((NOTES, DRAFTS)))
+    yield from remove_and_restore(model, dice.choice((NOTES, *SAVED)))
 
 
 @operation(Kind.KEYS)

@@ -7,8 +7,8 @@ from tests.system.product.journal import workload_of
 from tests.system.product.model import (
     ANY,
     COUNTER,
-    DRAFTS,
     NOTES,
+    SAVED,
     SERVICES,
     Step,
     Target,
@@ -199,7 +199,7 @@ def lose(model, name, action):
     """Returns the step after which the others have taken over."""
     model.vacant[name] = "lost"
     noticed = call("await_node", name, "lost")
-    return fault(action, noticed, budgeted=False, restarts=[name], may_fail=[ANY])
+    return fault(action, noticed, budgeted=False, restarts=[name], may_fail=[ANY], loses=[name])
 
 
 def lose_for_a_while(model, dice, name, action, repair):
@@ -285,7 +285,7 @@ def broken_disk(model, dice, breaks, repairs):
     yield fault(breaks(name), call("await_report", "node_condition", name), may_fail=[ANY])
     del model.faults[name]
     crash, cleared = call("crash_victims", name, victims), call("await_all_clear", "node_condition")
-    yield fault(crash, *repairs(name), AWAIT_MACHINES, cleared, **UPHEAVAL)
+    yield fault(crash, *repairs(name), AWAIT_MACHINES, cleared, loses=[name], **UPHEAVAL)
     yield deploy(model, earlier)
 
 
@@ -310,9 +310,9 @@ def read_only_disk(model, dice):
 def blocked_ports_of_children(model, dice):
     name = yield from machine_with_files(dice, model.members)
     model.faults[name] = "blocked children"
-    yield fault(call("block", CHILD_PORTS, [name]), call("pause", 10), may_fail=["web", DRAFTS])
+    yield fault(call("block", CHILD_PORTS, [name]), call("pause", 10), may_fail=["web", *SAVED])
     del model.faults[name]
-    yield fault(call("mend"), may_fail=["web", DRAFTS])
+    yield fault(call("mend"), may_fail=["web", *SAVED])
 
 
 @operation(Kind.FAULT | Kind.OUTAGE)
@@ -361,7 +361,7 @@ def during_releases(model, dice, *actions):
     begin = [begin_a_slow_release(model), call("apply_service", COUNTER, attempt, wait=False)]
     fix = keys.deploy_service(model, COUNTER, is_hurried=True).action
     action = call("in_turn", *begin, *actions, AWAIT_MACHINES, fix, call("finish_rollouts"))
-    yield Step(action, ("succeeded", "state_lost"), waits=False, **UPHEAVAL)
+    yield Step(action, ("succeeded", "state_lost"), waits=False, loses=[ANY], **UPHEAVAL)
 
 
 def power_cycle(dice, names, *meanwhile_off):
@@ -501,7 +501,8 @@ def demote_a_server(model, dice):
 def forget_a_node(model, dice):
     name = dice.choice(model.members)
     model.vacant[name] = "shut down"
-    yield fault(call("stop_unit", "agent", name), brood("node rm", name), budgeted=False)
+    removal = call("remove_with_data", "node", [name])
+    yield fault(call("stop_unit", "agent", name), removal, budgeted=False)
     del model.vacant[name]
     yield fault(call("join", name, is_server=False), AWAIT_MACHINES)
 
@@ -521,7 +522,8 @@ def recover_from_one_server(model, dice):
     yield call("mark_acknowledged")
     yield from prepare_a_slow_release(model)
     survivor, *lost = dice.sample(model.servers, len(model.servers))
-    actions = [begin_a_slow_release(model), call("power_off", lost), call("recover", survivor)]
+    actions = [call("await_saves_on", survivor), begin_a_slow_release(model)]
+    actions += [call("power_off", lost), call("recover", survivor)]
     actions += [call("return_to_mark"), a_while(dice)]
     if dice.random() < 0.4:
         take_out(model, lost)
@@ -537,7 +539,7 @@ def recover_from_one_server(model, dice):
         actions += [call("join", name, is_server=True) for name in lost]
     actions += [begin_a_slow_release(model), *confirm_the_new_era(model)]
     actions += [AWAIT_MACHINES, call("abandon_files", deletes=True), call("finish_rollouts")]
-    yield fault(*actions, avoids=[COUNTER, "names", NOTES], **UPHEAVAL)
+    yield fault(*actions, avoids=[*SERVICES, "names"], **UPHEAVAL)
 
 
 def restore(model, dice):
@@ -559,15 +561,16 @@ def restore(model, dice):
 
 @operation(Kind.MEMBERS | Kind.ALONE, "cluster snapshot save", "init", "node stop-process")
 def restore_a_backup(model, dice):
-    """All servers lose their data. No process may be restarted. No secret is set after the backup,
-    because that would be lost."""
+    """All servers lose their data. No process may be restarted, and no note may be lost, because
+    the nodes survive. No secret is set after the backup, because that would be lost."""
     store = Workload(model.unique("v"), dice.choice((None, 3)), max_parallel=1, bound=True)
     yield deploy(model, model.workloads | {"store": store})
     yield share_the_secret(model)
     yield call("mark_acknowledged")
     yield Step(call("back_up"))
-    saved_migration, new_key = model.migration, Target(NOTES, model.unique("sleeper"))
-    model.keys.append(new_key)
+    saved_migration = model.migration
+    new_keys = [Target(name, model.unique("sleeper")) for name in (NOTES, *SAVED)]
+    model.keys += new_keys
     yield Step(brood("run forgotten -- /bin/sleep 1000"))
     yield deploy(model, model.changed("store", version=model.unique("v")))
     outer, dice.allowed = dice.allowed, Kind(0)
@@ -577,7 +580,8 @@ def restore_a_backup(model, dice):
     dice.allowed = outer
     model.migration = saved_migration
     yield restore(model, dice)
-    yield keys.delete(model, [new_key])
+    for key in new_keys:
+        yield keys.delete(model, [key])
     yield deploy(model, {name: each for name, each in model.workloads.items() if name != "store"})
     for name in dice.sample(model.plain_nodes, 2):
         model.plain_nodes.remove(name)
