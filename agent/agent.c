@@ -70,6 +70,7 @@ static void describe_children(const struct agent *agent, Brood__AgentRegistratio
     GPtrArray *children = g_ptr_array_new(), *idle = g_ptr_array_new();
     uint64_t newest_index = session_newest_index(agent->session);
     Brood__AgentPast *past = registration->past = message_new(&brood__agent_past__descriptor);
+    MESSAGE_SET(past, offers_files, true);
     EACH_LOCAL_CHILD (view, agent->manager) {
         if (view->live) g_ptr_array_add(children, live_child_new(agent, view));
         if (view->idle) g_ptr_array_add(idle, live_child_new(agent, view));

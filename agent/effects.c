@@ -266,7 +266,7 @@ void agent_on_registered(const Brood__AgentRegistered *response, void *data)
     feed_all(agent, &batch);
     assignment_events_close(&batch);
     agent_report_all(agent);
-    saves_on_registered(agent->saves);
+    saves_on_registered(agent->saves, response->wants_files);
     EACH_REPEATED (const Brood__LiveChild, killed, response, kill) {
         if (killed->name != NULL && !manager_is_alive(agent->manager, killed->name, killed->epoch))
             agent_report_unwanted(agent, killed->name, killed->epoch,

@@ -39,6 +39,7 @@ agent_libagent_a_SOURCES = \
 	agent/copies/copy_start.c \
 	agent/copies/copy_sweep.c \
 	agent/copies/copy_table.c agent/copies/saves_internal.h \
+	agent/copies/key_directories.c \
 	agent/copies/save_client.c agent/copies/save_client.h \
 	agent/exec/exec_process.c agent/exec/exec_process.h \
 	agent/exec/exec_session.c agent/exec/exec_session.h \

@@ -61,8 +61,8 @@ bool saves_delay_leave(struct saves *saves);
 
 /* ---------------------------------------------------------------- copies that are not in use */
 
-/* The node has a new session: reports all copies. */
-void saves_on_registered(struct saves *saves);
+/* The node has a new session: reports all copies. `wants_files` is as in AgentRegistered. */
+void saves_on_registered(struct saves *saves, bool wants_files);
 /* Does so too if the assignments' sweep_index has changed. */
 void saves_on_sweep_index(struct saves *saves, uint64_t sweep_index);
 /* Evicts saved copies, the least recently used first, if the disk is short. */

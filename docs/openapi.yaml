@@ -3170,7 +3170,7 @@ paths:
       operationId: getObject
       tags: ["blobs"]
       summary: "Download an object of saved files, encrypted"
-      description: "For backups. The object is verified, and is fetched from another server or the bucket if necessary. This server then deletes no object for a minute. If every copy is damaged, the status is 410."
+      description: "For backups. The object is verified, and is fetched from another server or the bucket if necessary. If every copy is damaged, the status is 410."
       parameters:
         - {"name": "object", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes.0000000011.0000000001200000"}
         - {"name": "local", "in": "query", "description": "Send this server’s own file as it is", "allowEmptyValue": true, "schema": {"type": "boolean"}}
@@ -4388,6 +4388,23 @@ paths:
         "404":
           description: "The cluster has no CA of its own"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/cluster/snapshot/hold:
+    put:
+      operationId: holdObjects
+      tags: ["cluster"]
+      summary: "Suspend the collection of objects during a backup"
+      description: "Send it before you take the snapshot, and again while you download its objects, because a new leader knows no holds. It replaces the same holder’s earlier hold."
+      parameters:
+        - {"name": "holder", "in": "query", "description": "A random number that identifies the backup", "schema": {"type": "integer", "minimum": 1, "maximum": 4294967295, "default": 1}}
+        - {"name": "duration_ms", "in": "query", "description": "0 ends the hold", "schema": {"type": "integer", "minimum": 0, "maximum": 3600000, "default": 0}}
+        - {"$ref": "#/components/parameters/dry_run"}
+      responses:
+        "204":
+          description: "The leader deletes no object for that long"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/snapshot:
     get:

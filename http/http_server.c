@@ -89,6 +89,11 @@ unsigned http_server_port(const struct http_server *server)
     return server->port;
 }
 
+struct object_store *http_server_objects(const struct http_server *server)
+{
+    return server->objects;
+}
+
 void http_server_close(struct http_server *server)
 {
     if (server == NULL) return;

@@ -55,4 +55,7 @@ void http_server_close(struct http_server *server);
  * Accepts NULL. */
 void http_server_free(struct http_server *server);
 
+/* Borrowed until http_server_free. */
+struct object_store *http_server_objects(const struct http_server *server);
+
 #endif

@@ -261,6 +261,8 @@ const struct route routes[] = {
     ROUTE_AT(HERE, GET, "/v1/ca", PUBLIC, NONE, authority_get,
              .parameters = {"retired", "lineage"}),
 
+    ROUTE(PUT, "/v1/cluster/snapshot/hold", BACKUP, ALL, objects_hold,
+          .parameters = {"holder", "duration_ms"}),
     ROUTE(GET, "/v1/cluster/snapshot", BACKUP, ALL, snapshot_get,
           .parameters = {"plain_secrets", MIN_INDEX}, .cannot_forward = true),
 

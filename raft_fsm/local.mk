@@ -9,6 +9,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/child_specs.c raft_fsm/child/child_specs.h \
 	raft_fsm/child/stop_plan.c raft_fsm/child/stop_plan.h \
 	raft_fsm/child/due_runs.c raft_fsm/child/due_runs.h \
+	raft_fsm/child/file_adoption.c raft_fsm/child/file_adoption.h \
 	raft_fsm/child/file_copies.c raft_fsm/child/file_copies.h \
 	raft_fsm/child/lifecycle.c raft_fsm/child/lifecycle.h \
 	raft_fsm/child/misplaced.c raft_fsm/child/misplaced.h \

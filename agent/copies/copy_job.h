@@ -99,6 +99,15 @@ void copy_job_upload(void *job);
 /* Makes the copy survive a loss of power, and stores its record. */
 void copy_job_flush(void *job);
 
+/* key_directories.c. Keys with local files have no records, so only their directories show them. */
+struct key_listing {
+    void *owner; /* for the loop thread */
+    char *data_dir;
+    GPtrArray *found; /* Brood__FilesCopy */
+};
+/* A job's step: adds each key that has files in its data directory, or in a declared one. */
+void key_listing_run(void *listing);
+
 /* copy_job.c, for the steps. The paths are for g_free. */
 char *copy_job_directory(const struct copy_job *job);
 char *copy_job_index_path(const struct copy_job *job);

@@ -543,13 +543,23 @@ static void advance_unsaved(struct copy *copy)
     }
 }
 
+/* A recovered cluster may never have heard of the copy that this start would delete. */
+static bool awaits_verdict(const struct copy *copy)
+{
+    if (!copy->saves->sweep.is_for_recovery || copy->start == NULL || copy->record == NULL)
+        return false;
+    const Brood__Assignment *assignment =
+        manager_assignment(copy->saves->agent->manager, copy->name);
+    return assignment->files != NULL && !copy_has_token(copy->record, assignment->files);
+}
+
 void copy_advance(struct copy *copy)
 {
     g_assert(copy->phase == COPY_IDLE);
     copy_set_due(copy, COPY_NOT_DUE);
     const Brood__CopyRecord *record = copy->record;
     if (record != NULL && record->state == COPY_STATE(RESTORING)) copy->removal = COPY_ERASE;
-    if (child_directories_are_busy(copy->saves->agent->files, copy->name)) {
+    if (child_directories_are_busy(copy->saves->agent->files, copy->name) || awaits_verdict(copy)) {
         copy_set_due(copy, clock_boot_ms() + POSTPONE_MS);
     } else if (copy->start != NULL) {
         copy->removal = COPY_KEEP;

@@ -258,6 +258,7 @@ static bool record_use(struct copy_job *job, const struct copy_start *start, enu
     MESSAGE_SET(record, used_at, clock_wall_ms());
     MESSAGE_SET(record, max_size_bytes, job->max_size_bytes);
     PARAMETERS_SET(record->copy, PARAMETERS_OF(assignment));
+    if (assignment->has_key_index) MESSAGE_SET(record->copy, key_index, assignment->key_index);
     if (assignment->dynamic_user != NULL && assignment->dynamic_user->has_key_number)
         MESSAGE_SET(record->copy, key_number, assignment->dynamic_user->key_number);
     return copy_job_replace_record(job, record, error);
@@ -402,8 +403,13 @@ static bool settle(struct copy_job *job, GError **error)
                                      .files = job->assignment->files,
                                      .has_asked = true};
     const Brood__FilesVersion *newest = start.files->version;
+    const Brood__FilesVersion *own = job->record->copy->version;
     enum copy_plan plan = copy_plan_start(&start);
-    if (plan == COPY_VERIFY && !equals_version(job, newest)) plan = COPY_REPLACE;
+    if (plan == COPY_VERIFY && !equals_version(job, newest)) {
+        /* It may be an intact copy of a version that a recovered cluster has lost. */
+        bool is_ahead = own != NULL && own->number > newest->number && equals_version(job, own);
+        plan = is_ahead ? COPY_USE : COPY_REPLACE;
+    }
     if (plan == COPY_REPLACE || plan == COPY_WAIT) return dispose(job, error);
     Brood__CopyRecord *record = message_copy(&job->record->base);
     g_free(record->boot_id);

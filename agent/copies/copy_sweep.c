@@ -73,6 +73,9 @@ static void follow_verdict(struct saves *saves, const struct swept *swept,
 {
     struct copy *copy = g_hash_table_lookup(saves->copies, swept->name);
     if (copy == NULL || copy->record == NULL) return;
+    /* The recovered cluster has gone on without this copy, which must therefore be set aside. */
+    if (response->unsaved && !copy->record->is_local && copy->record->copy->epoch == swept->epoch)
+        copy->needs_doubt = true;
     if (is_assigned(copy) || copy->record->copy->epoch != swept->epoch ||
         version_number(copy) != swept->number) {
         sweep_add(copy);
@@ -80,7 +83,7 @@ static void follow_verdict(struct saves *saves, const struct swept *swept,
     }
     if (copy->phase == COPY_IDLE && response->has_max_size_bytes)
         MESSAGE_SET(copy->record, max_size_bytes, response->max_size_bytes);
-    enum copy_action action = copy_follow_verdict(copy->record, saves->node->boot_id, response);
+    enum copy_action action = copy_follow_verdict(copy->record, response);
     if (action == COPY_KEEP || (action == COPY_SAVE && !copy->is_fenced)) return;
     if (action == COPY_SAVE) {
         if (copy->phase == COPY_IDLE) copy_set_due(copy, clock_boot_ms() + SWEEP_RETRY_MS);
@@ -103,7 +106,7 @@ static void on_response(struct call_response *response, void *data)
     if (saves->stage == SAVES_CLOSED) return;
     g_autoptr(GPtrArray) sent = g_steal_pointer(&saves->sweep.sent);
     const Brood__Sweep *verdicts = response->message;
-    if (verdicts == NULL || verdicts->n_copies != sent->len) {
+    if (verdicts == NULL || verdicts->n_copies != sent->len + saves->sweep.directories_sent) {
         EACH_POINTER (const struct swept, swept, sent)
             g_hash_table_add(saves->sweep.names, g_strdup(swept->name));
         if (saves->sweep.completes == SWEEP_COMPLETE_SENT)
@@ -111,7 +114,11 @@ static void on_response(struct call_response *response, void *data)
         deadline_set(&saves->sweep.next, clock_boot_ms() + SWEEP_RETRY_MS);
         return;
     }
-    if (saves->sweep.completes == SWEEP_COMPLETE_SENT) saves->sweep.completes = SWEEP_COMPLETE_NONE;
+    if (saves->sweep.completes == SWEEP_COMPLETE_SENT) {
+        saves->sweep.completes = SWEEP_COMPLETE_NONE;
+        saves->sweep.is_for_recovery = false;
+    }
+    g_ptr_array_remove_range(saves->sweep.directories, 0, saves->sweep.directories_sent);
     for (guint i = 0; i < sent->len; i++)
         follow_verdict(saves, sent->pdata[i], verdicts->copies[i]);
     send_by(saves, clock_boot_ms());
@@ -139,16 +146,35 @@ static void fill_batch(struct saves *saves, Brood__Sweep *sweep, GPtrArray *sent
         g_hash_table_iter_remove(&names);
         if (copy == NULL) continue;
         copy->owes_sweep = is_assigned(copy);
-        if (copy->owes_sweep || copy->record == NULL || copy->record->is_local ||
-            copy->record->state == COPY_STATE(RESTORING))
-            continue;
-        const Brood__FilesCopy described = copy_describe(copy->record);
+        if (copy->record == NULL || copy->record->state == COPY_STATE(RESTORING)) continue;
+        bool lists_all = saves->sweep.is_for_recovery;
+        if (!lists_all && (copy->owes_sweep || copy->record->is_local)) continue;
+        const Brood__FilesCopy described =
+            lists_all ? copy_describe_for_recovery(copy->record, saves->node->boot_id)
+                      : copy_describe(copy->record);
         bytes += brood__files_copy__get_packed_size(&described);
         MESSAGE_APPEND(sweep, copies, message_copy(&described.base));
         struct swept *swept = g_new(struct swept, 1);
         *swept = (struct swept){g_strdup(copy->name), described.epoch, version_number(copy)};
         g_ptr_array_add(sent, swept);
     }
+}
+
+/* They follow the copies, for which verdicts are needed. */
+static void add_directories(struct saves *saves, Brood__Sweep *sweep)
+{
+    saves->sweep.directories_sent = 0;
+    EACH_POINTER (const Brood__FilesCopy, directory, saves->sweep.directories) {
+        if (sweep->n_copies == LIMIT_SWEEP_COPIES) return;
+        MESSAGE_APPEND(sweep, copies, message_copy(&directory->base));
+        saves->sweep.directories_sent++;
+    }
+}
+
+static bool has_listed_all(const struct saves *saves)
+{
+    return g_hash_table_size(saves->sweep.names) == 0 && saves->sweep.listings == 0 &&
+           saves->sweep.directories_sent == saves->sweep.directories->len;
 }
 
 static void send_batch(void *data)
@@ -160,13 +186,13 @@ static void send_batch(void *data)
     message_autofree Brood__Sweep *sweep = message_new(&brood__sweep__descriptor);
     g_autoptr(GPtrArray) sent = g_ptr_array_new_with_free_func(swept_free);
     fill_batch(saves, sweep, sent);
+    add_directories(saves, sweep);
     MESSAGE_SET(sweep, session, session_id(session));
-    if (saves->sweep.completes == SWEEP_COMPLETE_OWED &&
-        g_hash_table_size(saves->sweep.names) == 0) {
+    if (saves->sweep.completes == SWEEP_COMPLETE_OWED && has_listed_all(saves)) {
         MESSAGE_SET(sweep, complete, true);
         saves->sweep.completes = SWEEP_COMPLETE_SENT;
     }
-    if (sent->len == 0 && !sweep->complete) {
+    if (sweep->n_copies == 0 && !sweep->complete) {
         if (g_hash_table_size(saves->copies) > 0) sweep_resume(saves);
         else saves->sweep.all_due_ms = COPY_NOT_DUE;
         return;
@@ -184,6 +210,7 @@ static void send_batch(void *data)
 void sweep_open(struct saves *saves)
 {
     saves->sweep.names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    saves->sweep.directories = g_ptr_array_new_with_free_func(message_free);
     saves->sweep.all_due_ms = COPY_NOT_DUE;
     deadline_open(&saves->sweep.next, &saves->agent->loop, send_batch, saves);
 }
@@ -193,15 +220,47 @@ void sweep_close(struct saves *saves)
     deadline_close(&saves->sweep.next);
     g_clear_pointer(&saves->sweep.names, g_hash_table_unref);
     g_clear_pointer(&saves->sweep.sent, g_ptr_array_unref);
+    g_clear_pointer(&saves->sweep.directories, g_ptr_array_unref);
 }
 
-void saves_on_registered(struct saves *saves)
+static void on_listed(void *data, bool abandoned)
+{
+    struct key_listing *listing = data;
+    struct saves *saves = listing->owner;
+    if (!abandoned) {
+        EACH_POINTER (const Brood__FilesCopy, directory, listing->found)
+            if (!g_hash_table_contains(saves->copies, directory->name))
+                g_ptr_array_add(saves->sweep.directories, message_copy(&directory->base));
+        saves->sweep.listings--;
+        send_by(saves, clock_boot_ms());
+    }
+    g_ptr_array_unref(listing->found);
+    g_free(listing->data_dir);
+    g_free(listing);
+}
+
+static void begin_listing(struct saves *saves)
+{
+    struct key_listing *listing = g_new(struct key_listing, 1);
+    *listing = (struct key_listing){saves, g_strdup(saves->node->data_dir),
+                                    g_ptr_array_new_with_free_func(message_free)};
+    saves->sweep.listings++;
+    job_pool_submit(saves->removers, key_listing_run, on_listed, listing);
+}
+
+void saves_on_registered(struct saves *saves, bool wants_files)
 {
     /* A recovered cluster may lack the last versions. The sweep finds that out for other copies. */
     uint64_t era_id = session_era_id(saves->agent->session);
-    if (era_id != saves->era_id)
-        EACH_HASH_VALUE (struct copy, copy, saves->copies)
-            if (copy_is_unsaved(copy) && version_number(copy) != 0) copy->needs_doubt = true;
+    if (era_id != saves->era_id || wants_files) {
+        EACH_HASH_VALUE (struct copy, copy, saves->copies) {
+            if (!copy_is_unsaved(copy) || version_number(copy) == 0) continue;
+            copy->needs_doubt = true;
+            copy_wake(copy);
+        }
+    }
+    saves->sweep.is_for_recovery = wants_files;
+    if (wants_files) begin_listing(saves);
     saves->era_id = era_id;
     saves->sweep.completes = SWEEP_COMPLETE_OWED;
     saves->sweep.all_due_ms = 0;
@@ -221,7 +280,8 @@ void saves_review_disk(struct saves *saves, const Brood__MachineResources *resou
 {
     if (saves->stage != SAVES_WORKING || saves->removals > 0) return;
     /* A child may be bound to the node until a sweep has shown that its copy is saved. */
-    if (saves->sweep.all_ms == 0 || saves->sweep.sent != NULL) return;
+    if (saves->sweep.all_ms == 0 || saves->sweep.sent != NULL || saves->sweep.is_for_recovery)
+        return;
     struct copy_shortage shortage =
         copy_measure_shortage((struct supply){resources->free_bytes, resources->total_bytes},
                               (struct supply){resources->free_inodes, resources->total_inodes});

@@ -105,9 +105,13 @@ struct saves {
         GHashTable *names; /* of the copies to report */
         GPtrArray *sent;   /* struct swept, of the request in flight; else NULL */
         enum sweep_completion completes;
-        uint64_t all_due_ms; /* when to report all again */
-        uint64_t all_ms;     /* when that was last begun */
-        uint64_t index;      /* the last sweep_index */
+        bool is_for_recovery;   /* until then, the sweeps list everything: see `wants_files` */
+        unsigned listings;      /* of the keys' directories, in progress */
+        GPtrArray *directories; /* Brood__FilesCopy that those have found; not reported yet */
+        guint directories_sent; /* the first ones are in the request in flight */
+        uint64_t all_due_ms;    /* when to report all again */
+        uint64_t all_ms;        /* when that was last begun */
+        uint64_t index;         /* the last sweep_index */
     } sweep;
 };
 

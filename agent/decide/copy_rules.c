@@ -187,7 +187,17 @@ Brood__FilesCopy copy_describe(const Brood__CopyRecord *record)
     return copy;
 }
 
-enum copy_action copy_follow_verdict(const Brood__CopyRecord *record, const char *boot_id,
+Brood__FilesCopy copy_describe_for_recovery(const Brood__CopyRecord *record, const char *boot_id)
+{
+    Brood__FilesCopy copy = copy_describe(record);
+    if (record->is_local) MESSAGE_SET(&copy, is_local, true);
+    /* What a crash has left is worth less than a version, so it must not bind the child. */
+    if (!copy_is_trusted(record, boot_id) && copy.version != NULL && !copy.set_aside)
+        copy.unsaved = false;
+    return copy;
+}
+
+enum copy_action copy_follow_verdict(const Brood__CopyRecord *record,
                                      const Brood__FilesCopy *response)
 {
     const Brood__FilesCopy *own = record->copy;
@@ -199,8 +209,7 @@ enum copy_action copy_follow_verdict(const Brood__CopyRecord *record, const char
     if (response->verdict == BROOD__FILES_COPY__VERDICT__STALE) return COPY_DISPOSE;
     if (response->verdict != BROOD__FILES_COPY__VERDICT__CURRENT) return COPY_KEEP;
     if (record->state != COPY_STATE(SAVED)) return COPY_SAVE;
-    bool is_lost = number_of(response->version) < number_of(own->version);
-    return is_lost && copy_is_trusted(record, boot_id) ? COPY_SAVE_AGAIN : COPY_KEEP;
+    return copy_versions_equal(response->version, own->version) ? COPY_KEEP : COPY_SAVE_AGAIN;
 }
 
 static uint64_t shortage_of(struct supply supply, uint64_t wanted)

@@ -91,6 +91,8 @@ enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, uint64_t 
 
 /* What a sweep says about the copy. It borrows from `record`. */
 Brood__FilesCopy copy_describe(const Brood__CopyRecord *record);
+/* The same for a cluster that has asked with AgentRegistered.wants_files. */
+Brood__FilesCopy copy_describe_for_recovery(const Brood__CopyRecord *record, const char *boot_id);
 
 enum copy_action {
     COPY_KEEP,
@@ -100,7 +102,7 @@ enum copy_action {
     COPY_ERASE,
 };
 /* What to do about the servers' `response` for a copy whose child is not on the node. */
-enum copy_action copy_follow_verdict(const Brood__CopyRecord *record, const char *boot_id,
+enum copy_action copy_follow_verdict(const Brood__CopyRecord *record,
                                      const Brood__FilesCopy *response);
 
 /* What evictions should free. Both are 0 unless the disk is short. */

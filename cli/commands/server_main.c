@@ -249,6 +249,7 @@ static int open_and_serve(struct run *run, GError **error)
     if (moved) return START_AGAIN;
     if (!open_identity(run, error)) return *error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;
     if (!open_http(run, error)) return EXIT_FAILURE;
+    run->options.backups.objects = http_server_objects(run->http);
     /* HTTP is served from now on. /readyz reports whether it has a cluster, which needs other
      * servers. */
     brood_notify("READY=1\nSTATUS=waiting for the cluster");

@@ -23,6 +23,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#define HOLD_MS 900000       /* it must outlast the download of one object */
+#define HOLD_RENEWAL_MS 2000 /* so that a new leader learns of it before it deletes anything */
+
 static struct {
     bool plain_secrets, allow_missing_blobs;
     char *data_dir, *http, *raft;
@@ -81,7 +84,7 @@ static Brood__SnapshotDescription *describe(GMappedFile *file,
 
 static const struct cli_option blob_options[] = {
     {"allow-missing-blobs", 0, OPTION_FLAG(&options.allow_missing_blobs),
-     "Continue even if a pushed file that a spec uses is missing or damaged"},
+     "Continue even if a pushed file that a spec uses, or a version of saved files, is missing"},
     {0},
 };
 
@@ -92,8 +95,7 @@ static bool accept_missing_blob(GError **error)
     g_autoptr(GError) cause = g_steal_pointer(error);
     if (!options.allow_missing_blobs)
         return error_set(error, ERROR_FAILED,
-                         "%s; to continue without the blob, pass --allow-missing-blobs",
-                         cause->message);
+                         "%s; to continue regardless, pass --allow-missing-blobs", cause->message);
     fprintf(stderr, "brood: warning: the backup is incomplete: %s\n", cause->message);
     return true;
 }
@@ -115,8 +117,8 @@ static int run_snapshot_inspect(const struct invocation *call)
     message_autofree Brood__SnapshotDescription *description = describe(file, &contents, &error);
     if (description == NULL)
         return command_fail(EXIT_FAILED, "'%s': %s", call->arguments[0], error->message);
-    g_autofree char *blobs = g_strconcat(call->arguments[0], BACKUP_BLOBS_SUFFIX, NULL);
-    if (!backup_blobs_verify(blobs, description, &error)) {
+    g_autoptr(backup_blobs_scope) blobs = backup_blobs_open(call->arguments[0], &contents);
+    if (!backup_blobs_verify(blobs, &error)) {
         if (!accept_missing_blob(&error))
             return command_fail(EXIT_FAILED, "'%s' is incomplete: %s", call->arguments[0],
                                 error->message);
@@ -129,7 +131,7 @@ const struct command snapshot_inspect_command = {
     .name = "cluster snapshot show",
     .summary = "Verify and summarise a snapshot file",
     .usage = "FILE [-o json]",
-    .description = "Verifies a snapshot file and the blobs in FILE.blobs, and prints a summary.\n\n"
+    .description = "Verifies a snapshot file and the files in FILE.blobs, and prints a summary.\n\n"
                    "  brood cluster snapshot show brood.snapshot",
     .arguments = {1, 1},
     .options = {blob_options},
@@ -153,23 +155,63 @@ static void on_bytes(const char *bytes, size_t size, void *data)
     else new_file_write(saving->file, bytes, size, &saving->error);
 }
 
-static bool download_blob(const char *sum, struct summed_file *to, void *api, GError **error)
+/* Keeps the cluster from deleting the objects of the snapshot while they are downloaded. */
+struct hold {
+    struct api *api;
+    uint32_t holder;
+    int64_t renewed_ms;
+};
+
+/* A failure matters only if an object then turns out to be missing. */
+static bool hold_objects(struct hold *hold, unsigned duration_ms)
 {
-    g_autofree char *path = api_path("/v1/blobs/", sum, "/content");
-    struct api_request request = {.method = "GET", .path = path};
-    struct saving download = {.blob = to};
+    g_autofree char *path = g_strdup_printf("/v1/cluster/snapshot/hold?holder=%u&duration_ms=%u",
+                                            hold->holder, duration_ms);
     g_auto(api_response) response = {0};
-    api_stream(api, &request, on_bytes, &download, &response);
-    if (download.error == NULL) {
-        if (response.exit_code == EXIT_DONE) return true;
-        return error_set(error, ERROR_FAILED, "%s", response.error);
-    }
-    g_propagate_error(error, download.error);
-    return false;
+    api_send(hold->api, &(struct api_request){.method = "PUT", .path = path}, &response);
+    hold->renewed_ms = monotonic_ms();
+    return response.exit_code == EXIT_DONE;
 }
 
-/* Verifies the download and adds its blobs before it replaces an older file, then describes it. */
-static bool check_and_keep(struct saving *saving, struct api *api, const char *path)
+static bool renew_hold(void *data, GError **error G_GNUC_UNUSED)
+{
+    struct hold *hold = data;
+    if (monotonic_ms() - hold->renewed_ms >= HOLD_RENEWAL_MS) hold_objects(hold, HOLD_MS);
+    return true;
+}
+
+static bool download(struct api *api, const char *path, struct summed_file *to, GError **error)
+{
+    struct api_request request = {.method = "GET", .path = path};
+    struct saving saving = {.blob = to};
+    g_auto(api_response) response = {0};
+    api_stream(api, &request, on_bytes, &saving, &response);
+    if (saving.error != NULL) {
+        g_propagate_error(error, saving.error);
+        return false;
+    }
+    if (response.exit_code == EXIT_DONE) return true;
+    bool is_lost = response.status == 404 || response.status == 410;
+    return error_set(error, is_lost ? ERROR_NOT_FOUND : ERROR_FAILED, "%s", response.error);
+}
+
+static bool download_blob(const char *sum, struct summed_file *to, void *data, GError **error)
+{
+    const struct hold *hold = data;
+    g_autofree char *path = api_path("/v1/blobs/", sum, "/content");
+    return download(hold->api, path, to, error);
+}
+
+static bool download_object(const struct object_name *name, struct summed_file *to, void *data,
+                            GError **error)
+{
+    const struct hold *hold = data;
+    g_autofree char *path = api_path("/v1/objects/", object_text_of(name).text, "");
+    return download(hold->api, path, to, error);
+}
+
+/* Verifies the download and adds its files before it replaces an older file, then describes it. */
+static bool check_and_keep(struct saving *saving, struct hold *hold, const char *path)
 {
     g_autoptr(GMappedFile) map = new_file_map(saving->file, &saving->error);
     if (map == NULL) return false;
@@ -177,13 +219,16 @@ static bool check_and_keep(struct saving *saving, struct api *api, const char *p
     message_autofree Brood__SnapshotDescription *description =
         describe(map, &contents, &saving->error);
     if (description == NULL) return false;
-    g_autofree char *blobs = g_strconcat(path, BACKUP_BLOBS_SUFFIX, NULL);
-    struct blob_source source = {.download = download_blob, .skipped = warn_skipped, .data = api};
-    if (!backup_blobs_copy(blobs, description, &source, &saving->error) &&
-        !accept_missing_blob(&saving->error))
+    g_autoptr(backup_blobs_scope) blobs = backup_blobs_open(path, &contents);
+    struct blob_source source = {.download = download_blob,
+                                 .download_object = download_object,
+                                 .may_continue = renew_hold,
+                                 .skipped = warn_skipped,
+                                 .data = hold};
+    if (!backup_blobs_save(blobs, &source, &saving->error) && !accept_missing_blob(&saving->error))
         return false;
     if (!new_file_keep(g_steal_pointer(&saving->file), &saving->error)) return false;
-    backup_blobs_trim(blobs, description);
+    backup_blobs_trim(blobs);
     print_description(description);
     return true;
 }
@@ -203,10 +248,13 @@ static int run_snapshot_save(const struct invocation *call)
     g_auto(api_response) response = {0};
     struct api_request request = {.method = "GET", .path = "/v1/cluster/snapshot"};
     if (options.plain_secrets) request.path = "/v1/cluster/snapshot?plain_secrets";
+    struct hold hold = {.api = call->api, .holder = g_random_int() | 1};
+    bool is_held = hold_objects(&hold, HOLD_MS);
     api_stream(call->api, &request, on_bytes, &saving, &response);
     if (response.exit_code != EXIT_DONE) exit_code = api_fail(&response);
-    else if (saving.error != NULL || !check_and_keep(&saving, call->api, path))
+    else if (saving.error != NULL || !check_and_keep(&saving, &hold, path))
         exit_code = command_fail(EXIT_FAILED, "cannot save '%s': %s", path, saving.error->message);
+    if (is_held) hold_objects(&hold, 0);
     new_file_drop(saving.file);
     g_clear_error(&saving.error);
     return exit_code;
@@ -219,7 +267,8 @@ const struct command snapshot_save_command = {
     .description = "Saves a consistent snapshot of the cluster's state and prints a summary.\n"
                    "Only the owner can read the file, because specs may contain secrets. An\n"
                    "existing file is replaced only once the new one is complete. Pushed files\n"
-                   "are saved in the directory FILE.blobs; keep it with the file.\n\n"
+                   "and the newest version of each child's saved files are stored in the\n"
+                   "directory FILE.blobs; keep it with the file.\n\n"
                    "  brood cluster snapshot save brood.snapshot",
     .arguments = {1, 1},
     .options = {save_options, blob_options},
@@ -268,7 +317,7 @@ static bool restore_authority(const Brood__Authority *authority, GError **error)
 }
 
 /* Writes the log last: without it, the server cannot be started yet. */
-static bool make_server(const struct snapshot_file_contents *contents, const char *blobs,
+static bool make_server(const struct snapshot_file_contents *contents, struct backup_blobs *blobs,
                         GError **error)
 {
     struct server_identity_options identity = {.data_dir = options.data_dir,
@@ -281,17 +330,16 @@ static bool make_server(const struct snapshot_file_contents *contents, const cha
                                         .http = options.http,
                                         .records = contents->records,
                                         .size = contents->size};
-    g_autofree char *store = g_build_filename(options.data_dir, "blobs", NULL);
-    struct blob_source source = {.folder = blobs, .skipped = warn_skipped};
+    struct blob_source source = {.folder = backup_blobs_folder(blobs), .skipped = warn_skipped};
     if (!identity_file_begin(&identity, error)) return false;
-    if (!backup_blobs_copy(store, contents->description, &source, error)) {
+    if (!backup_blobs_restore(blobs, options.data_dir, &source, error)) {
         if (!accept_missing_blob(error)) return false;
     }
     return raft_node_restore(options.data_dir, &restore, error);
 }
 
 static bool restore_locked(const struct snapshot_file_contents *contents, const struct state *state,
-                           const char *blobs, GError **error)
+                           struct backup_blobs *blobs, GError **error)
 {
     if (!raft_directory_check_owner(options.data_dir, error)) return false;
     int lock = raft_directory_lock(options.data_dir, error);
@@ -323,13 +371,14 @@ static void print_valid_tokens(const struct state *state)
 }
 
 /* Decodes the state before writing anything, because it may come from a newer version. */
-static bool restore(GMappedFile *file, const char *blobs, GError **error)
+static bool restore(GMappedFile *file, const char *path, GError **error)
 {
     struct snapshot_file_contents contents;
     message_autofree Brood__SnapshotDescription *description = describe(file, &contents, error);
     if (description == NULL) return false;
+    g_autoptr(backup_blobs_scope) blobs = backup_blobs_open(path, &contents);
     if (!options.allow_missing_blobs) {
-        if (!backup_blobs_verify(blobs, description, error)) return accept_missing_blob(error);
+        if (!backup_blobs_verify(blobs, error)) return accept_missing_blob(error);
     }
     struct state *state = snapshot_restore(contents.records, contents.size, error);
     bool done = state != NULL && restore_locked(&contents, state, blobs, error);
@@ -382,8 +431,7 @@ static int run_snapshot_restore(const struct invocation *call)
         return command_fail(EXIT_USAGE, "%s", error->message);
     g_autoptr(GMappedFile) file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
-    g_autofree char *blobs = g_strconcat(call->arguments[0], BACKUP_BLOBS_SUFFIX, NULL);
-    if (restore(file, blobs, &error)) return EXIT_DONE;
+    if (restore(file, call->arguments[0], &error)) return EXIT_DONE;
     return command_fail(EXIT_FAILED, "cannot restore '%s': %s", call->arguments[0], error->message);
 }
 
@@ -393,8 +441,8 @@ const struct command snapshot_restore_command = {
     .usage = "FILE --data-dir DIR --id N --http HOST:PORT --raft HOST:PORT",
     .description =
         "Creates a server's data directory from a snapshot. That server starts as the\n"
-        "only member of its cluster. Existing data is never overwritten. Pushed files\n"
-        "are restored from the directory FILE.blobs.\n\n"
+        "only member of its cluster. Existing data is never overwritten. Pushed and\n"
+        "saved files are restored from the directory FILE.blobs.\n\n"
         "  brood cluster snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
         "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
         "For a cluster from 'brood init', use 'brood init --restore' instead. See\n"

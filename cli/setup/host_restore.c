@@ -22,7 +22,7 @@ struct host_restore {
     struct host *host;
     const struct restore_options *options;
     GMappedFile *file;
-    char *blobs; /* the directory beside that file */
+    struct backup_blobs *blobs;
     struct snapshot_file_contents contents;
     struct state *state;
     struct secret_keys *keys;
@@ -45,6 +45,7 @@ static bool read_snapshot(struct host_restore *restore, GError **error)
     if (!snapshot_file_read(bytes, g_mapped_file_get_length(restore->file), &contents, error))
         return false;
     restore->contents = contents;
+    restore->blobs = backup_blobs_open(path, &contents);
     restore->state = snapshot_restore(contents.records, contents.size, error);
     if (restore->state == NULL) return false;
     if (state_authority(restore->state) != NULL) return true;
@@ -57,9 +58,8 @@ static bool check_blobs(const struct host_restore *restore, GError **error)
 {
     g_autoptr(GError) cause = NULL;
     if (restore->options->allow_missing_blobs) return true;
-    if (backup_blobs_verify(restore->blobs, restore->contents.description, &cause)) return true;
-    return error_set(error, ERROR_FAILED,
-                     "%s; to continue without the blob, pass --allow-missing-blobs",
+    if (backup_blobs_verify(restore->blobs, &cause)) return true;
+    return error_set(error, ERROR_FAILED, "%s; to continue regardless, pass --allow-missing-blobs",
                      cause->message);
 }
 
@@ -155,7 +155,6 @@ struct host_restore *host_restore_open(struct host *host, const struct restore_o
     struct host_restore *restore = g_new0(struct host_restore, 1);
     restore->host = host;
     restore->options = options;
-    restore->blobs = g_strconcat(options->snapshot, BACKUP_BLOBS_SUFFIX, NULL);
     if (read_and_check(restore, error)) return restore;
     g_prefix_error(error, "cannot restore '%s': ", options->snapshot);
     host_restore_close(restore);
@@ -169,7 +168,7 @@ void host_restore_close(struct host_restore *restore)
     state_free(restore->state);
     message_free(restore->contents.description);
     g_clear_pointer(&restore->file, g_mapped_file_unref);
-    g_free(restore->blobs);
+    backup_blobs_close(restore->blobs);
     g_free(restore);
 }
 
@@ -181,9 +180,9 @@ const char *host_restore_cluster_name(const struct host_restore *restore)
 /* ---------------------------------------------------------------- writing */
 
 /* The copy is written as the server's user, but only the real user may be able to read a backup. */
-static bool read_blob(const char *sum, struct summed_file *to, void *directory, GError **error)
+static bool read_blob(const char *name, struct summed_file *to, void *blobs, GError **error)
 {
-    g_autofree char *path = g_build_filename(directory, sum, NULL);
+    g_autofree char *path = g_build_filename(backup_blobs_folder(blobs), name, NULL);
     uid_t writer = geteuid();
     if (seteuid(getuid()) != 0) return fail_errno(error, "read", path);
     g_autoptr(GMappedFile) blob = g_mapped_file_new(path, FALSE, error);
@@ -202,10 +201,10 @@ static void warn_skipped(const char *sum, const char *cause)
 static bool write_blobs(const struct host_restore *restore, GError **error)
 {
     g_autoptr(GError) cause = NULL;
-    g_autofree char *store = g_build_filename(restore->host->server.data_dir, "blobs", NULL);
     struct blob_source source = {
         .download = read_blob, .skipped = warn_skipped, .data = restore->blobs};
-    if (backup_blobs_copy(store, restore->contents.description, &source, &cause)) return true;
+    if (backup_blobs_restore(restore->blobs, restore->host->server.data_dir, &source, &cause))
+        return true;
     if (!restore->options->allow_missing_blobs)
         return error_set(error, ERROR_FAILED, "%s", cause->message);
     fprintf(stderr, "warning: the backup is incomplete: %s\n", cause->message);

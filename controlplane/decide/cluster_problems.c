@@ -9,11 +9,13 @@
 #include "lib/model/human.h"
 #include "lib/model/lease_parameters.h"
 #include "lib/model/server_settings.h"
+#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/commands/capacity.h"
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/services.h"
 
 #include <inttypes.h>
 
@@ -347,6 +349,39 @@ static void evaluate_awaited_nodes(struct problem_list *list, const struct state
                       "on a node that the recovered cluster does not know");
 }
 
+/* The last phase, in which the store and then the nodes report their files. */
+static void evaluate_awaited_files(struct problem_list *list, const struct state *state)
+{
+    if (!state_has_reviewed_store(state)) {
+        problem_raise(list, PROBLEM_RECOVERY_AWAITS_STORE, NULL,
+                      "children with saved files are not started, because the store may have "
+                      "newer versions than the backup");
+        return;
+    }
+    EACH_NODE (node, state, NULL)
+        if (node->files_report == FILES_REPORT(AWAITED))
+            problem_raise(list, PROBLEM_RECOVERY_AWAITS_NODE, node->name,
+                          "has not reported its files since the recovery. Children with saved "
+                          "files are not started, because it may have newer ones");
+}
+
+static void evaluate_found_files(struct problem_list *list, const struct state *state,
+                                 const struct cluster_facts *facts)
+{
+    if (state_era(state).number == 1 || !token_allows_all(facts->viewer, BROOD__RULE__RIGHT__READ))
+        return;
+    g_autoptr(GArray) all = state_found_files(state);
+    EACH_ELEMENT (const struct found_files, found, all) {
+        g_autofree char *others =
+            found->count > 1 ? g_strdup_printf(" and %zu more", found->count - 1) : g_strdup("");
+        problem_raise(
+            list, PROBLEM_FILES_UNCLAIMED, found->workload,
+            "the files of '%s'%s are kept, but the recovered state %s", found->first, others,
+            state_service(state, found->workload) != NULL ? "has not been able to create such a key"
+                                                          : "has no such workload");
+    }
+}
+
 static void evaluate_machines(struct problem_list *list, const struct state *state)
 {
     g_autoptr(GPtrArray) names = state_machine_names(state);
@@ -437,6 +472,8 @@ void cluster_problems_find(struct problem_list *list, const struct state *state,
     }
     if (state_era(state).settling) evaluate_recovery(list, state, facts);
     else if (!state_knows_all_nodes(state)) evaluate_awaited_nodes(list, state);
+    else if (!state_has_adopted_files(state)) evaluate_awaited_files(list, state);
+    evaluate_found_files(list, state, facts);
     evaluate_backups(list, state, facts->steady_ms);
     evaluate_secrets_keys(list, state);
     evaluate_nodes(list, state, facts);

@@ -31,7 +31,8 @@ size_t command_own_weight(const Brood__Command *command)
         return command->forget->unused ? UNKNOWN_WEIGHT : MAX(1, command->forget->n_items);
     case KIND(ADVANCE_SCHEDULES): return MAX(1, command->advance_schedules->n_items);
     case KIND(EXPIRE_NAMES): return MAX(1, command->expire_names->n_items);
-    case KIND(REVIEW_FILES): return MAX(1, command->review_files->n_copies);
+    case KIND(REVIEW_FILES):
+        return MAX(1, command->review_files->n_copies + command->review_files->n_missing);
     case KIND(ADVANCE_KEYS): return KEY_TIMERS_BATCH;
     default: return 1;
     }

@@ -22,6 +22,9 @@ ROW(RECOVERY_AWAITS_NODE, ERROR, NODE, "The recovery is waiting for a node",
 ROW(NODES_UNCONFIRMED, ERROR, CLUSTER, "The recovered list of nodes is not confirmed",
     "reconnect or turn off each node that 'brood node ls' does not list, then run 'brood node "
     "confirm-list'")
+ROW(RECOVERY_AWAITS_STORE, ERROR, CLUSTER, "The recovery is waiting for the store of saved files",
+    "make sure that the servers have the secrets key and can reach the bucket; if the bucket is "
+    "lost for good, select the servers' disks with 'brood cluster set --files-store'")
 
 /* Workloads. */
 ROW(SUPERVISOR_FAILED, ERROR, SUPERVISOR, "A supervisor has stopped its children",
@@ -198,6 +201,8 @@ ROW(NODES_AT_RISK, WARNING, CLUSTER, "An outage of the servers would stop childr
     "run 'brood agent status' on a node to see which witnesses it reaches")
 ROW(MAINTENANCE, WARNING, CLUSTER, "Maintenance is on",
     "to end it, run 'brood cluster maintenance off'")
+ROW(FILES_UNCLAIMED, WARNING, NAME, "The recovery has found files that no child has taken",
+    "apply the current manifest of {}; to delete the files, remove it afterwards")
 ROW(RECOVERY_DELAYED, WARNING, CLUSTER, "The recovery is waiting for long leases to expire",
     "wait; neither witnesses nor confirm-dead shorten this time")
 ROW(LONG_LEASE, WARNING, NODE, "A failover is waiting for an earlier lease to expire",

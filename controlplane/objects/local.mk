@@ -13,6 +13,7 @@ controlplane_objects_libobjects_a_SOURCES = \
 	controlplane/objects/object_read.c \
 	controlplane/objects/object_references.c controlplane/objects/object_references.h \
 	controlplane/objects/object_repair.c controlplane/objects/object_repair.h \
+	controlplane/objects/object_review.c controlplane/objects/object_review.h \
 	controlplane/objects/object_store.c controlplane/objects/object_store.h \
 	controlplane/objects/object_store_internal.h \
 	controlplane/objects/object_troubles.c controlplane/objects/object_troubles.h \

@@ -3,6 +3,7 @@
 #include "controlplane/objects/object_references.h"
 #include "lib/base/clock.h"
 #include "lib/base/lock_scope.h"
+#include "raft_fsm/store/era.h"
 
 #define DELAY_MS 5000 /* in which a reader can open the objects of the version that it has seen */
 #define DOOMED_MAX 100000     /* in each place; the next pass finds the others */
@@ -34,8 +35,10 @@ enum object_fate object_fate_of(const struct state *state, const struct object_n
                                 enum object_place place, bool is_dead)
 {
     const Brood__ObjectStoreSettings *settings = state_object_settings(state);
-    bool may_delete =
-        place == PLACE_BUCKET ? state_owns_bucket(state) : state_knows_all_versions(state);
+    /* Even a rehearsal may delete what it has written and released itself. */
+    bool is_own = is_dead && name->id >> OBJECT_INDEX_SHIFT >= state_era(state).index;
+    bool may_delete = place == PLACE_BUCKET && !is_own ? state_owns_bucket(state)
+                                                       : state_knows_all_versions(state);
     if (settings == NULL || !may_delete) return FATE_KEEP;
     if (name->id >> OBJECT_INDEX_SHIFT > state_index(state)) return FATE_KEEP;
     bool is_needed_here = place == PLACE_BUCKET || object_settings_use_disks(settings);
@@ -137,7 +140,9 @@ static void advance_since_index(struct object_collection *collection)
 static bool is_held(struct object_store *store)
 {
     LOCK_SCOPE(&store->mutex);
-    return clock_boot_ms() < store->held_until_ms;
+    EACH_IN (const struct store_hold, hold, store->holds, STORE_HOLDS_MAX)
+        if (clock_boot_ms() < hold->until_ms) return true;
+    return false;
 }
 
 static void delete_from_bucket(const struct object_name *name, void *data)

@@ -55,14 +55,19 @@ static unsigned shard_of(const struct object_name *name)
     return (unsigned)(hash_string(HASH_INIT, object_text_of(name).text) % SHARDS);
 }
 
-static char *shard_path(const struct object_disk *disk, unsigned shard)
+static char *shard_path(const char *folder, unsigned shard)
 {
-    return g_strdup_printf("%s/%02x", disk->folder, shard);
+    return g_strdup_printf("%s/%02x", folder, shard);
+}
+
+char *object_disk_subdirectory(const char *folder, const struct object_name *name)
+{
+    return shard_path(folder, shard_of(name));
 }
 
 static char *path_of(const struct object_disk *disk, const struct object_name *name)
 {
-    g_autofree char *shard = shard_path(disk, shard_of(name));
+    g_autofree char *shard = object_disk_subdirectory(disk->folder, name);
     return g_build_filename(shard, object_text_of(name).text, NULL);
 }
 
@@ -131,7 +136,7 @@ static bool prepare_shard(struct object_disk *disk, unsigned shard, const char *
 bool object_disk_keep(struct object_disk *disk, struct object_file *file,
                       const struct object_name *name, GError **error)
 {
-    g_autofree char *shard = shard_path(disk, shard_of(name));
+    g_autofree char *shard = object_disk_subdirectory(disk->folder, name);
     g_autofree char *path = path_of(disk, name);
     if (!prepare_shard(disk, shard_of(name), shard, error)) return false;
     if (fdatasync(file->descriptor) != 0) return fail_errno(error, "sync", file->temporary_path);
@@ -171,7 +176,7 @@ void object_disk_delete(struct object_disk *disk, const struct object_name *name
 static bool list_shard(const struct object_disk *disk, unsigned shard, GArray *names,
                        GError **error)
 {
-    g_autofree char *path = shard_path(disk, shard);
+    g_autofree char *path = shard_path(disk->folder, shard);
     DIR *listing = opendir(path);
     if (listing == NULL && errno == ENOENT) return true;
     if (listing == NULL) return fail_errno(error, "list", path);

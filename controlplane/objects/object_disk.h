@@ -22,6 +22,9 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(object_file_scope, object_file_close)
 /* Appends to a temporary file. ERROR_NO_SPACE if that would use the reserve. */
 bool object_file_append(struct object_file *file, const void *bytes, size_t size, GError **error);
 
+/* The subdirectory of `folder` that the object belongs in, for g_free. */
+char *object_disk_subdirectory(const char *folder, const struct object_name *name);
+
 struct object_disk;
 /* Deletes the temporary files of an earlier process. `folder` is created when it is first needed,
  * but its parent is not. */

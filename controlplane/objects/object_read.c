@@ -3,7 +3,6 @@
 #include "controlplane/objects/object_store_internal.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
-#include "lib/base/message.h"
 #include <inttypes.h>
 
 struct search {
@@ -113,7 +112,7 @@ static void explain_failure(const struct search *search, GError **error)
 {
     const struct object_text name = object_text_of(search->name);
     if (search->failure == NULL && !store_confirm_view(search->store, search->view, error)) return;
-    if (search->wants_content && !store_is_referenced(search->store, search->name))
+    if (!store_is_referenced(search->store, search->name))
         error_set(error, ERROR_STALE, "object %s no longer belongs to a version", name.text);
     else if (search->failure != NULL)
         error_set(error, ERROR_AGAIN, "cannot read object %s from %s", name.text,
@@ -161,17 +160,14 @@ struct object *object_store_read(struct object_store *store, const struct object
     return object;
 }
 
-Brood__ObjectHeader *object_store_read_header(struct object_store *store,
-                                              const struct object_name *name, GError **error)
+struct object *store_find(struct object_store *store, const struct store_view *view,
+                          const struct object_name *name, bool wants_content, GError **error)
 {
-    g_autoptr(store_view_scope) view = store_view_new(store, error);
-    if (view == NULL) return NULL;
-    struct search search = {store, view, name, .wants_content = false};
+    struct search search = {store, view, name, .wants_content = wants_content};
     struct object *object = try_all(&search);
-    Brood__ObjectHeader *header = NULL;
-    if (object != NULL) header = message_copy(&object_reader_header(object->reader)->base);
-    else explain_failure(&search, error);
-    object_close(object);
+    if (object == NULL && search.failure != NULL)
+        error_set(error, ERROR_AGAIN, "cannot read object %s from %s", object_text_of(name).text,
+                  search.failure->message);
     search_clear(&search);
-    return header;
+    return object;
 }

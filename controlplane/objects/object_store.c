@@ -9,6 +9,7 @@
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
+#include "raft_fsm/store/era.h"
 #include <string.h>
 
 #define POLL_US 100000 /* how often a waiting thread checks whether the store was closed */
@@ -83,6 +84,7 @@ struct store_view *store_view_new(struct object_store *store, GError **error)
     if (settings != NULL) view->settings = message_copy(&settings->base);
     g_autofree char *cluster_id = g_strdup(state_settings(state).cluster_id);
     view->index = state_index(state);
+    view->is_reviewed = state_has_reviewed_store(state);
     view->knows_all_versions = state_knows_all_versions(state);
     view->owns_bucket = state_owns_bucket(state);
     add_servers(view, state, peers, count);
@@ -131,13 +133,14 @@ static void on_barrier(struct operation *operation)
     g_atomic_rc_box_release_full(barrier, barrier_clear);
 }
 
-static bool pass_barrier(struct object_store *store)
+bool store_apply(struct object_store *store, Brood__Command *command)
 {
     struct barrier *barrier = g_atomic_rc_box_new0(struct barrier);
     barrier->done = g_async_queue_new();
     barrier->operation.done = on_barrier;
     barrier->operation.data = g_atomic_rc_box_acquire(barrier);
-    proposals_barrier(store->plane->proposals, &barrier->operation);
+    if (command != NULL) proposals_submit(store->plane->proposals, &barrier->operation, command);
+    else proposals_barrier(store->plane->proposals, &barrier->operation);
     bool is_done = false;
     while (!is_done && !store->closed)
         is_done = g_async_queue_timeout_pop(barrier->done, POLL_US) != NULL;
@@ -148,7 +151,7 @@ static bool pass_barrier(struct object_store *store)
 
 bool store_confirm_view(struct object_store *store, const struct store_view *view, GError **error)
 {
-    if (!pass_barrier(store))
+    if (!store_apply(store, NULL))
         return error_set(error, ERROR_AGAIN, "the server cannot confirm that its state is current");
     uint64_t version = state_object_settings(shared_state_read(store->plane->state))->version;
     shared_state_done(store->plane->state);
@@ -188,24 +191,6 @@ struct object_file *object_store_create_file(struct object_store *store, GError 
     return object_disk_create(store->disk, status.disk.reserve_bytes, error);
 }
 
-/* The cursor is a digit for the place, followed by the cursor within it. */
-bool object_store_list(struct object_store *store, char **cursor, GArray *names, GError **error)
-{
-    g_autoptr(store_view_scope) view = store_view_new(store, error);
-    if (view == NULL) return false;
-    const struct bucket *buckets[] = {NULL, view->previous, view->bucket};
-    size_t place = *cursor != NULL ? (size_t)g_ascii_digit_value(**cursor) : 0;
-    g_autofree char *inner = *cursor != NULL && (*cursor)[1] != '\0' ? g_strdup(*cursor + 1) : NULL;
-    g_assert(place < G_N_ELEMENTS(buckets));
-    if (place == 0 && !object_disk_list(store->disk, &inner, names, error)) return false;
-    if (buckets[place] != NULL && !bucket_list(buckets[place], &inner, names, error)) return false;
-    if (inner == NULL) place += 1;
-    g_clear_pointer(cursor, g_free);
-    if (place < G_N_ELEMENTS(buckets))
-        *cursor = g_strdup_printf("%zu%s", place, inner != NULL ? inner : "");
-    return true;
-}
-
 bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *settings,
                               GError **error)
 {
@@ -222,10 +207,15 @@ bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *s
 
 /* ------------------------------------------------------------------ condition */
 
-void object_store_hold(struct object_store *store, uint64_t duration_ms)
+bool object_store_hold(struct object_store *store, uint64_t holder, uint64_t duration_ms)
 {
+    uint64_t now_ms = clock_boot_ms();
+    struct store_hold *slot = NULL;
     LOCK_SCOPE(&store->mutex);
-    store->held_until_ms = MAX(store->held_until_ms, clock_boot_ms() + duration_ms);
+    EACH_IN (struct store_hold, hold, store->holds, STORE_HOLDS_MAX)
+        if (hold->until_ms > now_ms ? hold->holder == holder : slot == NULL) slot = hold;
+    if (slot != NULL) *slot = (struct store_hold){holder, now_ms + duration_ms};
+    return slot != NULL || duration_ms == 0;
 }
 
 bool object_store_is_complete(struct object_store *store, uint64_t index)

@@ -64,13 +64,6 @@ struct object *object_store_read(struct object_store *store, const struct object
                                  GError **error);
 /* Accepts NULL. */
 void object_close(struct object *object);
-/* Reads only the header, for message_free. The object need not belong to a version, and its content
- * may be damaged. NULL with an error, which is never ERROR_STALE. */
-Brood__ObjectHeader *object_store_read_header(struct object_store *store,
-                                              const struct object_name *name, GError **error);
-/* Lists this server's disk and then the buckets in use, as object_disk_list does. A name appears
- * once for each place that has it. */
-bool object_store_list(struct object_store *store, char **cursor, GArray *names, GError **error);
 
 /* This server's own files, for copies that other servers send or request. Does not block. */
 struct object_disk *object_store_disk(struct object_store *store);
@@ -80,10 +73,10 @@ struct object_file *object_store_create_file(struct object_store *store, GError 
 /* ---- Upkeep */
 
 /* For the next `duration_ms`, this server deletes nothing from its disk or, as the leader, from the
- * bucket. A backup calls it before it takes its snapshot, and again while it copies. Does not
- * block.
- */
-void object_store_hold(struct object_store *store, uint64_t duration_ms);
+ * bucket. A backup calls it on the leader before it takes its snapshot, and again while it copies.
+ * A call replaces the earlier ones with the same `holder`, so 0 ms releases the hold. Returns false
+ * if there are too many holders. Does not block. */
+bool object_store_hold(struct object_store *store, uint64_t holder, uint64_t duration_ms);
 /* Tests a bucket before it is selected. */
 bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *bucket,
                               GError **error);

@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #define OBJECT_PATH "/v1/objects"
+#define STORE_HOLDS_MAX 16
 #define STORE_SERVERS_MAX (2 * LIMIT_SERVERS) /* including servers that are being replaced */
 
 struct object_store {
@@ -25,7 +26,9 @@ struct object_store {
     _Atomic uint64_t complete_index; /* see object_store_is_complete; 0: none */
 
     GMutex mutex; /* protects the members below; never held across I/O */
-    uint64_t held_until_ms;
+    struct store_hold {
+        uint64_t holder, until_ms;
+    } holds[STORE_HOLDS_MAX];
     uint64_t last_id;
     GQueue uploads;     /* the ids of open ones, as pointers to uint64_t, the oldest first */
     GArray *stragglers; /* a server's id for each push that has outlasted its upload */
@@ -44,7 +47,7 @@ struct store_view {
     struct server_status status;
     Brood__ObjectStoreSettings *settings;
     enum store_phase phase;
-    bool uses_disks, knows_all_versions, owns_bucket;
+    bool uses_disks, is_reviewed, knows_all_versions, owns_bucket;
     char *key;                        /* plain */
     struct bucket *bucket, *previous; /* as in the settings */
     /* The other servers, the leader first. */
@@ -62,6 +65,9 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(store_view_scope, store_view_free)
 /* Waits until a quorum has confirmed that the state is current. Returns false if it does not, or if
  * the settings are then no longer those of `view`. */
 bool store_confirm_view(struct object_store *store, const struct store_view *view, GError **error);
+/* Waits until the command has been applied, or has failed. With NULL, it passes a barrier instead.
+ */
+bool store_apply(struct object_store *store, Brood__Command *command);
 /* Proposes the view's settings as changed by the caller, without waiting. */
 void store_propose_settings(struct object_store *store, Brood__ObjectStoreSettings next);
 /* Whether a version refers to the object. Takes the state's lock. */
@@ -70,6 +76,10 @@ bool store_is_referenced(struct object_store *store, const struct object_name *n
 /* object_read.c: object_store_read with a given view, and without a report to `troubles`. */
 struct object *store_fetch(struct object_store *store, const struct store_view *view,
                            const struct object_name *name, GError **error);
+/* Looks for an object that need not belong to a version. Without `wants_content`, only its header
+ * is fetched and verified. Returns NULL without an error if no place has a good copy. */
+struct object *store_find(struct object_store *store, const struct store_view *view,
+                          const struct object_name *name, bool wants_content, GError **error);
 /* Whether the view's bucket has the object, with a good header. Sets the error if that is unknown.
  */
 bool store_bucket_has(struct object_store *store, const struct store_view *view,

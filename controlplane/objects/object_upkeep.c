@@ -5,10 +5,12 @@
 #include "controlplane/objects/object_migration.h"
 #include "controlplane/objects/object_references.h"
 #include "controlplane/objects/object_repair.h"
+#include "controlplane/objects/object_review.h"
 #include "lib/base/clock.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/background.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 #define ROUND_MS 250
@@ -24,6 +26,7 @@ struct object_upkeep {
     uint64_t index;     /* of the state whose changes have been followed */
     uint64_t pass_ms;   /* when the last pass began */
     uint64_t tested_ms; /* when the bucket was last tested */
+    uint64_t review_ms; /* no review is tried before then */
     char *test_error;   /* or NULL */
     struct periodic *task;
 };
@@ -35,7 +38,7 @@ static void replace_lost_key(struct object_store *store)
     const struct state *state = shared_state_read(store->plane->state);
     const Brood__ObjectStoreSettings *settings = state_object_settings(state);
     const char *sealed_with = settings != NULL ? settings->key->value->sealed_with : NULL;
-    bool is_lost = sealed_with != NULL && state_knows_all_versions(state) &&
+    bool is_lost = sealed_with != NULL && state_knows_all_nodes(state) &&
                    state_server_with_unknown_keys(state, 0) == NULL &&
                    !object_references_may_exist(state);
     for (size_t i = 0; is_lost && i < state_server_count(state); i++)
@@ -98,6 +101,19 @@ static void run_round(struct object_upkeep *upkeep, const struct store_view *vie
     object_collection_step(upkeep->collection, view, released);
 }
 
+/* Until then, repair would take the versions that a backup does not contain for lost. */
+static void review_store(struct object_upkeep *upkeep, const struct store_view *view)
+{
+    if (!view->status.leads || clock_boot_ms() < upkeep->review_ms) return;
+    g_autoptr(GError) error = NULL;
+    if (object_review_run(upkeep->store, view, &error) || upkeep->store->closed) return;
+    g_warning("cannot examine the store of saved files, will retry: %s", error->message);
+    upkeep->review_ms = clock_boot_ms() + RETEST_MS;
+    upkeep->store->suspects_bucket = true;
+    watch_bucket(upkeep, view);
+    publish_bucket_error(upkeep);
+}
+
 static void run(void *data)
 {
     struct object_upkeep *upkeep = data;
@@ -106,7 +122,8 @@ static void run(void *data)
     if (status.failed || !server_status_is_current(&status) || status.last_contact_ms >= CONTACT_MS)
         return;
     g_autoptr(store_view_scope) view = store_view_new(upkeep->store, NULL);
-    if (view != NULL) run_round(upkeep, view);
+    if (view != NULL && !view->is_reviewed) review_store(upkeep, view);
+    else if (view != NULL) run_round(upkeep, view);
     else if (status.leads) replace_lost_key(upkeep->store);
 }
 

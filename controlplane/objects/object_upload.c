@@ -208,8 +208,10 @@ static bool begin_sealing(struct object_upload *upload, const Brood__FilesCopy *
     else MESSAGE_SET(&version, base_id, upload->name.id);
     described.version = &version;
     header.copy = &described;
-    header.era_id = state_era(shared_state_read(upload->store->plane->state)).id;
+    const struct era era = state_era(shared_state_read(upload->store->plane->state));
     shared_state_done(upload->store->plane->state);
+    header.era_id = era.id;
+    if (era.number > 1 && !era.taken_over) MESSAGE_SET(&header, may_be_rehearsal, true);
     upload->sealer =
         object_sealer_new(upload->view->key, &upload->name, &header, upload->sealed, error);
     return upload->sealer != NULL;

@@ -1,6 +1,7 @@
 #include "controlplane/server/backups.h"
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/disk_reserve.h"
+#include "controlplane/objects/object_store.h"
 #include "controlplane/server/backup_blobs.h"
 #include "lib/base/clock.h"
 #include "lib/base/compare.h"
@@ -8,6 +9,7 @@
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/new_file.h"
+#include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
 #include "lib/model/server_settings.h"
@@ -28,19 +30,29 @@
 #define POLL_MS 500
 #define RETRY_MS 60000 /* after a backup has failed, and between checks for foreign backups */
 #define SLOW_MS 60000  /* a disk that takes longer counts as an error */
+#define HOLD_MS 600000 /* for which objects are kept after a backup's last progress */
+#define OWN_HOLDER 0   /* of object_store_hold */
+
+/* How jobs reach the object store, which they may outlive. It is reference-counted. */
+struct store_access {
+    GMutex mutex;               /* held during a call of the store */
+    struct object_store *store; /* NULL: it is gone */
+};
 
 /* A job may outlive `backups`. */
 struct job {
     struct backups *backups;
     gint cancelled, progressed; /* atomic */
     struct backup_options options;
+    struct store_access *access;
     char *folder, *owner, *server_blobs;
     bool stores;                /* false: only survey the directory */
     struct snapshot_file *copy; /* the thread frees it: as many records as there are children */
     unsigned keep;
     uint64_t at_ms;
     /* Results, valid once the job has finished: */
-    bool is_complete; /* a backup was stored with all its blobs */
+    bool is_complete; /* a backup was stored with all its files */
+    bool replaces;    /* the same, except for objects that are lost */
     struct backup_survey found;
     GError *error;
     GError *prune_error; /* the backup was written, but old ones were not deleted */
@@ -50,6 +62,7 @@ struct backups {
     struct controlplane *plane;
     uint64_t server_id;
     struct backup_options options;
+    struct store_access *access;
     char *folder; /* NULL: backups are off */
     uint64_t every_ms;
     uv_timer_t timer;
@@ -122,6 +135,24 @@ static void remove_if_left_behind(const char *path, const char *name)
     if (g_str_has_suffix(name, SUFFIX BACKUP_BLOBS_SUFFIX)) remove_if_orphaned(path);
 }
 
+static bool is_marked_incomplete(const char *path)
+{
+    g_autofree char *mark = g_strconcat(path, BACKUP_BLOBS_SUFFIX INCOMPLETE_MARK, NULL);
+    return access(mark, F_OK) == 0;
+}
+
+/* Takes the newest complete backup out of the sorted `paths`, unless that is `newest`. */
+static void spare_complete(GPtrArray *paths, const char *newest)
+{
+    if (!is_marked_incomplete(newest)) return;
+    for (guint i = paths->len; i > 0; i--) {
+        const char *path = paths->pdata[i - 1];
+        if (strcmp(path, newest) > 0 || is_marked_incomplete(path)) continue;
+        g_ptr_array_remove_index(paths, i - 1);
+        return;
+    }
+}
+
 bool backups_prune(const char *folder, const char *owner, uint64_t at_ms, unsigned keep,
                    GError **error)
 {
@@ -136,6 +167,7 @@ bool backups_prune(const char *folder, const char *owner, uint64_t at_ms, unsign
         else remove_if_left_behind(path, name);
     }
     g_ptr_array_sort(paths, compare_strings);
+    spare_complete(paths, newest);
     while (paths->len > keep) {
         guint last = paths->len - 1;
         guint next = strcmp(paths->pdata[last], newest) > 0 ? last : 0;
@@ -171,18 +203,58 @@ static bool may_continue(void *data, GError **error)
     return check_free_capacity(job->folder, job->options.disk_reserve, error);
 }
 
-/* The state is worth saving even without a blob, but such a backup must not replace older ones.
- * It is marked, so that the next leader reports it too. */
-static bool store_blobs(struct job *job, const char *blobs, GError **error)
+static struct object *open_object(struct job *job, const struct object_name *name, GError **error)
 {
+    LOCK_SCOPE(&job->access->mutex);
+    if (job->access->store != NULL) return object_store_read(job->access->store, name, error);
+    error_set(error, ERROR_FAILED, "the server is stopping");
+    return NULL;
+}
+
+static bool read_object(const struct object_name *name, struct summed_file *to, void *job,
+                        GError **error)
+{
+    struct object *object = open_object(job, name, error);
+    if (object == NULL) return false;
+    g_autofree char *piece = g_malloc(MIN(PIECE_BYTES, object->file->size));
+    bool good = true;
+    for (uint64_t offset = 0; good && offset < object->file->size; offset += PIECE_BYTES) {
+        size_t size = MIN(PIECE_BYTES, object->file->size - offset);
+        if (pread(object->file->descriptor, piece, size, (off_t)offset) != (ssize_t)size)
+            good =
+                error_set(error, ERROR_FAILED, "cannot read object %s", object_text_of(name).text);
+        if (good) good = may_continue(job, error);
+        if (good) good = summed_file_append(to, piece, size, error);
+    }
+    object_close(object);
+    return good;
+}
+
+/* The state is worth saving even without a file, but such a backup must not replace older ones,
+ * unless no later one can have the file either. It is marked, so that the next leader reports it.
+ */
+static bool store_blobs(struct job *job, const char *path, struct new_file *file, GError **error)
+{
+    g_autoptr(GMappedFile) map = new_file_map(file, error);
+    struct snapshot_file_contents contents;
+    if (map == NULL) return false;
+    if (!snapshot_file_read((const uint8_t *)g_mapped_file_get_contents(map),
+                            g_mapped_file_get_length(map), &contents, error))
+        return false;
+    message_autofree Brood__SnapshotDescription *description = contents.description;
+    g_autoptr(backup_blobs_scope) blobs = backup_blobs_open(path, &contents);
     g_autofree char *newest = path_of(job->folder, job->owner, job->found.newest_ms);
     g_autofree char *earlier = g_strconcat(newest, BACKUP_BLOBS_SUFFIX, NULL);
-    struct blob_source source = {
-        .folder = job->server_blobs, .earlier = earlier, .may_continue = may_continue, .data = job};
-    if (backup_blobs_copy(blobs, snapshot_file_description(job->copy), &source, &job->prune_error))
-        return true;
+    struct blob_source source = {.folder = job->server_blobs,
+                                 .download_object = read_object,
+                                 .earlier = earlier,
+                                 .may_continue = may_continue,
+                                 .data = job};
+    job->replaces = backup_blobs_save(blobs, &source, &job->prune_error);
+    if (job->replaces) return true;
+    job->replaces = backup_blobs_lacks_only_lost(blobs);
     g_prefix_error(&job->prune_error, "the newest backup is incomplete: ");
-    g_autofree char *mark = g_strconcat(blobs, INCOMPLETE_MARK, NULL);
+    g_autofree char *mark = g_strconcat(backup_blobs_folder(blobs), INCOMPLETE_MARK, NULL);
     return g_file_set_contents(mark, job->prune_error->message, -1, error);
 }
 
@@ -209,7 +281,7 @@ static bool store(struct job *job, GError **error)
         good = may_continue(job, error);
         if (good) good = new_file_write(file, piece->data, piece->len, error);
     }
-    if (good) good = store_blobs(job, blobs, error);
+    if (good) good = store_blobs(job, path, file, error);
     if (good) good = may_continue(job, error);
     if (good) good = new_file_keep(g_steal_pointer(&file), error);
     new_file_drop(file);
@@ -226,8 +298,9 @@ static void job_run(void *data)
     if (is_stored) {
         job->found.newest_ms = job->at_ms;
         job->is_complete = job->prune_error == NULL;
-        if (job->is_complete)
-            backups_prune(job->folder, job->owner, job->at_ms, job->keep, &job->prune_error);
+        if (job->replaces)
+            backups_prune(job->folder, job->owner, job->at_ms, job->keep,
+                          job->is_complete ? &job->prune_error : NULL);
     }
     if (!job->stores) read_incomplete_mark(job);
     g_clear_pointer(&job->copy, snapshot_file_free);
@@ -235,12 +308,26 @@ static void job_run(void *data)
 
 static void on_job_done(void *data, bool abandoned);
 
+/* The hold lapses if the backup's disk hangs. */
+static void hold_objects(struct backups *backups, uint64_t duration_ms)
+{
+    if (backups->options.objects != NULL)
+        object_store_hold(backups->options.objects, OWN_HOLDER, duration_ms);
+}
+
+static void store_access_clear(void *data)
+{
+    struct store_access *access = data;
+    g_mutex_clear(&access->mutex);
+}
+
 static void job_start(struct backups *backups, bool stores)
 {
     const struct state *state = shared_state_peek(backups->plane->state);
     struct job *job = g_new0(struct job, 1);
     job->backups = backups;
     job->options = backups->options;
+    job->access = g_atomic_rc_box_acquire(backups->access);
     job->folder = g_strdup(backups->folder);
     job->owner = g_strdup_printf("%s-era%" G_GUINT64_FORMAT, state_settings(state).cluster_id,
                                  state_era(state).number);
@@ -250,6 +337,7 @@ static void job_start(struct backups *backups, bool stores)
     job->at_ms = clock_wall_ms();
     struct snapshot_origin origin = {
         .version = job->options.version, .server_id = backups->server_id, .at_ms = job->at_ms};
+    if (stores) hold_objects(backups, HOLD_MS);
     if (stores) job->copy = snapshot_file_new(snapshot_take(state), &origin);
     backups->job = job;
     backups->progress_ms = uv_now(backups->timer.loop);
@@ -295,6 +383,7 @@ static void job_finish(struct backups *backups)
 {
     struct job *job = backups->job;
     backups->job = NULL;
+    hold_objects(backups, 0);
     if (job->is_complete) record_backup(backups, job->at_ms);
     if (job->error == NULL) {
         backups->listed = true;
@@ -320,8 +409,10 @@ static void publish_if_slow(struct backups *backups)
 {
     uint64_t limit_ms = MIN(SLOW_MS, backups->every_ms);
     char error[sizeof backups->published.error];
-    if (g_atomic_int_compare_and_exchange(&backups->job->progressed, 1, 0))
+    if (g_atomic_int_compare_and_exchange(&backups->job->progressed, 1, 0)) {
         backups->progress_ms = uv_now(backups->timer.loop);
+        hold_objects(backups, HOLD_MS);
+    }
     if (uv_now(backups->timer.loop) - backups->progress_ms < limit_ms) return;
     g_snprintf(error, sizeof error,
                "the disk of '%s' has not responded for more than %g s; it is hung or too slow",
@@ -336,6 +427,7 @@ static void change_folder(struct backups *backups, const char *folder)
     if (backups->job != NULL) {
         g_atomic_int_set(&backups->job->cancelled, 1);
         backups->job = NULL;
+        hold_objects(backups, 0);
         job_pool_close(backups->pool);
         backups->pool = job_pool_open(backups->timer.loop, 1);
     }
@@ -387,6 +479,7 @@ static void on_job_done(void *data, bool abandoned)
     }
     g_clear_error(&job->error);
     g_clear_error(&job->prune_error);
+    g_atomic_rc_box_release_full(job->access, store_access_clear);
     g_free(job->folder);
     g_free(job->owner);
     g_free(job->server_blobs);
@@ -400,6 +493,9 @@ struct backups *backups_open(uv_loop_t *loop, struct controlplane *plane, uint64
     backups->plane = plane;
     backups->server_id = server_id;
     backups->options = *options;
+    backups->access = g_atomic_rc_box_new0(struct store_access);
+    g_mutex_init(&backups->access->mutex);
+    backups->access->store = options->objects;
     backups->pool = job_pool_open(loop, 1);
     uv_timer_init(loop, &backups->timer);
     backups->timer.data = backups;
@@ -411,6 +507,9 @@ void backups_close(struct backups *backups)
 {
     if (backups == NULL) return;
     if (backups->job != NULL) g_atomic_int_set(&backups->job->cancelled, 1);
+    g_mutex_lock(&backups->access->mutex); /* the store is closed, so its calls end soon */
+    backups->access->store = NULL;
+    g_mutex_unlock(&backups->access->mutex);
     job_pool_close(backups->pool);
     uv_close((uv_handle_t *)&backups->timer, NULL);
 }
@@ -418,6 +517,7 @@ void backups_close(struct backups *backups)
 void backups_free(struct backups *backups)
 {
     if (backups == NULL) return;
+    g_atomic_rc_box_release_full(backups->access, store_access_clear);
     g_free(backups->folder);
     g_free(backups);
 }

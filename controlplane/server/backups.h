@@ -1,6 +1,6 @@
-/* backups.h — the leader writes periodic backups of the state and the blobs to a directory. The
+/* backups.h — the leader writes periodic backups of the state and its files to a directory. The
  * oldest backup of the same owner, which is a cluster in one era, is deleted once a new one is
- * complete.
+ * complete, or lacks only objects that the cluster has lost.
  *
  * Only the leader is certain to have every acknowledged write. The servers may share one directory;
  * with separate directories, each holds the backups from when its server was the leader. Loop
@@ -12,9 +12,10 @@
 #include <uv.h>
 
 struct backup_options {
-    const char *data_dir; /* the server's, which has the blobs */
-    int64_t disk_reserve; /* space to leave free; see disk_reserve_bytes */
-    const char *version;  /* of brood; a static string */
+    const char *data_dir;         /* the server's, which has the blobs */
+    int64_t disk_reserve;         /* space to leave free; see disk_reserve_bytes */
+    const char *version;          /* of brood; a static string */
+    struct object_store *objects; /* borrowed until backups_close; NULL: there is none */
 };
 
 struct backups;
@@ -34,7 +35,8 @@ bool backups_survey(const char *folder, const char *owner, struct backup_survey 
 
 /* Deletes the owner's backups until `keep` (at least 1) remain, and its unfinished ones that are at
  * least an hour old. The backup of `at_ms` was just written and is kept. Backups with a later time
- * are deleted first, because a clock was wrong when they were written; then the oldest. */
+ * are deleted first, because a clock was wrong when they were written; then the oldest. The newest
+ * complete backup is kept in addition, if it is not that of `at_ms`. */
 bool backups_prune(const char *folder, const char *owner, uint64_t at_ms, unsigned keep,
                    GError **error);
 

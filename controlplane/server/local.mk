@@ -15,4 +15,4 @@ controlplane_server_libserver_a_SOURCES = \
 	controlplane/server/removal_watch.c controlplane/server/removal_watch.h \
 	controlplane/server/server.c controlplane/server/server.h \
 	controlplane/server/token_files.c controlplane/server/token_files.h
-SERVER_LIBS = controlplane/server/libserver.a $(CONTROLPLANE_LIBS) $(CLIENT_LIBS)
+SERVER_LIBS = controlplane/server/libserver.a $(OBJECTS_LIBS)

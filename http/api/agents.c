@@ -405,19 +405,14 @@ void agents_sweep(struct request *request)
     if (asked == NULL) return;
     request_set_data(request, asked, message_free);
     if (!check_copies(request, asked)) return;
-    Brood__ReviewFiles review = BROOD__REVIEW_FILES__INIT;
-    review.node = (char *)request->arguments[0];
-    g_autoptr(GPtrArray) news = g_ptr_array_new();
-    const struct state *state = request_read_lock(request);
-    const struct node_record *node = state_node(state, review.node);
-    if (node != NULL)
-        MESSAGE_SET(&review, session, asked->has_session ? asked->session : node->session);
-    EACH_REPEATED (Brood__FilesCopy, copy, asked, copies)
-        if (files_copy_has_news(state, review.node, copy)) g_ptr_array_add(news, copy);
+    message_autofree Brood__ReviewFiles *review = NULL;
+    struct fault fault;
+    bool is_accepted = files_review_sweep(request_read_lock(request), request->arguments[0], asked,
+                                          &review, &fault);
     request_read_unlock(request);
-    MESSAGE_BORROW_ARRAY(&review, copies, news);
-    if (news->len == 0) respond_to_sweep(request, NULL);
-    else request_write(request, COMMAND(REVIEW_FILES, .review_files = &review), respond_to_sweep);
+    if (!is_accepted) response_fault(request, &fault);
+    else if (review == NULL) respond_to_sweep(request, NULL);
+    else request_write(request, COMMAND(REVIEW_FILES, .review_files = review), respond_to_sweep);
 }
 
 /* ------------------------------------------------------------------ calls from children */

@@ -328,3 +328,22 @@ struct saved_files *saved_files_retain_newest(const struct saved_files *files)
     }
     return pack(saved_files_id(files), versions, count);
 }
+
+static bool needs_any(const Brood__FilesVersion *version, const uint64_t *ids, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (ids[i] == version->base_id ||
+            (version->has_difference_id && ids[i] == version->difference_id))
+            return true;
+    return false;
+}
+
+struct saved_files *saved_files_without(const struct saved_files *files, const uint64_t *ids,
+                                        size_t id_count)
+{
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    size_t count = 0;
+    for (struct reader reader = reader_of(files); read_version(&reader);)
+        if (!needs_any(&reader.version, ids, id_count)) versions[count++] = reader.version;
+    return pack(saved_files_id(files), versions, count);
+}

@@ -16,7 +16,7 @@
 
 #define POLICY(name) BROOD__PARTITION_POLICY__##name
 
-static Brood__ChildRecovery *edit_recovery(struct child_record *next)
+Brood__ChildRecovery *adoption_edit_recovery(struct child_record *next)
 {
     if (next->rare->recovery == NULL)
         next->rare->recovery = message_new(&brood__child_recovery__descriptor);
@@ -28,7 +28,7 @@ void adoption_begin_era(struct state *state)
     g_autoptr(GPtrArray) children = children_collect(walk_children(state, NULL));
     for (guint i = 0; i < children->len; i++) {
         struct child_record *next = child_copy(children->pdata[i]);
-        Brood__ChildRecovery *recovery = edit_recovery(next);
+        Brood__ChildRecovery *recovery = adoption_edit_recovery(next);
         recovery->unconfirmed = true;
         recovery->found = false;
         recovery->was_stopped = next->desired == BROOD__DESIRED__DESIRED_STOPPED;
@@ -53,7 +53,7 @@ static bool is_newest(const struct state *state, const struct child_record *chil
 
 static void compare_spec(struct child_record *next, const Brood__LiveChild *live)
 {
-    Brood__ChildRecovery *recovery = edit_recovery(next);
+    Brood__ChildRecovery *recovery = adoption_edit_recovery(next);
     message_free(recovery->seen);
     recovery->seen = message_copy(&live->base);
     recovery->differs = live->spec_digest != spec_digest(child_assigned_spec(next));
@@ -68,23 +68,27 @@ static bool must_hold(const struct child_record *child, const Brood__LiveChild *
            (live->partition != POLICY(FENCE) && live->partition != child->spec->partition);
 }
 
+void adoption_end_assignment(struct state *state, const struct child_record *child,
+                             const char *node)
+{
+    if (g_strcmp0(child->node, node) != 0 &&
+        !state_node_is_awaited(state, state_node(state, child->node))) {
+        Brood__LiveChild older = BROOD__LIVE_CHILD__INIT;
+        older.name = child->name;
+        older.epoch = child->epoch;
+        state_put_stray(state, child->node, &older, FATE(STOP));
+    }
+    child_unassign(state, child, UNASSIGN_NOT_FOUND, NULL);
+}
+
 /* Ends the child's assignment, and returns a copy of its record with the reported one. */
 static struct child_record *reassign(struct state *state, const char *node,
                                      const Brood__LiveChild *live)
 {
     const struct child_record *child = state_child(state, live->name);
-    if (child->node != NULL) {
-        if (strcmp(child->node, node) != 0 &&
-            !state_node_is_awaited(state, state_node(state, child->node))) {
-            Brood__LiveChild older = BROOD__LIVE_CHILD__INIT;
-            older.name = child->name;
-            older.epoch = child->epoch;
-            state_put_stray(state, child->node, &older, FATE(STOP));
-        }
-        child_unassign(state, child, UNASSIGN_NOT_FOUND, NULL);
-    }
+    if (child->node != NULL) adoption_end_assignment(state, child, node);
     struct child_record *next = child_copy(state_child(state, live->name));
-    Brood__ChildRecovery *recovery = edit_recovery(next);
+    Brood__ChildRecovery *recovery = adoption_edit_recovery(next);
     recovery->adopted = true;
     if ((recovery->was_stopped || next->is_worker) && live->epoch > next->epoch && !live->stopping)
         next->desired = BROOD__DESIRED__DESIRED_RUNNING;
@@ -100,7 +104,7 @@ static struct child_record *reassign(struct state *state, const char *node,
         next->create_index = live->key_index;
         if (live->has_key_number) next->rare->key_number = live->key_number;
     }
-    copy_adopt_assignment(next, live);
+    copy_adopt_assignment(state, next, live);
     /* A process that was started after the copy was made has the key's newest parameters. */
     if (next->is_worker && state_index_is_lost(state, live->epoch)) {
         message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
@@ -182,7 +186,7 @@ void adoption_admit(struct state *state, const char *name)
     if (child->spec->bound && child->spec->service != NULL &&
         adoption_doubts_spec(state, child->spec->service, child->spec, child)) {
         struct child_record *next = child_copy(child);
-        edit_recovery(next)->unconfirmed = true;
+        adoption_edit_recovery(next)->unconfirmed = true;
         child_store(state, next, NULL);
     }
     g_autoptr(GPtrArray) strays = state_strays(state, name, NULL);
@@ -220,5 +224,5 @@ void adoption_end(const struct state *state, struct child_record *next)
     /* The starts of another spec do not show that this one can start. */
     if (next->rare->recovery != NULL && next->rare->recovery->differs) next->has_run = false;
     g_clear_pointer(&next->rare->recovery, message_free);
-    if (!state_knows_all_nodes(state)) edit_recovery(next)->found = true;
+    if (!state_knows_all_nodes(state)) adoption_edit_recovery(next)->found = true;
 }

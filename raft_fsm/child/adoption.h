@@ -13,6 +13,12 @@ void adoption_begin_era(struct state *state);
 /* Makes the process that `node` reports the assignment of its child. Returns false, and changes
  * nothing, if there is no such child, or if the state knows of a newer process. */
 bool adoption_claim(struct state *state, const char *node, const Brood__LiveChild *live);
+/* Ends the assignment that the child has in the copy, because a later epoch has begun on `node`,
+ * which is NULL if it is not known. */
+void adoption_end_assignment(struct state *state, const struct child_record *child,
+                             const char *node);
+/* Returns the field `recovery` of a record that is being edited, and creates it if necessary. */
+Brood__ChildRecovery *adoption_edit_recovery(struct child_record *next);
 /* Records the spec of an epoch that has no process, as evidence of what ran last. */
 void adoption_record_idle(struct state *state, const Brood__LiveChild *idle);
 /* Whether `spec` may be older than the bound data of the workload `name`. An apply confirms a

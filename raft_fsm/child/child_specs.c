@@ -5,6 +5,7 @@
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/due_runs.h"
+#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/prefetch.h"
 #include "raft_fsm/child/restarts.h"
@@ -141,6 +142,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     if (origin->paused && spec->scheduled) schedule_pause(next);
     data_inherit(state, next);
     removed_files_inherit(state, next);
+    found_files_inherit(state, next);
     if (origin->revision != 0) child_set_revision(next, origin->revision);
     if (live != NULL && spec_equal(live->spec, spec))
         child_set_revision(next, child_revision(live));

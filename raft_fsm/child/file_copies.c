@@ -98,18 +98,25 @@ void copy_begin_assignment(struct state *state, struct child_record *next)
     retain_before_release(next);
 }
 
-void copy_adopt_assignment(struct child_record *next, const Brood__LiveChild *live)
+void copy_adopt_assignment(struct state *state, struct child_record *next,
+                           const Brood__LiveChild *live)
 {
     g_clear_pointer(&next->assigned->files, message_free);
     next->assigned->saves_revision = 0;
     const Brood__FilesAssignment *files = live->files;
-    if (files != NULL && !saved_files_has_versions(next->files) &&
-        files->files_id != child_files_id(next))
+    /* The child was created in the lost history, perhaps in place of one that the copy has. */
+    if (files != NULL && files->files_id != child_files_id(next) &&
+        (!saved_files_has_versions(next->files) ||
+         state_files_may_be_lost(state, files->files_id))) {
+        files_record_change(state, next->name, next->files, NULL);
         saved_files_set(&next->files, saved_files_new(files->files_id));
+    }
     bool is_own = files != NULL && files->files_id == child_files_id(next) &&
                   files->copy_epoch != 0 && files->copy_epoch <= live->epoch;
     set_copy(next, is_own ? files->copy_epoch : 0);
-    if (is_own) assign_copy(next);
+    if (!is_own) return;
+    assign_copy(next);
+    if (next->spec->saved) child_forget_unsaved_files(next); /* its agent saves the copy again */
 }
 
 /* ------------------------------------------------------------------ reports */

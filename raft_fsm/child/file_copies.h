@@ -13,7 +13,8 @@ Brood__FilesAssignment *child_files_assignment(const struct child_record *child)
 /* It has just been assigned to next->node. Call this before data_follow_assignment. */
 void copy_begin_assignment(struct state *state, struct child_record *next);
 /* After a recovery, that assignment is of a process that was started in the lost history. */
-void copy_adopt_assignment(struct child_record *next, const Brood__LiveChild *live);
+void copy_adopt_assignment(struct state *state, struct child_record *next,
+                           const Brood__LiveChild *live);
 /* Whether the status says something new about the files of the assigned child. */
 bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
 void copy_apply_status(struct state *state, struct child_record *next,

@@ -8,6 +8,7 @@
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/due_runs.h"
+#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -34,6 +35,7 @@ static void await_node(struct state *state, const struct node_record *node)
                      node->state == BROOD__NODE_STATE__NODE_SILENT;
     struct node_record *next = node_copy(node);
     next->session = state->index;
+    next->files_report = FILES_REPORT(AWAITED);
     string_set(&next->registration->instance, NULL); /* the agent may have restarted since */
     if (was_alive) {
         next->state = BROOD__NODE_STATE__NODE_SILENT;
@@ -75,6 +77,7 @@ static void keep_only_server(struct state *state, const Brood__ServerRecord *ser
 void apply_begin_era(struct state *state, const Brood__BeginEra *command,
                      struct apply_result *result)
 {
+    const struct era former = state->era;
     state->era.copied_index = state->index - 1;
     state->index = MAX(state->index, MIN(command->index, LIMIT_INDEX));
     state->era.number += 1;
@@ -99,6 +102,7 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
     dynamic_users_begin_era(state);
     object_settings_begin_era(state);
     adoption_begin_era(state);
+    file_adoption_begin_era(state, &former);
     result->changed = true;
 }
 

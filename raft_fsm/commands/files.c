@@ -4,6 +4,7 @@
 #include "lib/model/advice.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/commands/handlers.h"
@@ -203,10 +204,25 @@ static bool check_existing(const struct state *state, const Brood__ReplaceFiles 
     return fault_advise(fault, ADVICE_ABANDON_DATA, NULL, NULL);
 }
 
+/* The files that would be replaced must be known. */
+static bool check_adopted(const struct state *state, const char *name, struct fault *fault)
+{
+    if (!state_has_adopted_files(state))
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "files cannot be replaced until the recovered cluster has adopted all of them");
+    else if (state_has_found_files(state, name))
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "'%s' has files from before the recovery, which it gets when it is created",
+                  name);
+    else return true;
+    return fault_advise(fault, ADVICE_SEE_STATUS, NULL, NULL);
+}
+
 bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *command,
                          struct apply_result *result)
 {
     struct fault *fault = &result->fault;
+    if (!check_adopted(state, command->name, fault)) return false;
     g_autoptr(child_scope) child = find_replaced(state, command->name);
     if (child == NULL && !check_new_key(state, command, fault)) return false;
     const struct spec *spec = child != NULL ? child->spec : spec_of_new_key(state, command->name);
@@ -290,10 +306,16 @@ static bool has_other_use(const struct state *state, const char *node, const cha
            g_str_equal(child->rare->files_on, node);
 }
 
+static bool owes_report(const struct state *state, const char *node)
+{
+    const struct node_record *record = state_node(state, node);
+    return record != NULL && record->files_report != FILES_REPORT(DONE);
+}
+
 /* Whether the state cannot know what has become of the copy. */
 static bool is_unknown(const struct state *state, const Brood__FilesCopy *copy)
 {
-    return !state_knows_all_nodes(state) || MAX(copy->files_id, copy->copy_epoch) > state->index;
+    return !state_has_reviewed_store(state) || MAX(copy->files_id, copy->copy_epoch) > state->index;
 }
 
 /* Sets `*owner` if the verdict is CURRENT or STALE. */
@@ -303,10 +325,13 @@ static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const c
 {
     if (is_unknown(state, copy)) return VERDICT(KEEP);
     if (!copy->set_aside && has_other_use(state, node, copy->name)) return VERDICT(KEEP);
+    bool is_adopted = state_has_adopted_files(state);
     if (!state_find_files(state, copy->name, copy->files_id, owner))
-        return state_index_is_lost(state, copy->files_id) ? VERDICT(KEEP) : VERDICT(ERASE);
+        return is_adopted && !state_files_may_be_lost(state, copy->files_id) ? VERDICT(ERASE)
+                                                                             : VERDICT(KEEP);
     if (copy->set_aside) return VERDICT(STALE);
     if (files_copy_is_valid(state, owner, node, copy->copy_epoch)) return VERDICT(CURRENT);
+    if (!is_adopted) return VERDICT(KEEP);
     /* It may be newer than the recovered versions, or be all that a removed child has. */
     if (state_index_is_lost(state, copy->copy_epoch) && owner->copy_epoch < copy->copy_epoch)
         return VERDICT(KEEP);
@@ -323,6 +348,10 @@ Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
     response->copy_epoch = copy->copy_epoch;
     if (copy->set_aside) MESSAGE_SET(response, set_aside, true);
     MESSAGE_SET(response, verdict, find_verdict(state, node, copy, &owner));
+    if (file_adoption_has_missed(state, node, copy) && !has_other_use(state, node, copy->name)) {
+        response->verdict = VERDICT(STALE);
+        MESSAGE_SET(response, unsaved, true);
+    }
     if (response->verdict != VERDICT(CURRENT) && response->verdict != VERDICT(STALE))
         return response;
     response->version = newest_version_new(owner.files);
@@ -354,6 +383,13 @@ static enum copy_news find_news(const struct state *state, const char *node,
                                 const Brood__FilesCopy *copy, struct files_owner *owner)
 {
     Brood__FilesCopy__Verdict verdict = find_verdict(state, node, copy, owner);
+    /* The key that a late node has had may since have been created again, without those files. */
+    if (verdict == VERDICT(KEEP) && copy->set_aside &&
+        state_files_may_be_lost(state, copy->files_id)) {
+        g_autoptr(child_scope) child = state_child_or_sleeper(state, copy->name);
+        if (child != NULL && state_find_files(state, copy->name, child_files_id(child), owner))
+            verdict = VERDICT(STALE);
+    }
     if (verdict == VERDICT(STALE))
         return copy->set_aside && lacks_incident(state, owner, node) ? NEWS_SET_ASIDE : NEWS_NONE;
     if (verdict != VERDICT(CURRENT) || is_assigned_to(owner, node)) return NEWS_NONE;
@@ -370,7 +406,27 @@ static enum copy_news find_news(const struct state *state, const char *node,
 bool files_copy_has_news(const struct state *state, const char *node, const Brood__FilesCopy *copy)
 {
     struct files_owner owner;
+    if (owes_report(state, node)) return file_adoption_has_news(state, node, copy);
     return find_news(state, node, copy, &owner) != NEWS_NONE;
+}
+
+bool files_review_sweep(const struct state *state, const char *node, const Brood__Sweep *sweep,
+                        Brood__ReviewFiles **review, struct fault *fault)
+{
+    const struct node_record *record = state_node(state, node);
+    *review = NULL;
+    if (record == NULL || (sweep->n_copies == 0 && !sweep->complete)) return true;
+    if (owes_report(state, node) && !state_has_reviewed_store(state))
+        return fault_set(fault, FAULT_UNAVAILABLE, "", REASON_STORE_UNREVIEWED);
+    message_autofree Brood__ReviewFiles *news = message_new(&brood__review_files__descriptor);
+    news->node = g_strdup(node);
+    MESSAGE_SET(news, session, sweep->has_session ? sweep->session : record->session);
+    if (sweep->complete && owes_report(state, node)) MESSAGE_SET(news, complete, true);
+    EACH_REPEATED (const Brood__FilesCopy, copy, sweep, copies)
+        if (files_copy_has_news(state, node, copy))
+            MESSAGE_APPEND(news, copies, message_copy(&copy->base));
+    if (news->n_copies > 0 || news->complete) *review = g_steal_pointer(&news);
+    return true;
 }
 
 static void record_set_aside(struct state *state, const char *node, const char *name)
@@ -403,9 +459,14 @@ void apply_review_files(struct state *state, const Brood__ReviewFiles *command,
 {
     const struct node_record *node =
         command->node != NULL ? state_node(state, command->node) : NULL;
-    if (node == NULL || node->session != command->session) {
+    if (command->node != NULL && (node == NULL || node->session != command->session)) {
         fault_set(&result->fault, FAULT_CONFLICT, "/session",
                   "this session of the node has ended: register again");
+        return;
+    }
+    if (node == NULL || owes_report(state, node->name)) {
+        file_adoption_review(state, command);
+        result->changed = true;
         return;
     }
     EACH_REPEATED (const Brood__FilesCopy, copy, command, copies)

@@ -21,5 +21,9 @@ Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
                                    const Brood__FilesCopy *copy);
 /* Whether ReviewFiles with that copy would change the state. */
 bool files_copy_has_news(const struct state *state, const char *node, const Brood__FilesCopy *copy);
+/* Sets `*review` to the command that a sweep of `node` requires, for message_free; or to NULL.
+ * Returns false with a fault if the agent must repeat the sweep later. */
+bool files_review_sweep(const struct state *state, const char *node, const Brood__Sweep *sweep,
+                        Brood__ReviewFiles **review, struct fault *fault);
 
 #endif

@@ -1,6 +1,7 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "lib/model/limits.h"
 #include "lib/model/saved_files.h"
+#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -29,9 +30,9 @@ static const struct key_record *due_expiry(const struct state *state, const stru
     if (unused_since_ms + table->expire_ms > steady_ms) return NULL;
     if (state_service(state, table->head->workload)->stopped) return NULL;
     /* The release that has set expire_ms may still be rolled back. After a recovery, the worker may
-     * be running on a node that has not reported yet. */
+     * have been used on a node that has not reported yet. */
     bool must_wait =
-        state_change(state, table->head->workload) != NULL || !state_knows_all_nodes(state);
+        state_change(state, table->head->workload) != NULL || !state_has_adopted_files(state);
     return must_wait ? NULL : key;
 }
 
@@ -47,6 +48,7 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
         if (table->head->sweep_after != NULL || due_alarm(state, table, date_ms) != NULL ||
             due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL ||
+            found_keys_are_due(state, table->head->workload) ||
             worker_queue_is_due(state, table->head->workload, steady_ms))
             g_ptr_array_add(services, table->head->workload);
     }
@@ -100,6 +102,11 @@ static bool drop_receipts(struct state *state, struct key_table *table)
     return true;
 }
 
+static bool offer_found_key(struct state *state, struct key_table *table)
+{
+    return found_keys_offer(state, table->head->workload);
+}
+
 static bool free_discarded_state(struct state *state, struct key_table *table)
 {
     (void)state;
@@ -119,8 +126,8 @@ void apply_advance_keys(struct state *state, const Brood__AdvanceKeys *command,
                         struct apply_result *result)
 {
     typedef bool (*key_timer)(struct state *state, struct key_table *table);
-    static const key_timer timers[] = {wake_for_alarm, advance_queue, expire_key, drop_receipts,
-                                       free_discarded_state};
+    static const key_timer timers[] = {wake_for_alarm, advance_queue,        expire_key,
+                                       drop_receipts,  free_discarded_state, offer_found_key};
     struct key_table *table = state_key_table(state, command->service);
     if (table == NULL) return; /* it has been removed since */
     for (size_t i = 0; i < G_N_ELEMENTS(timers); i++) {

@@ -4,6 +4,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "raft_fsm/child/assignment.h"
+#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
@@ -143,6 +144,8 @@ static Brood__AgentRegistered *registration_response(const struct state *state,
             response->conflict[response->n_conflict++] = live;
         else response->kill[response->n_kill++] = live;
     }
+    if (state_node(state, command->name)->files_report != FILES_REPORT(DONE))
+        MESSAGE_SET(response, wants_files, true);
     response->servers = state_server_addresses(state);
     response->n_servers = g_strv_length(response->servers);
     return response;
@@ -267,6 +270,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
         rollouts_record_node_loss(state, command->name);
     struct node_record *next = is_new ? node_new(command->name) : node_copy(old);
     if (is_new) next->create_index = state->index;
+    file_adoption_register(state, next, command->registration, is_new);
     bool downgraded = command->registration->spec_level < next->registration->spec_level;
     bool joins = old == NULL || rebooted || node_is_gone(old);
     if (next->state == BROOD__NODE_STATE__NODE_LOST)
@@ -424,6 +428,7 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
     g_autofree char *reason = describe_confirmation(confirmed);
     g_autofree char *name = g_strdup(next->name);
     next->session = state->index; /* ends the old session */
+    if (next->files_report == FILES_REPORT(AWAITED)) next->files_report = FILES_REPORT(LATE);
     node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, reason);
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "confirmed_dead", name,
                     BROOD__NODE_STATE__NODE_LOST, -1, reason);

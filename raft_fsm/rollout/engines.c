@@ -1,5 +1,6 @@
 #include "raft_fsm/rollout/engines.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/misplaced.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/sibling_restart.h"
@@ -100,6 +101,7 @@ static void pause_marked_rollouts(struct state *state)
 
 void engines_run(struct state *state)
 {
+    file_adoption_advance(state);
     if (run_to_fixed_point(state)) return;
     report_defect("the effects of command %" G_GUINT64_FORMAT " did not settle", state->index);
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "internal_error", "cluster", -1, -1,

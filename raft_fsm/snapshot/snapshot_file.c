@@ -28,7 +28,6 @@ static gnutls_hash_hd_t checksum_new(void)
 
 struct snapshot_file {
     struct snapshot *snapshot;
-    const Brood__SnapshotDescription *description;
     struct snapshot_place place;
     gnutls_hash_hd_t checksum;
     bool begun, over;
@@ -38,15 +37,10 @@ struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
                                         const struct snapshot_origin *origin)
 {
     struct snapshot_file *file = g_new0(struct snapshot_file, 1);
-    file->description = snapshot_describe(snapshot, origin);
+    snapshot_describe(snapshot, origin);
     file->snapshot = snapshot;
     file->checksum = checksum_new();
     return file;
-}
-
-const Brood__SnapshotDescription *snapshot_file_description(const struct snapshot_file *file)
-{
-    return file->description;
 }
 
 bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t enough)
@@ -169,4 +163,28 @@ bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_
     *contents = (struct snapshot_file_contents){
         .description = description, .records = bytes + first, .size = end - first};
     return true;
+}
+
+void snapshot_file_each_files(const struct snapshot_file_contents *contents,
+                              void (*visit)(const char *name, const struct saved_files *files,
+                                            void *data),
+                              void *data)
+{
+    size_t length = 0;
+    for (size_t at = 0; at < contents->size; at += LENGTH_BYTES + length) {
+        length = (size_t)little_endian_get(contents->records + at, LENGTH_BYTES);
+        message_autofree Brood__SnapshotRecord *record =
+            message_unpack(&brood__snapshot_record__descriptor, NULL, length,
+                           contents->records + at + LENGTH_BYTES);
+        const char *name = NULL;
+        g_autoptr(saved_files_scope) files = NULL;
+        if (record != NULL && record->kind_case == BROOD__SNAPSHOT_RECORD__KIND_CHILD) {
+            name = record->child->name;
+            files = saved_files_from_bytes(record->child->versions);
+        } else if (record != NULL && record->kind_case == BROOD__SNAPSHOT_RECORD__KIND_KEY) {
+            name = record->key->name;
+            files = saved_files_from_bytes(record->key->versions);
+        }
+        if (name != NULL && saved_files_has_versions(files)) visit(name, files, data);
+    }
 }

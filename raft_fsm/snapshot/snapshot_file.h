@@ -6,6 +6,7 @@
 #ifndef BROOD_RAFT_FSM_SNAPSHOT_SNAPSHOT_FILE_H
 #define BROOD_RAFT_FSM_SNAPSHOT_SNAPSHOT_FILE_H
 
+#include "lib/model/saved_files.h"
 #include "raft_fsm/snapshot/snapshot.h"
 
 /* ---- writing. One thread at a time. */
@@ -13,8 +14,6 @@ struct snapshot_file;
 /* Takes ownership of the snapshot. */
 struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
                                         const struct snapshot_origin *origin);
-/* Borrowed from the file. */
-const Brood__SnapshotDescription *snapshot_file_description(const struct snapshot_file *file);
 /* Appends the next part, of about `enough` bytes. Returns false after the last part. */
 bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t enough);
 /* Accepts NULL. */
@@ -30,5 +29,11 @@ struct snapshot_file_contents {
  * truncated, or does not match its checksum. */
 bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_contents *contents,
                         GError **error);
+/* Calls `visit` for each child or key that has versions, with borrowed arguments. That includes
+ * those whose removal can be undone. */
+void snapshot_file_each_files(const struct snapshot_file_contents *contents,
+                              void (*visit)(const char *name, const struct saved_files *files,
+                                            void *data),
+                              void *data);
 
 #endif

@@ -136,6 +136,9 @@ bool files_copy_is_valid(const struct state *state, const struct files_owner *ow
     /* An agent with another id gets a new record, and its disk may hold an old copy. */
     if (record->create_index <= copy_epoch) return true;
     /* A recovered state may have learned of the node only after the copy was made. */
+    if (state_files_may_be_lost(state, copy_epoch) &&
+        (!state_has_adopted_files(state) || record->create_index <= state->era.files_known_index))
+        return true;
     if (owner->child != NULL && g_strcmp0(owner->child->node, node) == 0) return true;
     return owner->unsaved_on != NULL && data_is_on(owner->data, record);
 }

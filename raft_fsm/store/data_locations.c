@@ -67,7 +67,7 @@ bool data_is_in_use(const struct state *state, const char *name, const char *nod
 {
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     /* After a recovery, the state may not know the child, or where it ran last. */
-    if (!state_knows_all_nodes(state) || state_stray(state, name) != NULL) return true;
+    if (!state_has_adopted_files(state) || state_stray(state, name) != NULL) return true;
     uint64_t key_index;
     g_autofree char *worker = key_files_parse(name, &key_index);
     if (worker != NULL)

@@ -4,6 +4,7 @@
 #include "lib/model/advice.h"
 #include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
+#include "lib/model/saved_files.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/worker_places.h"
@@ -62,6 +63,21 @@ bool state_index_is_lost(const struct state *state, uint64_t index)
     return index > state->era.copied_index && index < state->era.index;
 }
 
+bool state_files_may_be_lost(const struct state *state, uint64_t index)
+{
+    return index >= state->era.files_index && index < state->era.index;
+}
+
+bool state_has_reviewed_store(const struct state *state)
+{
+    return state->era.number == 1 || state->era.store_reviewed;
+}
+
+bool state_has_adopted_files(const struct state *state)
+{
+    return state->era.number == 1 || state->era.files_known_index != 0;
+}
+
 bool state_node_is_awaited(const struct state *state, const struct node_record *node)
 {
     return node->session <= state->era.index;
@@ -88,6 +104,25 @@ static bool may_have_run(const struct child_record *child)
     return child->rare->recovery != NULL && child->rare->recovery->unconfirmed &&
            spec_is_job(child->spec) && !child->spec->scheduled && !child->is_worker &&
            !child_is_found(child) && child->node == NULL && child_wants_to_run(child);
+}
+
+/* A child that has been running in this era has its newest files on its own node. */
+static bool has_its_files(const struct state *state, const struct child_record *child, char *reason,
+                          size_t reason_size)
+{
+    bool is_saved = child->spec->saved || saved_files_has_versions(child->files);
+    if (state_has_adopted_files(state)) return true;
+    if (!is_saved && !(child->is_worker && child->spec->bound && child->rare->data == NULL))
+        return true;
+    const char *copy_on = child->rare->copy_on;
+    const struct node_record *own = copy_on != NULL ? state_node(state, copy_on) : NULL;
+    if (child_is_found(child) && state->era.store_reviewed && own != NULL &&
+        own->files_report != FILES_REPORT(AWAITED))
+        return true;
+    g_snprintf(reason, reason_size,
+               "it may have newer files than the recovered cluster knows; waiting for the store "
+               "and all nodes to report theirs");
+    return false;
 }
 
 bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
@@ -121,7 +156,8 @@ bool state_may_place(const struct state *state, const struct child_record *child
         g_snprintf(reason, reason_size, "it may have run before the recovery; %s", advice);
         return false;
     }
-    if (child_is_found(child) || state_knows_all_nodes(state)) return true;
+    if (child_is_found(child) || state_knows_all_nodes(state))
+        return has_its_files(state, child, reason, reason_size);
     const struct node_record *holder = first_awaited_node(state);
     if (holder != NULL) {
         g_autofree char *advice = advice_text(ADVICE_CONFIRM_DEAD, holder->name, NULL);

@@ -23,7 +23,7 @@ struct era {
     bool taken_over;       /* a node of the copy has returned, so this is not a rehearsal */
     bool tokens_confirmed; /* an admin has reviewed the tokens of the copy */
     bool nodes_confirmed;  /* an admin has confirmed that the state lacks no node */
-    /* The adoption of files. */
+    /* The adoption of files: see raft_fsm/child/file_adoption.h. */
     uint64_t files_index;       /* files that were written from this index on may be unknown */
     uint64_t files_era_id;      /* the era of that index */
     bool store_reviewed;        /* the leader has compared the store with the state */
@@ -48,6 +48,15 @@ Brood__Command *era_command_new(const struct state *state, uint64_t at_ms,
 
 /* Whether the index was issued after the copy was made, so that its content is lost. */
 bool state_index_is_lost(const struct state *state, uint64_t index);
+/* Whether files from that index may be missing from the state. An upload has the last index before
+ * it, so this includes the copy's own. */
+bool state_files_may_be_lost(const struct state *state, uint64_t index);
+/* Whether the versions agree with the store. No save or replacement is accepted before that. */
+bool state_has_reviewed_store(const struct state *state);
+/* Whether all nodes have reported their files too, or the cluster was never recovered. */
+bool state_has_adopted_files(const struct state *state);
+#define REASON_STORE_UNREVIEWED                                                                    \
+    "the recovered cluster has not finished examining its store of saved files"
 /* Has the node not registered since the era began? */
 bool state_node_is_awaited(const struct state *state, const struct node_record *node);
 /* Whether processes may be alive on a node that is gone: held children, or held strays. */

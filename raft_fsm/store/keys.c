@@ -465,6 +465,7 @@ const char *keys_check_invariants(const struct state *state)
             return "a worker does not belong to an on-demand service";
     }
     EACH_TREE_KEY (const Brood__KeyTable, head, state->keys->removed) {
+        if (head->removed_by == KEPT_BY_RECOVERY) continue;
         if (head->removed_by == KEPT_BY_SERVICE) {
             if (state_service(state, head->workload) != NULL) continue;
             return "the files of replicas are kept for a service that does not exist";

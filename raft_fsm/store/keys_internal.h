@@ -59,9 +59,18 @@ void sleepers_confirm(struct state *state, const char *service);
 
 /* In place of a rollout: the files of a removed replica are kept for as long as its service. */
 #define KEPT_BY_SERVICE UINT64_MAX
+/* Likewise, for the found files of raft_fsm/child/file_adoption.h. The table's confirmed_index and
+ * sweep_after say how far its keys have been offered to their service. */
+#define KEPT_BY_RECOVERY (UINT64_MAX - 1)
 
 /* The table that is kept for that removal, or NULL. */
 struct key_table *removed_states(const struct state *state, const char *workload, uint64_t rollout);
+/* Takes ownership of the record, and releases the files of one that it replaces. */
+void removed_states_put(struct state *state, const char *workload, uint64_t rollout,
+                        struct key_record *record);
+/* Takes out a record whose files have got another owner. The table is freed if it is then empty. */
+void removed_states_remove(struct state *state, struct key_table *table,
+                           const struct key_record *record);
 /* Call before a child is removed. A worker's key stays with its service, as a sleeper. */
 void removed_states_keep_child(struct state *state, const struct child_record *child,
                                uint64_t rollout);

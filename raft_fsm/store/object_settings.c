@@ -206,7 +206,7 @@ bool state_check_new_object(const struct state *state, uint64_t object_id, struc
 
 bool state_knows_all_versions(const struct state *state)
 {
-    return !state->era.settling && state_knows_all_nodes(state);
+    return !state->era.settling && state_has_adopted_files(state);
 }
 
 bool state_owns_bucket(const struct state *state)

@@ -20,9 +20,8 @@ static const char *workload_of(const struct child_record *child)
     return child->spec->service != NULL ? child->spec->service : child->name;
 }
 
-/* Takes ownership of the record. */
-static void put_record(struct state *state, const char *workload, uint64_t rollout,
-                       struct key_record *record)
+void removed_states_put(struct state *state, const char *workload, uint64_t rollout,
+                        struct key_record *record)
 {
     struct key_table *table = removed_states(state, workload, rollout);
     if (table == NULL) {
@@ -37,8 +36,8 @@ static void put_record(struct state *state, const char *workload, uint64_t rollo
     key_table_put(table, record);
 }
 
-static void remove_record(struct state *state, struct key_table *table,
-                          const struct key_record *record)
+void removed_states_remove(struct state *state, struct key_table *table,
+                           const struct key_record *record)
 {
     key_table_remove(table, record);
     if (name_set_count(table->keys) == 0) g_tree_remove(state->keys->removed, table->head);
@@ -94,7 +93,7 @@ static void move_files(struct state *state, struct key_table *from, const struct
     const char *workload = from->head->workload;
     const struct key_record *there =
         key_table_get(removed_states(state, workload, rollout), record->name);
-    put_record(state, workload, rollout, combine(record, there));
+    removed_states_put(state, workload, rollout, combine(record, there));
     struct key_record *rest = key_record_new(record->name);
     rest->create_index = record->create_index;
     rest->stored = stored_state_ref(record->stored);
@@ -117,7 +116,7 @@ void removed_files_keep_replica(struct state *state, const struct child_record *
     if (child->spec->service == NULL || state_service(state, child->spec->service) == NULL) return;
     struct key_record *record = key_record_new(child->name);
     copy_files_of_child(record, child);
-    put_record(state, child->spec->service, KEPT_BY_SERVICE, record);
+    removed_states_put(state, child->spec->service, KEPT_BY_SERVICE, record);
 }
 
 void removed_files_inherit(struct state *state, struct child_record *next)
@@ -139,7 +138,7 @@ void removed_files_inherit(struct state *state, struct child_record *next)
         message_free(rare->data);
         rare->data = message_copy(&record->data->base);
     }
-    remove_record(state, table, record);
+    removed_states_remove(state, table, record);
     if (next->spec->saved) data_follow_spec(state, next);
 }
 
@@ -163,7 +162,7 @@ void removed_states_keep_child(struct state *state, const struct child_record *c
     if (keeps_state) record->create_index = child->create_index;
     record->stored = stored_state_ref(child->stored);
     if (keeps_files) copy_files_of_child(record, child);
-    put_record(state, workload_of(child), rollout, record);
+    removed_states_put(state, workload_of(child), rollout, record);
 }
 
 static bool keeps_child(const struct key_table *table, const struct child_record *child)
@@ -210,6 +209,7 @@ void removed_states_keep_keys(struct state *state, const char *service, uint64_t
     removed_states_drop(state, service, KEPT_BY_SERVICE);
     table = state_key_table(state, service);
     if (table == NULL) return;
+    removed_states_drop(state, service, KEPT_BY_RECOVERY); /* the keys that it did not accept */
     g_tree_remove(state->keys->crowded, service);
     g_tree_steal(state->keys->tables, service);
     table->head->removed_by = rollout;
@@ -227,7 +227,7 @@ struct stored_state *removed_states_take(struct state *state, const char *worklo
     if (record == NULL || table->head->on_demand) return NULL;
     struct stored_state *stored = stored_state_ref(record->stored);
     if (record->files != NULL) move_files(state, table, record, KEPT_BY_SERVICE);
-    remove_record(state, table, key_table_get(table, child));
+    removed_states_remove(state, table, key_table_get(table, child));
     return stored;
 }
 

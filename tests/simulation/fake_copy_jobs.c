@@ -181,6 +181,12 @@ void copy_node_clean(void *node)
     g_error("a simulated node has no scratch directory");
 }
 
+void key_listing_run(void *listing)
+{
+    (void)listing;
+    g_error("a simulated node has no directories of local keys");
+}
+
 void copy_memory_clear(struct copy_memory *memory)
 {
     *memory = (struct copy_memory){.index = NULL};
@@ -229,6 +235,10 @@ void __real_job_pool_submit(struct job_pool *pool, void (*run)(void *data),
 void __wrap_job_pool_submit(struct job_pool *pool, void (*run)(void *data),
                             void (*done)(void *data, bool abandoned), void *data)
 {
+    if (run == key_listing_run) {
+        done(data, false);
+        return;
+    }
     if (run != copy_job_prepare && run != copy_job_settle && run != copy_job_dispose &&
         run != copy_job_erase && run != copy_job_check && run != copy_job_capture &&
         run != copy_job_upload && run != copy_job_flush) {

@@ -3,18 +3,18 @@
 #include "lib/base/message.h"
 #include "raft_fsm/commands/files.h"
 #include "raft_fsm/store/child_files.h"
+#include "raft_fsm/store/era.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/workload.h"
 #include <inttypes.h>
-
-#define COUNTER_BITS 20 /* of an object's id */
 
 enum object_state { OBJECT_UPLOADED, OBJECT_COMMITTED, OBJECT_COLLECTED };
 
 struct object {
     uint64_t contents;
     enum object_state state;
+    Brood__FilesCopy *header; /* once it is committed */
 };
 
 /* What the next process of one name must find. */
@@ -25,6 +25,7 @@ struct promise {
     /* The last write of the newest epoch that has written: */
     uint64_t written, written_epoch;
     unsigned written_on;
+    const Brood__FilesCopy *committed; /* the header of its last version, or NULL */
 };
 
 static struct {
@@ -32,7 +33,8 @@ static struct {
     GArray *objects;      /* struct object, by the counter in their id */
     GHashTable *promises; /* name → struct promise */
     uint64_t index;       /* of the last command */
-    bool has_lost_power, is_recovered;
+    bool has_lost_power;
+    unsigned recoveries;
     moment replacements_until;
 } files;
 
@@ -47,6 +49,8 @@ void file_checks_open(void)
 void file_checks_close(void)
 {
     g_array_unref(files.parents);
+    EACH_ELEMENT (struct object, object, files.objects)
+        message_free(object->header);
     g_array_unref(files.objects);
     g_hash_table_unref(files.promises);
 }
@@ -55,14 +59,14 @@ void file_checks_close(void)
 
 static struct object *object_of(uint64_t id)
 {
-    return &g_array_index(files.objects, struct object, id % (1u << COUNTER_BITS));
+    return &g_array_index(files.objects, struct object, id % (1u << OBJECT_INDEX_SHIFT));
 }
 
 uint64_t objects_put(uint64_t contents)
 {
-    struct object object = {contents, OBJECT_UPLOADED};
+    struct object object = {contents, OBJECT_UPLOADED, NULL};
     g_array_append_val(files.objects, object);
-    return files.index << COUNTER_BITS | (files.objects->len - 1);
+    return files.index << OBJECT_INDEX_SHIFT | (files.objects->len - 1);
 }
 
 uint64_t objects_contents(const Brood__FilesVersion *version)
@@ -110,6 +114,47 @@ static void collect_objects(const struct state *state)
     if (changes->len > 0 || state_index(state) % 16 == 0) check_objects(state);
 }
 
+static bool store_survives(void)
+{
+    return world_seed() % 2 == 0;
+}
+
+/* The backup has the objects of the newest version. */
+static void review_list(Brood__ReviewFiles *review, const struct named_files *list)
+{
+    Brood__FilesVersion newest = saved_files_newest(list->files);
+    Brood__MissingObjects *missing = message_new(&brood__missing_objects__descriptor);
+    uint64_t ids[2 * SAVED_FILES_MAX];
+    size_t count = saved_files_objects(list->files, ids);
+    missing->name = g_strdup(list->name);
+    missing->files_id = saved_files_id(list->files);
+    missing->ids = g_new(uint64_t, count);
+    EACH_IN (const uint64_t, id, ids, count) {
+        struct object *object = object_of(*id);
+        if (*id == newest.base_id || *id == newest.difference_id) object->state = OBJECT_COMMITTED;
+        else if (object->state == OBJECT_COLLECTED || !store_survives())
+            missing->ids[missing->n_ids++] = *id;
+    }
+    MESSAGE_APPEND(review, missing, missing);
+}
+
+Brood__Command *objects_review(const struct state *state)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    Brood__ReviewFiles *review = message_new(&brood__review_files__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_REVIEW_FILES;
+    command->review_files = review;
+    MESSAGE_SET(review, complete, true);
+    g_autofree char *after = NULL;
+    g_autoptr(GPtrArray) lists = state_files_page(state, &after, SIZE_MAX);
+    EACH_POINTER (const struct named_files, list, lists)
+        review_list(review, list);
+    EACH_ELEMENT (const struct object, object, files.objects)
+        if (store_survives() && object->header != NULL && objects_have(object->header->version))
+            MESSAGE_APPEND(review, copies, message_copy(&object->header->base));
+    return command;
+}
+
 /* ---- contents */
 
 static struct promise *promise_of(const char *name)
@@ -143,15 +188,33 @@ uint64_t file_checks_write(const struct task *task, uint64_t contents)
     return written;
 }
 
+/* After a second recovery, the copy may be from before the first. */
+static void check_recovered_start(const struct child_record *child, const struct task *task,
+                                  uint64_t contents)
+{
+    const Brood__FilesCopy *last = promise_of(task->name)->committed;
+    if (files.recoveries > 1 || !store_survives() || last == NULL ||
+        last->files_id != child_files_id(child) || !objects_have(last->version))
+        return;
+    if (!descends_from(contents, objects_contents(last->version)))
+        world_fail("after the recovery, %s starts on n%u with the contents %" PRIu64
+                   ", although the store has %" PRIu64,
+                   task->name, task->node, contents, objects_contents(last->version));
+}
+
 void file_checks_started(const struct state *state, const struct task *task, uint64_t contents)
 {
     const struct child_record *child = state_child(state, task->name);
-    if (files.is_recovered || child == NULL || child->node == NULL || child->want_down ||
-        child->epoch != task->epoch || child->assigned->saves_revision == 0)
+    if (child == NULL || child->node == NULL || child->want_down || child->epoch != task->epoch ||
+        child->assigned->saves_revision == 0)
         return;
     Brood__FilesVersion newest = saved_files_newest(child->files);
     /* Unsaved files are all that there is, even after a loss of power. */
     bool may_be_torn = files.has_lost_power && child_has_unsaved_files(child);
+    if (files.recoveries > 0) {
+        if (!may_be_torn) check_recovered_start(child, task, contents);
+        return;
+    }
     if (!may_be_torn && !descends_from(contents, objects_contents(&newest)))
         world_fail("%s starts on n%u with the contents %" PRIu64 ", which lack those of its newest "
                    "version, %" PRIu64,
@@ -175,7 +238,7 @@ void file_checks_power_off(unsigned node)
 
 void file_checks_forget_history(void)
 {
-    files.is_recovered = true;
+    files.recoveries++;
 }
 
 /* ---- commands */
@@ -202,11 +265,41 @@ static void abandon(const char *name)
     promise_of(name)->written_epoch = files.index;
 }
 
+/* Gives the last object of the child's new version its header. */
+static void follow_commit(const struct state *state, const char *name, uint64_t files_id,
+                          uint64_t copy_epoch)
+{
+    struct files_owner owner;
+    promise_of(name)->committed = NULL;
+    if (!state_find_files(state, name, files_id, &owner)) return;
+    Brood__FilesVersion newest = saved_files_newest(owner.files);
+    struct object *object = object_of(newest.difference_id ?: newest.base_id);
+    if (object->header != NULL) return;
+    Brood__FilesCopy *header = object->header = message_new(&brood__files_copy__descriptor);
+    header->name = g_strdup(name);
+    header->files_id = files_id;
+    header->copy_epoch = copy_epoch;
+    header->version = message_copy(&newest.base);
+    promise_of(name)->committed = header;
+}
+
+static void follow_versions(const struct state *state, const Brood__Command *command)
+{
+    if (command->kind_case == BROOD__COMMAND__KIND_COMMIT_SAVE)
+        follow_commit(state, command->commit_save->name, command->commit_save->files_id,
+                      command->commit_save->copy_epoch);
+    else
+        follow_commit(state, command->replace_files->name, command->replace_files->files_id,
+                      state_index(state));
+}
+
 void file_checks_applied(const struct state *state, const Brood__Command *command,
                          const struct apply_result *result)
 {
     files.index = state_index(state);
-    if (files.is_recovered) return;
+    if (result->save != NULL && result->save->result == SAVE_RESULT(COMMITTED))
+        follow_versions(state, command);
+    if (files.recoveries > 0) return;
     collect_objects(state);
     switch (command->kind_case) {
     case BROOD__COMMAND__KIND_REPORT: follow_report(state, command->report); break;

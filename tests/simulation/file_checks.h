@@ -18,7 +18,7 @@ uint64_t file_checks_write(const struct task *task, uint64_t contents);
 void file_checks_started(const struct state *state, const struct task *task, uint64_t contents);
 /* The node has lost writes that were not flushed. */
 void file_checks_power_off(unsigned node);
-/* A recovery has lost versions, so none of the checks applies any more. */
+/* The state was recovered. From now on, only the versions that the store still has are promised. */
 void file_checks_forget_history(void);
 /* Call it once for each command. It also collects the objects that the command has released. */
 void file_checks_applied(const struct state *state, const Brood__Command *command,
@@ -30,6 +30,10 @@ uint64_t objects_put(uint64_t contents);
 uint64_t objects_contents(const Brood__FilesVersion *version);
 /* Whether neither of its objects has been collected. */
 bool objects_have(const Brood__FilesVersion *version);
+
+/* The command that the leader's review of the store yields after a recovery, for message_free. In
+ * half of the worlds, only the backup has survived. */
+Brood__Command *objects_review(const struct state *state);
 
 /* Makes an operator replace the files of random children until then. */
 void file_checks_begin_replacements(moment until);

@@ -3,6 +3,7 @@
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/store/era.h"
 #include "tests/simulation/checks.h"
+#include "tests/simulation/file_checks.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/workload.h"
@@ -76,6 +77,19 @@ static void confirm_nodes(void *data)
         workload_submit(command, NULL, NULL);
     }
     world_in(SECOND, NULL, confirm_nodes, NULL, data);
+}
+
+/* Stands in for the leader's upkeep of the object store. */
+static void review_store(void *data)
+{
+    const struct state *state = servers_leader() != NULL ? server_state(servers_leader()) : NULL;
+    bool is_recovered = state != NULL && state_era(state).id == server_get(1)->disk.mark.era_id;
+    if (is_recovered && state_has_reviewed_store(state)) return;
+    if (is_recovered) {
+        message_autofree Brood__Command *review = objects_review(state);
+        proposals_submit_detached(servers_leader()->plane->proposals, review);
+    }
+    world_in(SECOND, NULL, review_store, NULL, data);
 }
 
 void recovery_assist(const struct state *state)
@@ -158,6 +172,7 @@ static void recover(void *data)
         server_boot(i);
     }
     confirm_nodes(NULL);
+    world_in(SECOND, NULL, review_store, NULL, NULL);
     world_in(OLD_SERVERS_DURATION, NULL, replace_old_servers, recovery_free, recovery);
 }
 

@@ -249,21 +249,16 @@ static void handle_sweep(struct server *server, struct request *request, char *n
     Brood__Sweep *sweep = pending->sweep = (Brood__Sweep *)json_decode_text(
         &brood__sweep__descriptor, request->body, request->body_size, &fault);
     g_assert(sweep != NULL);
-    g_autoptr(GPtrArray) news = g_ptr_array_new();
-    EACH_REPEATED (Brood__FilesCopy, copy, sweep, copies)
-        if (files_copy_has_news(shared_state_peek(server->plane->state), name, copy))
-            g_ptr_array_add(news, copy);
-    if (news->len == 0) {
+    message_autofree Brood__ReviewFiles *review = NULL;
+    files_review_sweep(shared_state_peek(server->plane->state), name, sweep, &review,
+                       &pending->operation.result.fault);
+    if (review == NULL) {
         on_done(&pending->operation);
         return;
     }
     Brood__Command command = BROOD__COMMAND__INIT;
-    Brood__ReviewFiles review = BROOD__REVIEW_FILES__INIT;
-    review.node = name;
-    MESSAGE_SET(&review, session, sweep->session);
-    MESSAGE_BORROW_ARRAY(&review, copies, news);
     command.kind_case = BROOD__COMMAND__KIND_REVIEW_FILES;
-    command.review_files = &review;
+    command.review_files = review;
     proposals_submit(server->plane->proposals, &pending->operation, &command);
 }
 
@@ -434,7 +429,14 @@ static void pass_on(struct server *server, struct request *request)
 static void handle_command(struct server *server, struct request *request)
 {
     Brood__Command *command = brood__command__unpack(NULL, request->command_size, request->command);
-    proposals_submit(server->plane->proposals, &pending_new(server, request)->operation, command);
+    struct operation *operation = &pending_new(server, request)->operation;
+    if (command->kind_case == BROOD__COMMAND__KIND_COMMIT_SAVE &&
+        !state_has_reviewed_store(shared_state_peek(server->plane->state))) {
+        fault_set(&operation->result.fault, FAULT_UNAVAILABLE, "", REASON_STORE_UNREVIEWED);
+        on_done(operation);
+    } else {
+        proposals_submit(server->plane->proposals, operation, command);
+    }
     brood__command__free_unpacked(command, NULL);
 }
 

@@ -14,6 +14,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/files.h"
 #include "raft_fsm/store/child_files.h"
+#include "raft_fsm/store/era.h"
 
 /* ------------------------------------------------------------------ saving */
 
@@ -110,6 +111,7 @@ static Brood__FilesCopy *describe_copy(const struct state *state, const Brood__C
             child->node != NULL ? child_assigned_revision(child) : child_revision(child);
         MESSAGE_BORROW(&copy, parameters, child->rare);
         if (child->rare->key_number != 0) MESSAGE_SET(&copy, key_number, child->rare->key_number);
+        if (child->is_worker) MESSAGE_SET(&copy, key_index, child->create_index);
         if (epoch == 0) epoch = child->epoch;
     }
     if (epoch != 0) MESSAGE_SET(&copy, epoch, epoch);
@@ -157,7 +159,9 @@ bool agents_receive_save(struct request *request, struct fault *fault)
     const struct state *state = request_read_lock(request);
     message_autofree Brood__SaveResponse *verdict = files_check_save(state, &commit);
     message_autofree Brood__FilesCopy *copy = describe_copy(state, &commit);
+    bool is_reviewed = state_has_reviewed_store(state);
     request_read_unlock(request);
+    if (!is_reviewed) return fault_set(fault, FAULT_UNAVAILABLE, "", REASON_STORE_UNREVIEWED);
     if (verdict == NULL && !request->dry_run) return begin_save(request, &commit, copy, fault);
     /* A deposed leader would call a copy fenced only because it has never heard of it. */
     if (commit.copy_epoch > request->response.shown_index)

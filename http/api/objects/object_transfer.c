@@ -10,7 +10,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define BACKUP_HOLD_MS 60000
+#define HOLD_MAX_MS 3600000
 #define COMPLETE_WAIT_MS 1500 /* several rounds of the store's upkeep */
 #define COMPLETE_POLL_MS 20
 
@@ -143,8 +143,19 @@ void objects_get(struct request *request)
         return;
     }
     if (is_local) skip_audit_of_servers(request);
-    else object_store_hold(request->thread->server->objects, BACKUP_HOLD_MS);
     send_object(request, &name, is_local ? FORM_LOCAL : FORM_ENCRYPTED);
+}
+
+void objects_hold(struct request *request)
+{
+    uint64_t holder = 1, duration_ms = 0; /* the holder 0 is the server's own backup */
+    if (!request_check_empty(request)) return;
+    if (!request_number(request, "holder", 1, UINT32_MAX, &holder)) return;
+    if (!request_number(request, "duration_ms", 0, HOLD_MAX_MS, &duration_ms)) return;
+    if (request->dry_run ||
+        object_store_hold(request->thread->server->objects, holder, duration_ms))
+        response_empty(request, MHD_HTTP_NO_CONTENT);
+    else response_problem(request, FAULT_CONFLICT, "", "too many backups are in progress");
 }
 
 /* ------------------------------------------------------------------ receiving from the leader */

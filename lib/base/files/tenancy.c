@@ -82,6 +82,13 @@ char *tenancy_find(const char *path, uint64_t tenant)
     return current == tenant && !is_missing(AT_FDCWD, path) ? g_strdup(path) : NULL;
 }
 
+uint64_t tenancy_current(const char *path)
+{
+    g_autofree char *stamp = stamp_path(path);
+    uint64_t tenant;
+    return read_stamp(AT_FDCWD, stamp, NULL, &tenant) ? tenant : 0;
+}
+
 void tenancy_forget(const char *path)
 {
     g_autofree char *stamp = stamp_path(path);

@@ -18,6 +18,8 @@
 bool tenancy_claim(int at, const char *path, const char *holder, uint64_t tenant);
 /* Returns where the tenant's directory is now, for g_free; or NULL if it has none. */
 char *tenancy_find(const char *path, uint64_t tenant);
+/* Returns the tenant in the stamp of `path`, or 0 if there is none. */
+uint64_t tenancy_current(const char *path);
 /* Removes the stamp if `path` no longer exists. Must not run during a claim of that path. */
 void tenancy_forget(const char *path);
 

@@ -41,6 +41,7 @@ int main(void)
     srunner_add_suite(runner, suite_workloads());
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_files());
+    srunner_add_suite(runner, suite_file_adoption());
     srunner_add_suite(runner, suite_workers());
     srunner_add_suite(runner, suite_services());
     srunner_add_suite(runner, suite_serving());

@@ -245,6 +245,7 @@ def reads(api):
         exercise(api, name, 200, follow=False, previous=False, **{"from": "api-0:1.1,api-1:1.1"})
     for name in ("getMergedLogs", "resolveName", "getStatus", "getUsage"):
         api(name, 404, about="nobody")
+    exercise(api, "holdObjects", 204)
     exercise(api, "getSnapshot", 200, plain_secrets=True)
     api("getSnapshot", 409)
     exercise(api, "exportManifests", 200, name="api", release=1, supervisor=None)

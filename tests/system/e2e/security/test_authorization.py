@@ -35,7 +35,10 @@ ALLOWED = {
         GET problems, GET status, GET applications""",
     "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
     "metrics read operate admin": "GET /metrics, POST certificates/metrics",
-    "backup admin": "GET cluster/snapshot, GET blobs/{sha256}/content, GET objects/{object}",
+    "backup admin": (
+        "GET cluster/snapshot, PUT cluster/snapshot/hold, GET blobs/{sha256}/content, "
+        "GET objects/{object}"
+    ),
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},

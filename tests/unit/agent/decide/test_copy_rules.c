@@ -132,17 +132,17 @@ START_TEST(verdicts_apply_only_to_the_copy_that_they_name)
 {
     Brood__FilesCopy response = copy;
     response.verdict = VERDICT(CURRENT);
-    ck_assert_int_eq(copy_follow_verdict(&record, "this", &response), COPY_KEEP);
+    ck_assert_int_eq(copy_follow_verdict(&record, &response), COPY_KEEP);
     response.version = NULL;
-    ck_assert_int_eq(copy_follow_verdict(&record, "this", &response), COPY_SAVE_AGAIN);
+    ck_assert_int_eq(copy_follow_verdict(&record, &response), COPY_SAVE_AGAIN);
     response.verdict = VERDICT(STALE);
-    ck_assert_int_eq(copy_follow_verdict(&record, "this", &response), COPY_DISPOSE);
+    ck_assert_int_eq(copy_follow_verdict(&record, &response), COPY_DISPOSE);
     copy.set_aside = true;
-    ck_assert_int_eq(copy_follow_verdict(&record, "this", &response), COPY_KEEP);
+    ck_assert_int_eq(copy_follow_verdict(&record, &response), COPY_KEEP);
     response.verdict = VERDICT(ERASE);
-    ck_assert_int_eq(copy_follow_verdict(&record, "this", &response), COPY_ERASE);
+    ck_assert_int_eq(copy_follow_verdict(&record, &response), COPY_ERASE);
     response.copy_epoch++;
-    ck_assert_int_eq(copy_follow_verdict(&record, "this", &response), COPY_KEEP);
+    ck_assert_int_eq(copy_follow_verdict(&record, &response), COPY_KEEP);
 }
 END_TEST
 

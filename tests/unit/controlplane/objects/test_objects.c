@@ -260,6 +260,27 @@ START_TEST(nothing_is_deleted_while_a_recovery_awaits_a_node)
     ck_assert(!state_owns_bucket(state));
 }
 
+START_TEST(a_rehearsal_deletes_from_the_bucket_only_what_it_has_released)
+{
+    DO(select_store(state, BUCKET));
+    DO(update(0, false));
+    struct object_name real = begin_upload();
+    DO(era_command_new(state, 2000000000000, NULL));
+    DO(settle_era_command(state));
+    DO(put_settings("{'confirm_nodes':true}"));
+    DO(node_change("n1", BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD));
+    struct object_name own = begin_upload();
+    ck_assert_int_eq(object_fate_of(state, &own, PLACE_BUCKET, true), FATE_KEEP);
+    Brood__Command *review = message_new(&brood__command__descriptor);
+    review->kind_case = BROOD__COMMAND__KIND_REVIEW_FILES;
+    review->review_files = message_new(&brood__review_files__descriptor);
+    MESSAGE_SET(review->review_files, complete, true);
+    DO(review);
+    ck_assert_int_eq(object_fate_of(state, &own, PLACE_BUCKET, true), FATE_DELETE);
+    ck_assert_int_eq(object_fate_of(state, &own, PLACE_BUCKET, false), FATE_KEEP);
+    ck_assert_int_eq(object_fate_of(state, &real, PLACE_BUCKET, true), FATE_KEEP);
+}
+
 int main(void)
 {
     Suite *suite = suite_create("objects");
@@ -275,6 +296,7 @@ int main(void)
     tcase_add_test(tests, an_object_is_collected_only_once_its_commit_would_be_refused);
     tcase_add_test(tests, the_disks_are_emptied_only_after_a_move_that_has_missed_no_upload);
     tcase_add_test(tests, nothing_is_deleted_while_a_recovery_awaits_a_node);
+    tcase_add_test(tests, a_rehearsal_deletes_from_the_bucket_only_what_it_has_released);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -1,6 +1,7 @@
 /* test_backups.c — the status of backups while their disk hangs or pruning fails. The control
  * plane is a fake. */
 #include "controlplane/controlplane.h"
+#include "controlplane/objects/object_store.h"
 #include "controlplane/server/backups.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/folder.h"
@@ -57,6 +58,25 @@ static void set_policy(const char *folder, int64_t every_ms)
     state->server_settings->snapshot_dir = g_strdup(folder);
     MESSAGE_SET(state->server_settings, snapshot_every_ms, every_ms);
     MESSAGE_SET(state->server_settings, snapshot_keep, 1);
+}
+
+/* These backups have no object store. */
+struct object *object_store_read(struct object_store *store G_GNUC_UNUSED,
+                                 const struct object_name *name G_GNUC_UNUSED,
+                                 GError **error G_GNUC_UNUSED)
+{
+    g_assert_not_reached();
+}
+
+void object_close(struct object *object G_GNUC_UNUSED)
+{
+    g_assert_not_reached();
+}
+
+bool object_store_hold(struct object_store *store G_GNUC_UNUSED, uint64_t holder G_GNUC_UNUSED,
+                       uint64_t duration_ms G_GNUC_UNUSED)
+{
+    g_assert_not_reached();
 }
 
 START_TEST(a_disk_that_hangs_is_reported_until_a_backup_is_stored)
