@@ -324,10 +324,12 @@ END_TEST
 
 START_TEST(an_ordinary_user_saves_what_it_has_made_unreadable)
 {
-    if (geteuid() == 0) {
+    bool was_root = geteuid() == 0;
+    if (was_root) {
         shell("cp %s unpacker && chown -R %d:%d .", UNPACKER_PATH, NOBODY, NOBODY);
         rig.options.unpacker = "./unpacker";
-        ck_assert(setgroups(0, NULL) == 0 && setgid(NOBODY) == 0 && setuid(NOBODY) == 0);
+        ck_assert(setgroups(0, NULL) == 0 && setgid(NOBODY) == 0 &&
+                  setresuid(NOBODY, NOBODY, 0) == 0);
         prctl(PR_SET_DUMPABLE, 1L);
     }
     shell("cd data && mkdir -p closed/inner objects && echo a >closed/inner/a && echo b >objects/b "
@@ -342,6 +344,7 @@ START_TEST(an_ordinary_user_saves_what_it_has_made_unreadable)
           "chmod u+rx closed && test $(stat -c %%a closed/inner) = 0 && "
           "chmod u+rx closed/inner link) || exit 1; done");
     expect_same_trees("data", "restored");
+    if (was_root) ck_assert_int_eq(seteuid(0), 0); /* TMPDIR may be writable only for root */
 }
 END_TEST
 
