@@ -3,11 +3,8 @@
 #include "lib/model/advice.h"
 #include "lib/model/spec/parameters.h"
 #include "raft_fsm/child/adoption.h"
-#include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
-#include "raft_fsm/child/state_handoff.h"
-#include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
@@ -121,9 +118,9 @@ static struct key_table *found_table(const struct state *state, const char *name
     return removed_states(state, workload, KEPT_BY_RECOVERY);
 }
 
-bool state_has_found_files(const struct state *state, const char *name)
+const struct key_record *state_found_record(const struct state *state, const char *name)
 {
-    return key_table_get(found_table(state, name), name) != NULL;
+    return key_table_get(found_table(state, name), name);
 }
 
 GArray *state_found_files(const struct state *state)
@@ -148,44 +145,6 @@ void found_files_inherit(struct state *state, struct child_record *next)
     give_record(state, next, record);
     removed_states_remove(state, table, record);
     if (next->spec->saved) data_follow_spec(state, next);
-}
-
-/* No manifest lists the keys of a service, so brood must create them. */
-static void admit_key(struct state *state, const struct key_record *record)
-{
-    g_autofree char *name = g_strdup(record->name);
-    g_autofree char *workload = worker_name_service(name);
-    const struct service_record *service = workload != NULL ? state_service(state, workload) : NULL;
-    if (service == NULL || service->count != COUNT_ON_DEMAND) return;
-    struct fault fault;
-    if (worker_exists(state, name)) return;
-    if (!worker_check_record(state, service, worker_name_key(name), &fault)) return;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
-    struct parameters given = record->rare != NULL ? PARAMETERS_OF(record->rare) : PARAMETERS_NONE;
-    if (!parameters_check_new(spec, given, &fault)) return;
-    child_create(state, name, spec_ref(service->spec),
-                 &(struct child_origin){.parameters = given, .stopped = true});
-}
-
-bool found_keys_are_due(const struct state *state, const char *service)
-{
-    const struct key_table *table = removed_states(state, service, KEPT_BY_RECOVERY);
-    if (table == NULL) return false;
-    return table->head->sweep_after != NULL ||
-           table->head->confirmed_index < state_service(state, service)->modify_index;
-}
-
-bool found_keys_offer(struct state *state, const char *service)
-{
-    if (!found_keys_are_due(state, service)) return false;
-    struct key_table *table = removed_states(state, service, KEPT_BY_RECOVERY);
-    Brood__KeyTable *head = table->head;
-    if (head->sweep_after == NULL) head->confirmed_index = state->index;
-    struct name_cursor names = name_set_after(table->keys, head->sweep_after);
-    const struct key_record *record = key_of_name(name_cursor_next(&names));
-    string_set(&head->sweep_after, record != NULL ? record->name : NULL);
-    if (record != NULL) admit_key(state, record);
-    return true;
 }
 
 /* ------------------------------------------------------------------- claims */
@@ -219,7 +178,6 @@ static bool is_plausible(const struct state *state, const struct claim *claim)
 struct holder {
     struct key_record *record;  /* a copy; NULL: nothing */
     struct child_record *child; /* a reference to the child or sleeper, if that has them */
-    uint64_t kept_by;           /* otherwise, the table of the record */
 };
 
 static void holder_clear(struct holder *holder)
@@ -234,11 +192,9 @@ static struct holder find_holder(const struct state *state, const Brood__FilesCo
 {
     struct files_owner owner;
     const struct key_record *kept = NULL;
-    uint64_t kept_by = KEPT_BY_RECOVERY;
     if (state_find_files(state, copy->name, copy->files_id, &owner) && owner.key != NULL &&
         owner.table->head->removed_by != 0) {
         kept = owner.key;
-        kept_by = owner.table->head->removed_by;
     } else {
         g_autoptr(child_scope) child = state_child_or_sleeper(state, copy->name);
         if (child != NULL && !child->removing)
@@ -247,7 +203,7 @@ static struct holder find_holder(const struct state *state, const Brood__FilesCo
     }
     struct key_record *record = kept != NULL ? key_copy(kept) : NULL;
     if (record != NULL && record->files == NULL) record->files = saved_files_new(copy->files_id);
-    return (struct holder){.record = record, .kept_by = kept_by};
+    return (struct holder){.record = record};
 }
 
 /* Whether the claim shows that the holder's copy has been succeeded by another. */
@@ -416,7 +372,6 @@ static void store_holder(struct state *state, struct holder *holder)
         removed_states_put(state, workload, KEPT_BY_RECOVERY, key_copy(holder->record));
         files_record_change(state, name, NULL, holder->record->files);
     }
-    if (holder->kept_by == KEPT_BY_RECOVERY) admit_key(state, holder->record);
 }
 
 /* How many more found files a node may add. */

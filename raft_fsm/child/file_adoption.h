@@ -10,6 +10,7 @@
 #define BROOD_RAFT_FSM_CHILD_FILE_ADOPTION_H
 
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/keys.h"
 
 /* Nodes cannot add found files beyond these numbers. */
 #define FOUND_FILES_MAX 250000
@@ -29,7 +30,8 @@ struct found_files {
 };
 /* Returns them all, as struct found_files, for g_array_unref. */
 GArray *state_found_files(const struct state *state);
-bool state_has_found_files(const struct state *state, const char *name);
+/* The found files of a name, borrowed; or NULL. */
+const struct key_record *state_found_record(const struct state *state, const char *name);
 
 /* ---- For raft_fsm/ alone. */
 
@@ -47,11 +49,5 @@ void file_adoption_advance(struct state *state);
 
 /* Gives a new child, which is being edited, the found files of its name. */
 void found_files_inherit(struct state *state, struct child_record *next);
-/* Whether the on-demand service has found keys that it has not been offered since it last changed.
- */
-bool found_keys_are_due(const struct state *state, const char *service);
-/* Offers it the next one, which becomes a sleeper if the service allows that. Returns false if none
- * is due. */
-bool found_keys_offer(struct state *state, const char *service);
 
 #endif

@@ -210,7 +210,7 @@ static bool check_adopted(const struct state *state, const char *name, struct fa
     if (!state_has_adopted_files(state))
         fault_set(fault, FAULT_CONFLICT, "",
                   "files cannot be replaced until the recovered cluster has adopted all of them");
-    else if (state_has_found_files(state, name))
+    else if (state_found_record(state, name) != NULL)
         fault_set(fault, FAULT_CONFLICT, "",
                   "'%s' has files from before the recovery, which it gets when it is created",
                   name);
@@ -466,6 +466,8 @@ void apply_review_files(struct state *state, const Brood__ReviewFiles *command,
     }
     if (node == NULL || owes_report(state, node->name)) {
         file_adoption_review(state, command);
+        EACH_REPEATED (const Brood__FilesCopy, copy, command, copies)
+            worker_admit_found(state, copy->name);
         result->changed = true;
         return;
     }

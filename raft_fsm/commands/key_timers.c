@@ -1,7 +1,6 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "lib/model/limits.h"
 #include "lib/model/saved_files.h"
-#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -42,13 +41,24 @@ static const struct key_record *due_receipts(const struct key_table *table, uint
     return key != NULL && key->used_ms + LIMIT_RECEIPT_MS <= steady_ms ? key : NULL;
 }
 
+/* The keys that a recovery has found are offered to their service once after each of its changes.
+ * Returns their table while that is due. */
+static struct key_table *due_found_keys(const struct state *state, const struct key_table *table)
+{
+    const char *service = table->head->workload;
+    struct key_table *found = removed_states(state, service, KEPT_BY_RECOVERY);
+    if (found == NULL || found->head->sweep_after != NULL) return found;
+    return found->head->confirmed_index < state_service(state, service)->modify_index ? found
+                                                                                      : NULL;
+}
+
 GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_t date_ms)
 {
     GPtrArray *services = g_ptr_array_new();
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
         if (table->head->sweep_after != NULL || due_alarm(state, table, date_ms) != NULL ||
             due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL ||
-            found_keys_are_due(state, table->head->workload) ||
+            due_found_keys(state, table) != NULL ||
             worker_queue_is_due(state, table->head->workload, steady_ms))
             g_ptr_array_add(services, table->head->workload);
     }
@@ -104,7 +114,14 @@ static bool drop_receipts(struct state *state, struct key_table *table)
 
 static bool offer_found_key(struct state *state, struct key_table *table)
 {
-    return found_keys_offer(state, table->head->workload);
+    struct key_table *found = due_found_keys(state, table);
+    if (found == NULL) return false;
+    if (found->head->sweep_after == NULL) found->head->confirmed_index = state->index;
+    struct name_cursor cursor = name_set_after(found->keys, found->head->sweep_after);
+    g_autofree char *name = g_strdup(name_cursor_next(&cursor));
+    string_set(&found->head->sweep_after, name);
+    if (name != NULL) worker_admit_found(state, name);
+    return true;
 }
 
 static bool free_discarded_state(struct state *state, struct key_table *table)

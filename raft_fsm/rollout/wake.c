@@ -3,6 +3,7 @@
 #include "lib/model/manifest/worker_key.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -108,4 +109,19 @@ void worker_wake(struct state *state, const char *service, const char *key,
     if (!joins) return;
     struct change *change = change_edit(state, state_change(state, service));
     change_amend(state, change, change->target, change->count);
+}
+
+void worker_admit_found(struct state *state, const char *name)
+{
+    const struct key_record *record = state_found_record(state, name);
+    g_autofree char *workload = record != NULL ? worker_name_service(name) : NULL;
+    const struct service_record *service = workload != NULL ? state_service(state, workload) : NULL;
+    if (service == NULL || service->count != COUNT_ON_DEMAND || worker_exists(state, name)) return;
+    struct fault fault;
+    if (!worker_check_record(state, service, worker_name_key(name), &fault)) return;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    struct parameters given = record->rare != NULL ? PARAMETERS_OF(record->rare) : PARAMETERS_NONE;
+    if (!parameters_check_new(spec, given, &fault)) return;
+    child_create(state, name, spec_ref(service->spec),
+                 &(struct child_origin){.parameters = given, .stopped = true});
 }

@@ -20,5 +20,8 @@ bool worker_check_wake(const struct state *state, const struct service_record *s
  * then have to wait for a place. */
 void worker_wake(struct state *state, const char *service, const char *key,
                  struct parameters parameters, enum wake_cause cause);
+/* Creates a sleeper for the found files of this name (raft_fsm/child/file_adoption.h), if there are
+ * any and its service allows that key. No manifest would bring it back. */
+void worker_admit_found(struct state *state, const char *name);
 
 #endif

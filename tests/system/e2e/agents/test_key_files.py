@@ -172,7 +172,7 @@ def test_a_node_need_not_learn_that_a_key_was_deleted(cluster):
 @pytest.mark.parametrize("is_running", [False, True])
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_restored_key_has_its_own_files(cluster, is_running):
-    """A newer key is adopted if its worker still runs. Otherwise the key of the backup returns."""
+    """A newer key is adopted, whether its worker still runs or has only left its files."""
     begin(cluster)
     name = cluster.api("PUT", KEY)["name"]
     backup = f"{cluster.directory}/backup"
@@ -183,7 +183,8 @@ def test_a_restored_key_has_its_own_files(cluster, is_running):
         brood(cluster, "stop", name)
     cluster.restore(backup)
     brood(cluster, "nodes", "confirm-list")
+    wait_until("the node has reported", lambda: "files_adopted" in str(cluster.events()))
     brood(cluster, "restart", name)
-    assert append(cluster, "c") == ("bc" if is_running else "ac")
+    assert append(cluster, "c") == "bc"
     (aside,) = pathlib.Path(cluster.data).glob(f"*/data/{file_name(name)}@*/notes")
-    assert aside.read_text() == ("a" if is_running else "b")
+    assert aside.read_text() == "a"
