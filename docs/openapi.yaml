@@ -4396,8 +4396,8 @@ paths:
       summary: "Suspend the collection of objects during a backup"
       description: "Send it before you take the snapshot, and again while you download its objects, because a new leader knows no holds. It replaces the same holder’s earlier hold."
       parameters:
-        - {"name": "holder", "in": "query", "description": "A random number that identifies the backup", "schema": {"type": "integer", "minimum": 1, "maximum": 4294967295, "default": 1}}
-        - {"name": "duration_ms", "in": "query", "description": "0 ends the hold", "schema": {"type": "integer", "minimum": 0, "maximum": 3600000, "default": 0}}
+        - {"name": "holder", "in": "query", "description": "A random number that identifies the backup", "schema": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4294967295, "default": 1}}
+        - {"name": "duration_ms", "in": "query", "description": "0 ends the hold", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 3600000, "default": 0}}
         - {"$ref": "#/components/parameters/dry_run"}
       responses:
         "204":
