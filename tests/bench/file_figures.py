@@ -10,7 +10,6 @@ import resource
 import shutil
 import sqlite3
 import subprocess
-import sys
 import time
 
 from tests.bench.bench import HERE, group, median, process_cpu_ms, report
@@ -48,7 +47,7 @@ class Rig:
         self.leader = cluster.wait_leader()
         self.place = pathlib.Path(cluster.directory)
         self.counter = cluster.public_copy(f"{bench.options.tools}/tests/bench/counter")
-        self.rows = [sys.executable, cluster.public_copy(f"{HERE}/rows.py")]
+        self.rows = ["/usr/bin/python3", cluster.public_copy(f"{HERE}/rows.py")]
         self.proxy = f"127.0.0.1:{free_port()}"
         command = [cluster.brood, "--server", cluster.url(), "proxy", "--listen", self.proxy]
         proxy = cluster.programs["proxy"] = Program(cluster, "proxy", command)

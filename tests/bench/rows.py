@@ -4,8 +4,6 @@ import http.server
 import os
 import sqlite3
 
-database = sqlite3.connect(os.environ["BROOD_DATA_DIR"] + "/rows.db", isolation_level=None)
-
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
@@ -20,5 +18,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 if __name__ == "__main__":
+    database = sqlite3.connect(os.environ["BROOD_DATA_DIR"] + "/rows.db", isolation_level=None)
     address = os.environ["BROOD_ADDRESS"], int(os.environ["BROOD_PORT_HTTP"])
     http.server.HTTPServer(address, Handler).serve_forever()
