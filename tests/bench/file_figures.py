@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import pathlib
+import random
 import re
 import resource
 import shutil
@@ -15,7 +16,7 @@ import time
 from tests.bench.bench import HERE, group, median, process_cpu_ms, report
 from tests.bench.key_figures import metric
 from tests.lib.cluster import child_path, file_name
-from tests.lib.harness import call, free_port, wait_until
+from tests.lib.harness import ROOT, call, free_port, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import CLOSED, Program, connect, send_request
 
@@ -33,11 +34,12 @@ def elapsed_ms(function, *arguments):
 
 
 def write_database(directory, size):
-    """Its rows compress to about half of their size."""
+    """Each row is a text of 1,000 bytes, with the words of brood's documentation."""
+    words = (ROOT / "README.md").read_text("utf-8").split()
     directory.mkdir()
     with contextlib.closing(sqlite3.connect(directory / "rows.db")) as database, database:
         database.execute("CREATE TABLE rows (text)")
-        rows = ((os.urandom(40).hex(),) for _ in range(size // 89))
+        rows = ((" ".join(random.choices(words, k=250))[:1000],) for _ in range(size // 1024))
         database.executemany("INSERT INTO rows VALUES (?)", rows)
 
 

@@ -4,12 +4,14 @@ import http.server
 import os
 import sqlite3
 
+CHANGE_A_ROW = "UPDATE rows SET text = hex(randomblob(40)) || substr(text, 81) WHERE rowid = 500"
+
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_POST(self):
-        database.execute("UPDATE rows SET text = hex(randomblob(40)) WHERE rowid = 1000")
+        database.execute(CHANGE_A_ROW)
         self.send_response(204)
         self.end_headers()
 
