@@ -129,12 +129,18 @@ def run_page(page, machines, environment):
             printed += machines[name].shell(commands, environment)
 
 
+# A script is faster than a reader, and could take away a node while that is the only witness.
+AWAIT_WITNESSES = """until brood -o json cluster show | grep '"lease_settled": *true'; do
+    sleep 0.1
+done"""
+
 # The cluster that ./quickstart starts. test_quickstart.py tests that script itself.
-DEV = """
+DEV = f"""
 brood dev --servers 3 --agents 3 --data-dir "$PWD/.brood" >/var/log/dev.log 2>&1 &
 until [ "$(brood node ls 2>/dev/null | grep -c ' ready ')" = 3 ]; do kill -0 $!; sleep 0.1; done
 trap "kill -CONT \\$(cat .brood/*-*.pid) || true; kill $!; wait" EXIT
 brood apply -f examples/examples.json --wait
+{AWAIT_WITNESSES}
 """
 QUICKSTART = f"""
 ln -s "$BROOD_BUILD" build
@@ -164,6 +170,7 @@ brood proxy --listen 127.0.0.1:4703 --domain localhost >>/var/log/init.log 2>&1 
 brood run unprivileged --attach -- sh -c '[ "$(id -u)" != 0 ]'
 brood apply -f examples/examples.json
 brood rm web
+{AWAIT_WITNESSES}
 """
 
 
