@@ -2,7 +2,7 @@
 their nodes are drained, are killed and return. Each start first leaves a copy of the directory as
 brood has restored it, which the program's own tools then examine.
 
-`tests/simulation/mutants --every 'without a freeze'` shows that the test needs the freeze."""
+`tests/simulation/mutants 'without a freeze'` shows that the test needs the freeze."""
 
 import collections
 import concurrent.futures
