@@ -174,11 +174,13 @@ static int compare_entries(const void *left, const void *right)
     return order != 0 ? order : g_strcmp0(a->problem->id, b->problem->id);
 }
 
+/* The children of a server's problem may be anybody's, because other servers relay it. */
 static bool is_in_scope(const Brood__Token *token, const Brood__ClusterProblem *problem)
 {
-    static const char *const shared[] = {"cluster", "server", "node", NULL};
-    return token_allows_all(token, BROOD__RULE__RIGHT__READ) || problem->child_count > 0 ||
-           !g_strv_contains(shared, problem->subject_type);
+    static const char *const shared[] = {"cluster", "node", NULL};
+    if (token_allows_all(token, BROOD__RULE__RIGHT__READ)) return true;
+    if (g_str_equal(problem->subject_type, "server")) return false;
+    return problem->child_count > 0 || !g_strv_contains(shared, problem->subject_type);
 }
 
 /* Most subjects have been checked before their problems were raised. */

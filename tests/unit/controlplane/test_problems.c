@@ -403,6 +403,9 @@ START_TEST(a_token_sees_only_the_children_in_its_scope)
     submit(NODE_CHANGE("n1", LOST));
     token = reader;
     ck_problems("child/a=child_down node/n1=node_lost[a]");
+    list = problem_list_new(token);
+    problem_add_child(problem_raise_server(list, PROBLEM_VERSIONS_LOST, 1, "of b"), "b");
+    ck_assert_str_eq(summary(problem_list_finish(list, lowest)), "");
 }
 END_TEST
 
