@@ -4132,9 +4132,10 @@ paths:
       operationId: removeServer
       tags: ["cluster"]
       summary: "Remove a server from the cluster"
-      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until a majority of the other servers have copied its blobs."
+      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until a majority of the other servers have copied its blobs and saved files."
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "The server’s id, or the name of its machine", "schema": {"type": "string"}, "example": "4"}
+        - {"name": "abandon_data", "in": "query", "description": "Remove a server that is down even if no other has all saved files", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}

@@ -249,7 +249,7 @@ const struct route routes[] = {
           WAITS(SERVER_JOINED)),
     ROUTE(PUT, "/v1/cluster/servers/{name}/report", SERVER, NONE, cluster_put_report),
     ROUTE(DELETE, "/v1/cluster/servers/{name}", ADMIN, ALL, cluster_remove_server,
-          WAITS(SERVER_REMOVED)),
+          .goal = GOAL_SERVER_REMOVED, .parameters = {WAIT, "abandon_data"}),
     ROUTE_AT(ON_LEADER, GET, "/v1/cluster/servers/{name}/outcome", READ, ALL, outcome_of_server,
              .goal = GOAL_SERVER_JOINED, .parameters = {WAIT, "since"}),
     ROUTE_AT(HERE, POST, "/v1/cluster/forwarded", SERVER, NONE, forwarded_post,

@@ -113,6 +113,17 @@ void copy_job_capture(void *data)
     close(directory);
 }
 
+/* Makes the next version a base. */
+static void forget_index(struct copy_job *job)
+{
+    g_autofree char *path = copy_job_index_path(job);
+    unlink(path);
+    g_clear_pointer(&job->capture, file_capture_free);
+    file_index_free(job->memory.index);
+    job->memory.index = file_index_new();
+    job->memory.has_unstored_index = false;
+}
+
 static void follow_response(struct copy_job *job, const Brood__SaveResponse *response)
 {
     const Brood__FilesVersion *version = response->version;
@@ -125,6 +136,9 @@ static void follow_response(struct copy_job *job, const Brood__SaveResponse *res
         job->memory.has_unstored_index = true;
         record_saved(job, version);
     } else {
+        /* If the number was right, the servers have lost the base. */
+        const Brood__FilesVersion *own = job->record->copy->version;
+        if (version != NULL && own != NULL && version->number == own->number) forget_index(job);
         copy_record_doubt(job->record, version);
         error_set(&job->error, ERROR_AGAIN, "the servers have another version than expected");
     }

@@ -17,13 +17,19 @@
 
 static struct {
     char *raft, *http;
-    bool no_wait;
+    bool no_wait, abandons_data;
     int64_t timeout_ms;
 } options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
 static const struct cli_option address_options[] = {
     {"raft", 0, OPTION_TEXT(&options.raft, "IP:PORT"), "Raft address of the new server"},
     {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"), "HTTP address of the new server"},
+    {0},
+};
+
+static const struct cli_option removal_options[] = {
+    {"abandon-data", 0, OPTION_FLAG(&options.abandons_data),
+     "Remove a server that is down even if no other has all saved files"},
     {0},
 };
 
@@ -190,7 +196,8 @@ static int remove_server(struct api *api, unsigned id, int64_t deadline_ms)
     g_auto(api_response) before = {0};
     if (!api_get_cluster(api, false, &before)) return api_fail(&before);
     const Brood__ClusterServer *server = find_server(before.cluster, id);
-    g_autofree char *path = g_strdup_printf("/v1/cluster/servers/%u", id);
+    g_autofree char *path = g_strdup_printf("/v1/cluster/servers/%u%s", id,
+                                            options.abandons_data ? "?abandon_data=true" : "");
     struct wait wait = {.goal = GOAL_SERVER_REMOVED, .deadline_ms = deadline_ms};
     api_learn_servers(api); /* the only server that was given may be this one */
     int exit_code =
@@ -335,7 +342,7 @@ const struct command server_remove_command = {
         "keys; 'brood machine rm' removes those too.",
     .arguments = {1, 1},
     .run = run_cluster,
-    .options = {waiting_options},
+    .options = {removal_options, waiting_options},
 };
 
 const struct command server_replace_command = {
@@ -347,5 +354,5 @@ const struct command server_replace_command = {
                    "  brood server replace 3 4 --raft 10.0.0.4:4701 --http 10.0.0.4:4700",
     .arguments = {2, 2},
     .run = run_cluster,
-    .options = {address_options, waiting_options},
+    .options = {address_options, removal_options, waiting_options},
 };

@@ -54,7 +54,7 @@ void bucket_free(struct bucket *bucket)
 static bool check_response(const struct object_call *call, GError **error)
 {
     if (call->status / 100 == 2) return true;
-    if (call->status == 416) return true; /* a range of an empty object */
+    if (call->status == 416 && call->first_bytes > 0) return true; /* a range of an empty object */
     g_autofree char *code = bucket_xml_read_error(call->text->str, call->text->len);
     if (code == NULL) return error_set(error, ERROR_AGAIN, "HTTP status %ld", call->status);
     bool is_missing = call->status == 404 && strcmp(code, "NoSuchKey") == 0;

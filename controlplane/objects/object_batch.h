@@ -11,6 +11,10 @@
 /* An empty array of struct object_name. */
 GArray *object_batch_new(void);
 
+/* An array of uint64_t stands for a listing, because ids are unique. Sort it before a search. */
+void object_ids_sort(GArray *ids);
+bool object_ids_contain(const GArray *ids, uint64_t id);
+
 typedef void object_task(const struct object_name *name, void *data);
 /* Calls `task` for each name in other threads, and returns when all calls have. */
 void object_batch_run(const GArray *names, object_task *task, void *data);

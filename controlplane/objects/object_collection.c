@@ -9,6 +9,7 @@
 #define DOOMED_MAX 100000     /* in each place; the next pass finds the others */
 #define PASS_DOOMED_MAX 10000 /* a pass pauses while so many are waiting */
 #define STEP_MS 1000          /* of deleting */
+#define ORPHANS_MS 60000      /* between two passes that failed uploads cause */
 
 struct doomed {
     struct object_name name;
@@ -26,6 +27,8 @@ struct object_collection {
     const struct store_view *view; /* during a step */
     struct place places[OBJECT_PLACES];
     bool used_disks;        /* at the last step */
+    uint64_t since_index;   /* likewise */
+    uint64_t orphans_ms;    /* failed uploads cause no pass before then */
     bool has_undecided;     /* a pass has found such objects since since_index was last raised */
     bool should_advance;    /* since_index, because a pass has begun */
     atomic_bool has_failed; /* to delete from the bucket, in this step */
@@ -50,7 +53,6 @@ struct object_collection *object_collection_new(struct object_store *store)
 {
     struct object_collection *collection = g_new0(struct object_collection, 1);
     collection->store = store;
-    collection->places[PLACE_DISK].is_in_pass = true;
     return collection;
 }
 
@@ -68,10 +70,15 @@ void object_collection_free(struct object_collection *collection)
     g_free(collection);
 }
 
-void object_collection_begin_pass(struct object_collection *collection)
+static void begin_listings(struct object_collection *collection)
 {
     EACH_IN (struct place, place, collection->places, OBJECT_PLACES)
         place->is_in_pass = true;
+}
+
+void object_collection_begin_pass(struct object_collection *collection)
+{
+    begin_listings(collection);
     collection->should_advance = true;
 }
 
@@ -135,6 +142,20 @@ static void advance_since_index(struct object_collection *collection)
     store_propose_settings(store, next);
 }
 
+/* An agent repeats a save that fails, and each attempt may leave a whole base on the disks. That
+ * cannot wait for the next pass. */
+static void follow_orphans(struct object_collection *collection)
+{
+    struct object_store *store = collection->store;
+    if (collection->since_index != collection->view->settings->since_index)
+        begin_listings(collection);
+    collection->since_index = collection->view->settings->since_index;
+    if (!store->has_orphans || clock_boot_ms() < collection->orphans_ms) return;
+    store->has_orphans = false;
+    collection->orphans_ms = clock_boot_ms() + ORPHANS_MS;
+    collection->has_undecided = collection->should_advance = true;
+}
+
 /* ------------------------------------------------------------------ deleting */
 
 static bool is_held(struct object_store *store)
@@ -191,6 +212,7 @@ void object_collection_step(struct object_collection *collection, const struct s
 {
     bool tends_bucket = view->bucket != NULL && view->status.leads;
     collection->view = view;
+    follow_orphans(collection);
     if (!tends_bucket) place_clear(&collection->places[PLACE_BUCKET]);
     if (collection->used_disks && !view->uses_disks) {
         place_clear(&collection->places[PLACE_DISK]);

@@ -134,9 +134,9 @@ struct object *store_fetch(struct object_store *store, const struct store_view *
 }
 
 bool store_bucket_has(struct object_store *store, const struct store_view *view,
-                      const struct object_name *name, GError **error)
+                      const struct object_name *name, bool wants_content, GError **error)
 {
-    struct search search = {store, view, name, .wants_content = false};
+    struct search search = {store, view, name, .wants_content = wants_content};
     struct object *object = try_bucket(&search, view->bucket);
     bool has_object = object != NULL;
     if (search.failure != NULL) error_set(error, ERROR_AGAIN, "%s", search.failure->message);

@@ -25,6 +25,12 @@ struct object_repair {
     enum walk walk;
     char *cursor;
     unsigned share; /* of the files that the current walk verifies */
+    /* A walk over a bucket to which nothing is being moved begins with its listing. */
+    struct {
+        GArray *ids;    /* NULL: it has not begun; sorted once it has ended */
+        char *cursor;   /* NULL: it has ended */
+        uint64_t index; /* of the state when it began */
+    } listing;
 };
 
 struct object_repair *object_repair_new(struct object_store *store)
@@ -35,9 +41,17 @@ struct object_repair *object_repair_new(struct object_store *store)
     return repair;
 }
 
+static void set_walk(struct object_repair *repair, enum walk walk)
+{
+    repair->walk = walk;
+    g_clear_pointer(&repair->cursor, g_free);
+    g_clear_pointer(&repair->listing.cursor, g_free);
+    g_clear_pointer(&repair->listing.ids, g_array_unref);
+}
+
 void object_repair_free(struct object_repair *repair)
 {
-    g_free(repair->cursor);
+    set_walk(repair, WALK_DONE);
     g_free(repair);
 }
 
@@ -46,6 +60,43 @@ void object_repair_begin_pass(struct object_repair *repair)
     if (repair->walk != WALK_DONE) return;
     repair->walk = WALK_REPEATED;
     repair->share = (repair->share + 1) % SCRUB_SHARES;
+}
+
+/* ------------------------------------------------------------------ the bucket's listing */
+
+static bool uses_listing(const struct object_repair *repair)
+{
+    return repair->duty == DUTY_BUCKET && repair->move_index == 0;
+}
+
+static bool is_listing(const struct object_repair *repair)
+{
+    return uses_listing(repair) && (repair->listing.ids == NULL || repair->listing.cursor != NULL);
+}
+
+/* After a failure, the walk is given up until the next pass. */
+static void list_page(struct object_repair *repair)
+{
+    if (repair->listing.ids == NULL) {
+        repair->listing.ids = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+        repair->listing.index = repair->view->index;
+    }
+    g_autoptr(GArray) names = object_batch_new();
+    if (!bucket_list(repair->view->bucket, &repair->listing.cursor, names, NULL)) {
+        repair->store->suspects_bucket = true;
+        set_walk(repair, WALK_DONE);
+        return;
+    }
+    EACH_ELEMENT (const struct object_name, name, names)
+        g_array_append_val(repair->listing.ids, name->id);
+    if (repair->listing.cursor == NULL) object_ids_sort(repair->listing.ids);
+}
+
+/* An upload that was in progress may be absent too, so the object is then looked for. */
+static bool is_unlisted(const struct object_repair *repair, const struct object_name *name)
+{
+    if (name->id >> OBJECT_INDEX_SHIFT >= repair->listing.index) return false;
+    return !object_ids_contain(repair->listing.ids, name->id);
 }
 
 /* ------------------------------------------------------------------ one object */
@@ -69,6 +120,17 @@ static void copy_object(const struct object_repair *repair, const struct object_
     object_close(object);
 }
 
+/* A bucket may have acknowledged an object and then lost its end. The header is enough only if
+ * there is no other copy, which would be deleted. */
+static bool bucket_has(const struct object_repair *repair, const struct object_name *name,
+                       GError **error)
+{
+    struct object_store *store = repair->store;
+    bool wants_content = repair->view->previous != NULL || object_disk_has(store->disk, name) ||
+                         object_store_has_lost(store, name);
+    return store_bucket_has(store, repair->view, name, wants_content, error);
+}
+
 /* Without a duty, it only finds out whether a lost object has returned. */
 static void repair_object(const struct object_name *name, void *data)
 {
@@ -76,14 +138,17 @@ static void repair_object(const struct object_name *name, void *data)
     struct object_store *store = repair->store;
     g_autoptr(GError) error = NULL;
     bool is_wanted = store_is_referenced(store, name);
-    if (is_wanted && repair->duty == DUTY_BUCKET)
-        is_wanted = !store_bucket_has(store, repair->view, name, &error);
+    if (is_wanted && repair->duty == DUTY_BUCKET) is_wanted = !bucket_has(repair, name, &error);
+    if (is_wanted && !repair->view->settings->migrating && repair->duty == DUTY_DISK &&
+        !object_disk_has(store->disk, name))
+        atomic_compare_exchange_strong(&store->lacking_ms, &(uint64_t){0}, clock_boot_ms());
     if (is_wanted && error == NULL) copy_object(repair, name, &error);
     object_troubles_record(store->troubles, name, error, clock_boot_ms());
 }
 
 static bool needs_attention(const struct object_repair *repair, const struct object_name *name)
 {
+    if (uses_listing(repair)) return is_unlisted(repair, name);
     if (repair->duty == DUTY_BUCKET) return !is_already_in_bucket(repair, name);
     return !object_disk_has(repair->store->disk, name);
 }
@@ -118,22 +183,20 @@ static bool repair_objects(struct object_repair *repair, const GArray *names, bo
     return true;
 }
 
-static void restart_walk(struct object_repair *repair)
-{
-    repair->walk = WALK_FIRST;
-    g_clear_pointer(&repair->cursor, g_free);
-}
-
 static void continue_walk(struct object_repair *repair)
 {
     struct shared_state *shared = repair->store->plane->state;
     uint64_t end_ms = clock_boot_ms() + STEP_MS;
     while (repair->walk != WALK_DONE && clock_boot_ms() < end_ms && !is_overwhelmed(repair)) {
+        if (is_listing(repair)) {
+            list_page(repair);
+            continue;
+        }
         g_autoptr(GArray) names = object_batch_new();
         object_references_list(shared_state_read(shared), &repair->cursor, names);
         shared_state_done(shared);
-        if (!repair_objects(repair, names, true)) restart_walk(repair);
-        else if (repair->cursor == NULL) repair->walk = WALK_DONE;
+        if (!repair_objects(repair, names, true)) set_walk(repair, WALK_FIRST);
+        else if (repair->cursor == NULL) set_walk(repair, WALK_DONE);
     }
 }
 
@@ -143,9 +206,9 @@ static void follow_duty(struct object_repair *repair, const struct store_view *v
     uint64_t move_index = is_moving ? view->settings->since_index : 0;
     enum duty duty = DUTY_NONE;
     if (view->bucket == NULL) duty = DUTY_DISK;
-    else if (is_moving && view->status.leads) duty = DUTY_BUCKET;
-    if (duty != repair->duty || (is_moving && move_index != repair->move_index))
-        restart_walk(repair);
+    else if (view->status.leads) duty = DUTY_BUCKET;
+    if (duty != repair->duty || move_index != repair->move_index) set_walk(repair, WALK_FIRST);
+    if (duty != DUTY_DISK) repair->store->lacking_ms = 0;
     if (duty != repair->duty) object_troubles_drop_failing(repair->store->troubles);
     repair->duty = duty;
     repair->move_index = move_index;
@@ -161,7 +224,10 @@ bool object_repair_step(struct object_repair *repair, const struct store_view *v
     object_troubles_list_due(troubles, clock_boot_ms(), OBJECT_BATCH_NAMES, due);
     object_batch_run(due, repair_object, repair);
     if (repair->duty == DUTY_NONE) return view->phase != STORE_COPYING;
-    if (added == NULL || !repair_objects(repair, added, false)) restart_walk(repair);
+    if (!uses_listing(repair) && (added == NULL || !repair_objects(repair, added, false)))
+        set_walk(repair, WALK_FIRST);
     continue_walk(repair);
-    return repair->walk != WALK_FIRST && object_troubles_count_failing(troubles) == 0;
+    bool is_complete = repair->walk != WALK_FIRST && object_troubles_count_failing(troubles) == 0;
+    if (is_complete) repair->store->lacking_ms = 0;
+    return is_complete;
 }

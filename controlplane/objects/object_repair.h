@@ -1,7 +1,7 @@
 /* object_repair.h — copies the objects that versions refer to into the selected store. With the
  * disks, each server completes its own, as when it was away, is new, or the cluster has left a
- * bucket. While objects are being moved to a bucket, the leader completes that. The upkeep's thread
- * only; the functions block. */
+ * bucket. With a bucket, the leader moves objects there, and afterwards compares its listing with
+ * the state. The upkeep's thread only; the functions block. */
 #ifndef BROOD_OBJECTS_OBJECT_REPAIR_H
 #define BROOD_OBJECTS_OBJECT_REPAIR_H
 

@@ -5,7 +5,6 @@
 #include "lib/base/message.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
-#include <stdlib.h>
 #include <string.h>
 
 #define BATCH_BYTES (128 * 1024) /* of one command */
@@ -21,29 +20,18 @@ struct review {
     size_t batch_bytes;
 };
 
-static int compare_ids(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
-    return (left > right) - (left < right);
-}
-
 static int compare_owners(const struct object_name *left, const struct object_name *right)
 {
     int order = strcmp(left->child, right->child);
-    return order != 0 ? order : compare_ids(&left->files_id, &right->files_id);
+    return order != 0 ? order
+                      : (left->files_id > right->files_id) - (left->files_id < right->files_id);
 }
 
 static int compare_names(const void *a, const void *b)
 {
     const struct object_name *left = a, *right = b;
     int order = compare_owners(left, right);
-    return order != 0 ? order : compare_ids(&left->id, &right->id);
-}
-
-static bool is_present(const struct review *review, uint64_t id)
-{
-    const GArray *ids = review->present;
-    return ids->len > 0 && bsearch(&id, ids->data, ids->len, sizeof id, compare_ids) != NULL;
+    return order != 0 ? order : (left->id > right->id) - (left->id < right->id);
 }
 
 /* ------------------------------------------------------------------ commands */
@@ -115,7 +103,7 @@ static bool list_all(struct review *review, GError **error)
         g_warning("recovering without the previous store: %s", failure->message);
         view->previous = NULL;
     }
-    g_array_sort(review->present, compare_ids);
+    object_ids_sort(review->present);
     g_array_sort(review->candidates, compare_names);
     return true;
 }
@@ -146,7 +134,7 @@ static bool has_base(const struct review *review, const struct object_name *name
                      const Brood__FilesVersion *version, bool verifies, GError **error)
 {
     if (!version->has_difference_id) return true;
-    if (!verifies) return is_present(review, version->base_id);
+    if (!verifies) return object_ids_contain(review->present, version->base_id);
     const struct object_name base_name =
         object_name_of(name->child, name->files_id, version->base_id);
     struct object *base = store_find(review->store, &review->view, &base_name, true, error);
@@ -239,7 +227,7 @@ static bool adopt_versions(struct review *review, GError **error)
 /* The leader may be a server that has joined since the recovery, and still lacks objects. */
 static bool is_missing(const struct review *review, const struct object_name *name, GError **error)
 {
-    if (is_present(review, name->id)) return false;
+    if (object_ids_contain(review->present, name->id)) return false;
     if (review->view.peer_count == 0 || !review->view.uses_disks) return true;
     struct object *object = store_find(review->store, &review->view, name, false, error);
     bool is_absent = object == NULL;

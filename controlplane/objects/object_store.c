@@ -12,7 +12,8 @@
 #include "raft_fsm/store/era.h"
 #include <string.h>
 
-#define POLL_US 100000 /* how often a waiting thread checks whether the store was closed */
+#define POLL_US 100000   /* how often a waiting thread checks whether the store was closed */
+#define LACKING_MS 30000 /* for which a server may copy objects before that is a problem */
 
 /* ------------------------------------------------------------------ views */
 
@@ -184,11 +185,13 @@ struct object_disk *object_store_disk(struct object_store *store)
     return store->disk;
 }
 
+/* If objects could fill the disk down to the reserve, the next entry of the log would make the
+ * leader refuse writes. */
 struct object_file *object_store_create_file(struct object_store *store, GError **error)
 {
     struct server_status status;
     server_status_get(store->plane->status, &status);
-    return object_disk_create(store->disk, status.disk.reserve_bytes, error);
+    return object_disk_create(store->disk, 2 * status.disk.reserve_bytes, error);
 }
 
 bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *settings,
@@ -223,9 +226,19 @@ bool object_store_is_complete(struct object_store *store, uint64_t index)
     return store->complete_index >= MAX(index, 1);
 }
 
+bool object_store_has_lost(struct object_store *store, const struct object_name *name)
+{
+    return object_troubles_is_lost(store->troubles, name);
+}
+
 void object_store_find_problems(struct object_store *store, struct problem_list *list)
 {
     object_troubles_find_problems(store->troubles, list, store->options.server_id);
+    uint64_t lacking_ms = store->lacking_ms;
+    if (lacking_ms != 0 && clock_boot_ms() - lacking_ms >= LACKING_MS &&
+        object_troubles_count_failing(store->troubles) == 0)
+        problem_raise_server(list, PROBLEM_VERSIONS_NOT_COPIED, store->options.server_id,
+                             "is still copying versions from the other servers, and lacks some");
     LOCK_SCOPE(&store->mutex);
     if (store->bucket_error != NULL)
         problem_raise_server(list, PROBLEM_BUCKET_FAILING, store->options.server_id, "%s",

@@ -67,7 +67,7 @@ void object_close(struct object *object);
 
 /* This server's own files, for copies that other servers send or request. Does not block. */
 struct object_disk *object_store_disk(struct object_store *store);
-/* object_disk_create with the reserve of the Raft log. */
+/* object_disk_create with twice the reserve of the Raft log. */
 struct object_file *object_store_create_file(struct object_store *store, GError **error);
 
 /* ---- Upkeep */
@@ -87,8 +87,11 @@ bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *b
  * that are lost. Never while objects are being moved from the disks to a bucket. */
 bool object_store_is_complete(struct object_store *store, uint64_t index);
 
+/* Whether this server has found that no place has a good copy of the object. */
+bool object_store_has_lost(struct object_store *store, const struct object_name *name);
+
 struct problem_list;
-/* Adds a failing bucket, and the objects that this server cannot copy or has found to be lost. */
+/* Adds a failing bucket, and the objects that this server lacks or has found to be lost. */
 void object_store_find_problems(struct object_store *store, struct problem_list *list);
 
 #endif

@@ -23,6 +23,8 @@ struct object_store {
     atomic_bool closed;
     atomic_bool suspects_bucket;     /* a request to it has failed since its last test */
     atomic_bool has_uploaded;        /* since since_index was last raised */
+    atomic_bool has_orphans;         /* an upload was stored, but not committed */
+    _Atomic uint64_t lacking_ms;     /* since when this server's disk lacks objects; or 0 */
     _Atomic uint64_t complete_index; /* see object_store_is_complete; 0: none */
 
     GMutex mutex; /* protects the members below; never held across I/O */
@@ -80,9 +82,9 @@ struct object *store_fetch(struct object_store *store, const struct store_view *
  * is fetched and verified. Returns NULL without an error if no place has a good copy. */
 struct object *store_find(struct object_store *store, const struct store_view *view,
                           const struct object_name *name, bool wants_content, GError **error);
-/* Whether the view's bucket has the object, with a good header. Sets the error if that is unknown.
- */
+/* Whether the view's bucket has a good copy of the object. Without `wants_content`, only its header
+ * is verified. Sets the error if that is unknown. */
 bool store_bucket_has(struct object_store *store, const struct store_view *view,
-                      const struct object_name *name, GError **error);
+                      const struct object_name *name, bool wants_content, GError **error);
 
 #endif

@@ -66,16 +66,24 @@ void object_troubles_record(struct object_troubles *troubles, const struct objec
         g_tree_insert(troubles->by_text, g_strdup(key.text), trouble);
     }
     /* A place that does not respond is no evidence that a lost object has returned. */
-    if (is_lost || !was_lost) {
+    if (is_lost || !was_lost || error_is(error, ERROR_FAILED)) {
         g_free(trouble->error);
         trouble->error = g_strdup(error->message);
+        troubles->lost = troubles->lost - was_lost + is_lost;
+        trouble->is_lost = is_lost;
     }
-    troubles->lost += is_lost && !was_lost;
-    trouble->is_lost |= is_lost;
     uint64_t pause_ms = FIRST_PAUSE_MS << MIN(trouble->attempts, DOUBLINGS_MAX);
     uint64_t longest_ms = trouble->is_lost ? LOST_PAUSE_MAX_MS : FAILING_PAUSE_MAX_MS;
     trouble->due_ms = now_ms + MIN(pause_ms, longest_ms);
     trouble->attempts += 1;
+}
+
+bool object_troubles_is_lost(struct object_troubles *troubles, const struct object_name *name)
+{
+    const struct object_text key = object_text_of(name);
+    LOCK_SCOPE(&troubles->mutex);
+    const struct trouble *trouble = g_tree_lookup(troubles->by_text, key.text);
+    return trouble != NULL && trouble->is_lost;
 }
 
 void object_troubles_drop_failing(struct object_troubles *troubles)

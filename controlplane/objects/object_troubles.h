@@ -16,9 +16,11 @@ struct object_troubles *object_troubles_new(void);
 void object_troubles_free(struct object_troubles *troubles);
 
 /* Records the result of an attempt. NULL and ERROR_STALE end the trouble. ERROR_NOT_FOUND and
- * ERROR_DAMAGED mean that the object is lost, and any other error that its copy is failing. */
+ * ERROR_DAMAGED mean that the object is lost, and any other error that its copy is failing. Only
+ * ERROR_FAILED, which means that the object was read but not stored, shows that it has returned. */
 void object_troubles_record(struct object_troubles *troubles, const struct object_name *name,
                             const GError *error, uint64_t now_ms);
+bool object_troubles_is_lost(struct object_troubles *troubles, const struct object_name *name);
 /* Forgets the failing copies, when the server no longer has to make them. */
 void object_troubles_drop_failing(struct object_troubles *troubles);
 size_t object_troubles_count_failing(struct object_troubles *troubles);

@@ -26,6 +26,7 @@ struct object_upload {
     struct object_sealer *sealer;
     GByteArray *sealed;       /* not written yet */
     struct object_file *file; /* NULL until the first write */
+    bool may_be_stored;       /* in some place */
 };
 
 /* ------------------------------------------------------------------ pushes */
@@ -260,6 +261,7 @@ bool object_upload_finish(struct object_upload *upload, GError **error)
 {
     object_sealer_finish(upload->sealer, upload->sealed);
     if (!flush(upload, error)) return false;
+    upload->may_be_stored = true;
     if (upload->view->bucket == NULL) return store_on_disks(upload, error);
     if (bucket_put(upload->view->bucket, &upload->name, upload->file, error)) return true;
     upload->store->suspects_bucket = true;
@@ -272,6 +274,9 @@ void object_upload_close(struct object_upload *upload)
     g_mutex_lock(&upload->store->mutex);
     if (upload->link.data != NULL) g_queue_unlink(&upload->store->uploads, &upload->link);
     g_mutex_unlock(&upload->store->mutex);
+    if (upload->may_be_stored && !upload->store->closed &&
+        !store_is_referenced(upload->store, &upload->name))
+        upload->store->has_orphans = true;
     object_file_close(upload->file);
     object_sealer_free(upload->sealer);
     g_byte_array_unref(upload->sealed);

@@ -391,9 +391,12 @@ static bool check_copies(struct request *request, const Brood__Sweep *sweep)
         return response_problem(request, FAULT_INVALID, "/copies",
                                 "a sweep must not list more than %d copies", LIMIT_SWEEP_COPIES);
     for (size_t i = 0; i < sweep->n_copies; i++) {
-        if (sweep->copies[i]->name != NULL) continue;
+        const char *name = sweep->copies[i]->name;
+        if (name != NULL && strlen(name) <= LIMIT_CHILD_NAME_SIZE) continue;
         g_autofree char *field = g_strdup_printf("/copies/%zu/name", i);
-        return response_problem(request, FAULT_INVALID, field, "'name' is required");
+        return response_problem(request, FAULT_INVALID, field,
+                                "'name' is required, and must not exceed %d bytes",
+                                LIMIT_CHILD_NAME_SIZE);
     }
     return true;
 }

@@ -318,6 +318,12 @@ static bool is_unknown(const struct state *state, const Brood__FilesCopy *copy)
     return !state_has_reviewed_store(state) || MAX(copy->files_id, copy->copy_epoch) > state->index;
 }
 
+/* NULL for most keys. */
+static const Brood__ChildRare *owner_rare(const struct files_owner *owner)
+{
+    return owner->child != NULL ? owner->child->rare : owner->key->rare;
+}
+
 /* Sets `*owner` if the verdict is CURRENT or STALE. */
 static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const char *node,
                                               const Brood__FilesCopy *copy,
@@ -335,6 +341,8 @@ static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const c
     /* It may be newer than the recovered versions, or be all that a removed child has. */
     if (state_index_is_lost(state, copy->copy_epoch) && owner->copy_epoch < copy->copy_epoch)
         return VERDICT(KEEP);
+    /* If the store has lost the newest version, a former copy may be all that is left of it. */
+    if (owner_rare(owner) != NULL && owner_rare(owner)->restore_error != NULL) return VERDICT(KEEP);
     return g_strcmp0(owner->unsaved_on, node) == 0 ? VERDICT(KEEP) : VERDICT(STALE);
 }
 
@@ -369,7 +377,7 @@ static bool lacks_incident(const struct state *state, const struct files_owner *
 {
     if (owner->key != NULL && state_sleeper(state, owner->key->name) != owner->key) return false;
     if (owner->key != NULL && state_child(state, owner->key->name) != NULL) return false;
-    const Brood__ChildRare *rare = owner->child != NULL ? owner->child->rare : owner->key->rare;
+    const Brood__ChildRare *rare = owner_rare(owner);
     if (rare == NULL || rare->incident == NULL) return true;
     g_autofree char *text = copy_describe_set_aside(node);
     if (g_str_equal(rare->incident, text)) return false;

@@ -16,7 +16,7 @@ enum store_phase object_settings_phase(const Brood__ObjectStoreSettings *setting
 
 bool object_settings_use_disks(const Brood__ObjectStoreSettings *settings)
 {
-    return settings->bucket == NULL || (settings->migrating && settings->previous == NULL);
+    return settings->bucket == NULL || settings->migrating;
 }
 
 size_t object_settings_secrets(const Brood__ObjectStoreSettings *settings,

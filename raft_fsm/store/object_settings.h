@@ -22,7 +22,8 @@ enum store_phase {
     STORE_EMPTYING, /* all have been copied, and are being deleted from the previous bucket */
 };
 enum store_phase object_settings_phase(const Brood__ObjectStoreSettings *settings);
-/* Whether the servers' disks may have the only copies of objects. */
+/* Whether the servers' disks may have the only copies of objects. That includes a move between two
+ * buckets, because a backup that was made during it is restored to the disks. */
 bool object_settings_use_disks(const Brood__ObjectStoreSettings *settings);
 
 #define OBJECT_SECRETS_MAX 3

@@ -1,8 +1,10 @@
 #include "http/api/blobs/server_removal.h"
 #include "http/api/blobs/blob_probe.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "http/request_wait.h"
 #include "http/response.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
 
 struct holder {
@@ -14,6 +16,7 @@ struct removal {
     struct holder holders[2 * LIMIT_SERVERS]; /* including servers that are being replaced */
     size_t count, responses;
     const struct holder *leaving;
+    bool abandons_data;
     void (*proceed)(struct request *request);
 };
 
@@ -51,16 +54,41 @@ static const struct holder *find_obstacle(const struct removal *removal)
     return complete > (removal->count - 1) / 2 ? NULL : behind;
 }
 
+/* The server cannot hand anything over, but its disk may have the only copy of a version. */
+static void decide_without_server(struct request *request)
+{
+    const struct removal *removal = request->data;
+    bool is_dispensable = removal->abandons_data;
+    EACH_IN (const struct holder, holder, removal->holders, removal->count)
+        is_dispensable |= holder != removal->leaving && !holder->probe.lacks_objects;
+    if (is_dispensable) {
+        removal->proceed(request);
+        return;
+    }
+    struct fault fault;
+    fault_set(&fault, FAULT_CONFLICT, "/abandon_data",
+              "cannot remove server %" G_GUINT64_FORMAT
+              ", which is down and may have the only copy of some saved files",
+              removal->leaving->id);
+    fault_advise(&fault, ADVICE_ABANDON_DATA, NULL, NULL);
+    fault.retryable = true;
+    response_fault(request, &fault);
+}
+
 static void decide(struct request *request)
 {
     const struct removal *removal = request->data;
     bool is_silent = removal->leaving->probe.missing == NULL;
     bool is_down =
         is_silent && !server_status_reaches(request->thread->plane->status, removal->leaving->id);
-    const struct holder *behind = is_down ? NULL : find_obstacle(removal);
+    const struct holder *behind = find_obstacle(removal);
     bool is_copying = behind != NULL && behind->probe.missing != NULL;
     struct fault fault;
     request_stop_waiting(request);
+    if (is_down) {
+        decide_without_server(request);
+        return;
+    }
     if (behind == NULL) {
         removal->proceed(request);
         return;
@@ -100,6 +128,8 @@ static bool is_member(const Brood__ServerRecord *server)
 void blobs_check_server_removal(struct request *request, uint64_t id,
                                 void (*proceed)(struct request *request))
 {
+    bool abandons_data = false;
+    if (!request_flag(request, "abandon_data", &abandons_data)) return;
     const struct state *state = request_read_lock(request);
     if (!blob_probe_is_needed(state) || !is_member(state_find_server(state, id))) {
         request_read_unlock(request);
@@ -108,6 +138,7 @@ void blobs_check_server_removal(struct request *request, uint64_t id,
     }
     struct removal *removal = g_new0(struct removal, 1);
     removal->proceed = proceed;
+    removal->abandons_data = abandons_data;
     request_set_data(request, removal, g_free);
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);

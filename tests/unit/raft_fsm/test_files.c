@@ -340,6 +340,7 @@ START_TEST(a_key_that_cannot_be_restored_is_listed_while_it_sleeps)
 {
     save(KEY);
     complete(KEY);
+    message_autofree Brood__FilesCopy *former = copy_of(KEY);
     DO(worker_request("a", false));
     DO(assign(state, KEY, "n2"));
     Brood__Command *command = report(state, KEY, BROOD__CHILD_STATE__STARTING, false);
@@ -353,7 +354,9 @@ START_TEST(a_key_that_cannot_be_restored_is_listed_while_it_sleeps)
     ck_assert_ptr_null(bound_node(KEY));
     struct record_walk keys = walk_sleepers_with_file_errors(state, "web");
     ck_assert_ptr_eq(keys.next(&keys), state_sleeper(state, KEY));
+    ck_assert_int_eq(verdict_on("n1", former), VERDICT(KEEP));
     DO(replace_files(state, KEY, ++last_object));
+    ck_assert_int_eq(verdict_on("n1", former), VERDICT(STALE));
     keys = walk_sleepers_with_file_errors(state, "web");
     ck_assert_ptr_null(keys.next(&keys));
 }

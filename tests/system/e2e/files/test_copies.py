@@ -333,6 +333,42 @@ def test_a_key_waits_for_a_missing_object(cluster):
     wait_until("it has its files", lambda: run(cluster, "cat notes") == "a")
 
 
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_the_next_save_replaces_a_base_that_the_servers_have_lost(cluster):
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    run(cluster, "head -c 300000 /dev/urandom >large; echo a >notes")
+    path = f"{child_path(ANN)}/files"
+    assert cluster.get(path).status == 200
+    for each in objects_on(cluster.server(1)).values():
+        each.unlink(missing_ok=True)
+    assert cluster.get(path).status == 404
+
+    def is_readable():
+        run(cluster, "echo b >>notes")
+        return cluster.get(path).status == 200
+
+    wait_until("the newest version can be read", is_readable)
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=2)
+def test_secured_servers_exchange_versions_while_one_is_dead(cluster):
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    home = run(cluster, "echo a >notes; echo $BROOD_NODE")
+    leader = cluster.wait_leader()
+    follower = cluster.server(2 if leader == 3 else 3)  # requests go to server 1
+    follower.stop()
+    run(cluster, "head -c 2000000 /dev/urandom >large; echo b >>notes")
+    stop(cluster)
+    assert files(cluster)["error"] is None
+    cluster.start()
+    first = cluster.server(1)
+    wait_until("it has caught up", lambda: objects_on(follower).keys() >= objects_on(first).keys())
+    brood(cluster, "drain", home)
+    start(cluster)
+    assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{other(home)} a b"
+
+
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
 def test_a_machine_that_leaves_its_cluster_names_its_unsaved_files(cluster):
     deploy(cluster, saves={"max_size_bytes": 4096}, placement={"require": ["node == n2"]})

@@ -2,6 +2,7 @@
 agent of the node n1 itself."""
 
 import os
+import pathlib
 import shutil
 import socket
 import time
@@ -174,15 +175,53 @@ def test_a_server_is_not_removed_before_its_successor_has_the_objects(cluster):
         successor.end()
 
 
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+def test_a_dead_server_is_not_removed_while_it_has_the_only_copy(cluster):
+    saver = new_saver(cluster)
+    name = saver.object_name(saver.commit(b"content")["base_id"])
+    wait_objects(cluster.running(), [name])
+    dead = followers(cluster)[-1]  # requests go to server 1
+    dead.stop()
+    path = f"/v1/cluster/servers/{dead.number}?dry_run"
+    wait_until("it could be removed", lambda: cluster.request("DELETE", path).status == 204)
+    others = cluster.running()
+    for server in others:
+        server.stop()
+        objects_on(server)[name].unlink()
+    for server in others:
+        server.start()
+    wait_problem(cluster, "versions_not_copied", "notes")
+    wait_until("it is refused", lambda: "only copy" in cluster.request("DELETE", path).text)
+    path += "&abandon_data"
+    wait_until("it can be abandoned", lambda: cluster.request("DELETE", path).status == 204)
+
+
+def begin_slow_save(saver, server):
+    """Returns the connection of a save that is waiting for its four bytes."""
+    query = "&".join(f"{name}={value}" for name, value in saver.query.items())
+    head = f"POST {saver.path}?{query}&size_bytes=4 HTTP/1.1\r\nHost: {server.http}\r\n"
+    slow = socket.create_connection(("127.0.0.1", server.port), 60)
+    slow.sendall(f"{head}Content-Length: 4\r\nExpect: 100-continue\r\n\r\n".encode())
+    assert b" 100 " in slow.recv(1000)
+    return slow
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+def test_the_object_of_a_refused_save_does_not_wait_for_the_hourly_pass(cluster):
+    saver, server = new_saver(cluster), cluster.server(1)
+    with begin_slow_save(saver, server) as slow:
+        kept = saver.object_name(saver.commit(b"kept")["base_id"])
+        slow.sendall(b"late")
+        assert b" 200 " in slow.recv(1000)
+    wait_objects([server], [kept])
+
+
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
 def test_orphans_are_collected_but_not_uploads_in_progress_or_objects_of_the_future(cluster):
     saver, server = new_saver(cluster), cluster.server(1)
     kept = saver.object_name(saver.commit(b"kept")["base_id"])
-    query = "&".join(f"{name}={value}" for name, value in saver.query.items())
-    head = f"POST {saver.path}?{query}&size_bytes=4 HTTP/1.1\r\nHost: {server.http}\r\n"
-    with socket.create_connection(("127.0.0.1", server.port), 60) as slow:
-        slow.sendall(f"{head}Content-Length: 4\r\nExpect: 100-continue\r\n\r\n".encode())
-        assert b" 100 " in slow.recv(1000)
+    with begin_slow_save(saver, server) as slow:
         future = saver.object_name(1 << 50)
         for name in (future, saver.object_name(1)):
             assert fetch(server.http, "PUT", f"/v1/objects/{name}", b"orphan").status == 204
@@ -247,6 +286,26 @@ def test_a_bucket_is_collected_beyond_its_first_page(cluster, kind):
             wait_until(f"{gone} is deleted", lambda: s3.curl("GET", gone).returncode != 0)
         for stays in (name, "foreign-1000"):
             assert s3.curl("GET", f"/{folder}/{stays}").returncode == 0, stays
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
+def test_a_move_replaces_a_truncated_object_and_a_vanished_one_is_noticed(cluster):
+    saver, server = new_saver(cluster), cluster.server(1)
+    base_id = saver.commit(LARGE)["base_id"]
+    name = saver.object_name(base_id)
+    key = f"/{cluster.api('GET', '/v1/cluster')['cluster_id']}/{name}"
+    truncated = pathlib.Path(cluster.directory, "truncated")
+    truncated.write_bytes(objects_on(server)[name].read_bytes()[:200000])
+    with Rclone(cluster) as s3:
+        assert s3.curl("PUT", key, "--data-binary", f"@{truncated}").returncode == 0
+        s3.select()
+        wait_objects([server], [])
+        assert saver.read(base_id).body == LARGE
+
+        assert s3.curl("DELETE", key).returncode == 0
+        wait_problem(cluster, "versions_lost", "notes")
+        assert saver.save(b"change", base_id=base_id).json["result"] == "out_of_sequence"
 
 
 @pytest.mark.timeout(120)

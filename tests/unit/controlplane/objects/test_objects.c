@@ -245,6 +245,19 @@ START_TEST(the_disks_are_emptied_only_after_a_move_that_has_missed_no_upload)
     ck_assert_int_eq(fate(&saved, PLACE_DISK), FATE_KEEP);
 }
 
+/* A backup from that time is restored to the disks, although both stores are buckets. */
+START_TEST(the_disks_keep_their_objects_during_a_move_between_buckets)
+{
+    DO(select_store(state, BUCKET));
+    DO(update(0, false));
+    struct object_name saved = begin_upload();
+    ck_assert_int_eq(commit(&saved), FAULT_NONE);
+    DO(select_store(state, BUCKET "/other"));
+    ck_assert_int_eq(fate(&saved, PLACE_DISK), FATE_KEEP);
+    DO(update(0, false));
+    ck_assert_int_eq(fate(&saved, PLACE_DISK), FATE_DELETE);
+}
+
 START_TEST(nothing_is_deleted_while_a_recovery_awaits_a_node)
 {
     DO(select_store(state, BUCKET));
@@ -295,6 +308,7 @@ int main(void)
     tcase_add_test(tests, a_url_that_could_not_be_signed_or_has_a_password_is_refused);
     tcase_add_test(tests, an_object_is_collected_only_once_its_commit_would_be_refused);
     tcase_add_test(tests, the_disks_are_emptied_only_after_a_move_that_has_missed_no_upload);
+    tcase_add_test(tests, the_disks_keep_their_objects_during_a_move_between_buckets);
     tcase_add_test(tests, nothing_is_deleted_while_a_recovery_awaits_a_node);
     tcase_add_test(tests, a_rehearsal_deletes_from_the_bucket_only_what_it_has_released);
     suite_add_tcase(suite, tests);
