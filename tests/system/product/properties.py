@@ -457,6 +457,22 @@ def every_alarm_fires(seen):
 # ---------------------------------------------------------------- the status and the machines
 
 
+def is_expected(seen, problem):
+    code, subject = problem["code"], problem["subject"]
+    # Whatever is bound to a drained node is down.
+    if (seen.before.vacant or seen.after.vacant) and (
+        code == "data_unavailable" or subject == NOTES
+    ):
+        return True
+    # A node that was lost reports its unsaved changes some time after it has returned.
+    if seen.memory.get("has_lost_nodes") and "set aside" in problem["detail"]:
+        return True
+    # A service whose removal is undone returns with its recent incidents.
+    if code in OF_THE_PAST and subject in seen.after.services.keys() - seen.before.services.keys():
+        return True
+    return code in {*OF_THE_HOST, *seen.step.reports}
+
+
 def an_ordinary_operation_raises_no_problem(seen):
     step, states = seen.step, (seen.before, seen.after)
     outcomes = step.outcome if isinstance(step.outcome, tuple) else (step.outcome,)
@@ -467,17 +483,7 @@ def an_ordinary_operation_raises_no_problem(seen):
     if seen.has_fault or step.may_fail or hangs or reasons - {"drained"}:
         return
     for problem in seen.new_problems:
-        # Whatever is bound to a drained node is down.
-        is_expected = reasons and (
-            problem["code"] == "data_unavailable" or problem["subject"] == NOTES
-        )
-        # A node that was lost reports its unsaved changes some time after it has returned.
-        is_expected = is_expected or (
-            seen.memory.get("has_lost_nodes") and "set aside" in problem["detail"]
-        )
-        if not (
-            is_expected or seen.after.faults or problem["code"] in {*OF_THE_HOST, *step.reports}
-        ):
+        if not (is_expected(seen, problem) or seen.after.faults):
             yield Violation(f"{problem['code']}: {problem['subject']}: {problem['detail']}")
 
 
