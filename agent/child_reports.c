@@ -40,6 +40,7 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
         reported.has_keeps_files = reported.keeps_files =
             data_watch_has_files(agent->data_watch, status);
     }
+    if (saves.complete) states_on_final_save(agent->states, status->name, status->epoch);
     reported.replaced_file = (char *)process_watch_replaced_file(agent->process_watch, status);
     const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
     g_autoptr(GPtrArray) texts = g_ptr_array_new_with_free_func(g_free);

@@ -20,7 +20,6 @@ struct states {
     GQueue unsent;       /* struct entry: those that have a request, the oldest first */
     GPtrArray *requests; /* Brood__StateRequest, of the report in flight */
     bool has_leader;     /* the last report or registration has succeeded */
-    GHashTable *unsaved; /* set of struct entry whose last save of files has failed */
     GQueue finished;     /* struct commit_wait, to be called back by `timer` */
     struct deadline timer;
 };
@@ -161,7 +160,6 @@ static void follow_reading(struct entry *entry)
 /* The waits that do not time out, and the changes, are served by a later save. */
 static void fail_files_save(struct entry *entry)
 {
-    g_hash_table_add(entry->states->unsaved, entry);
     entry->save_ms = clock_boot_ms() + REFUSED_RETRY_MS;
     for (GList *link = entry->waits.head, *next = NULL; link != NULL; link = next) {
         struct commit_wait *wait = link->data;
@@ -174,19 +172,20 @@ static void fail_files_save(struct entry *entry)
     entry->save_needed = entry->state_save = entry->save_succeeded;
 }
 
+static void complete_files_save(struct entry *entry)
+{
+    entry->save_succeeded = entry->save_begun;
+    finish_waits(entry, state_writer_committed(entry->writer), WRITE_COMMITTED);
+}
+
 static void on_files_saved(const char *error, void *data)
 {
     g_autofree struct files_save *save = data;
     struct entry *entry = save->entry;
     if (entry == NULL) return;
     entry->files_save = NULL;
-    if (error != NULL) {
-        fail_files_save(entry);
-    } else {
-        g_hash_table_remove(entry->states->unsaved, entry);
-        entry->save_succeeded = entry->save_begun;
-        finish_waits(entry, state_writer_committed(entry->writer), WRITE_COMMITTED);
-    }
+    if (error != NULL) fail_files_save(entry);
+    else complete_files_save(entry);
     update_and_report(entry);
 }
 
@@ -377,7 +376,6 @@ static void entry_free(void *data)
     cancel_calls(entry);
     finish_waits(entry, UINT64_MAX, WRITE_UNKNOWN);
     set_unsent(entry, false);
-    g_hash_table_remove(entry->states->unsaved, entry);
     if (entry->files_save != NULL) entry->files_save->entry = NULL;
     state_writer_free(entry->writer);
     deadline_close_and_free(&entry->timer);
@@ -431,6 +429,15 @@ void states_forget(struct states *states, const char *name, uint64_t epoch)
 {
     const struct entry *entry = g_hash_table_lookup(states->entries, name);
     if (entry != NULL && entry->epoch <= epoch) g_hash_table_remove(states->entries, name);
+}
+
+void states_on_final_save(struct states *states, const char *name, uint64_t epoch)
+{
+    struct entry *entry = find_entry(states, name, epoch);
+    if (entry == NULL || !awaits_files_save(entry)) return;
+    entry->save_begun = entry->save_needed;
+    complete_files_save(entry);
+    update(entry);
 }
 
 bool states_has_state(const struct states *states, const Brood__Assignment *assignment)
@@ -567,12 +574,6 @@ static bool add_requests(struct states *states, bool only_urgent, size_t *bytes)
 bool states_begin_report(struct states *states, Brood__AgentReport *report)
 {
     g_assert(states->requests->len == 0);
-    /* Files that cannot be saved stay on the node, so the state must not be lost either. */
-    EACH_HASH_KEY (struct entry, entry, states->unsaved) {
-        const Brood__ChildStatus *status = manager_status(states->manager, entry->name);
-        if (status != NULL && status->ended && state_writer_has_request(entry->writer))
-            set_unsent(entry, true);
-    }
     size_t bytes = 0;
     bool allows_statuses = add_requests(states, true, &bytes);
     add_requests(states, false, &bytes);
@@ -650,7 +651,6 @@ struct states *states_open(uv_loop_t *loop, struct channels *channels,
     *states =
         (struct states){.loop = loop, .channels = channels, .manager = manager, .hooks = *hooks};
     states->entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, entry_free);
-    states->unsaved = g_hash_table_new(NULL, NULL);
     states->requests = g_ptr_array_new_with_free_func(message_free);
     deadline_open(&states->timer, loop, call_back, states);
     channels_set_observer(channels, &(struct channel_observer){states, on_attached, on_line});
@@ -660,7 +660,6 @@ struct states *states_open(uv_loop_t *loop, struct channels *channels,
 void states_close(struct states *states)
 {
     g_hash_table_unref(states->entries);
-    g_hash_table_unref(states->unsaved);
     call_back(states); /* frees the saves */
     g_ptr_array_unref(states->requests);
     deadline_close_and_free(&states->timer);

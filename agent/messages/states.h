@@ -33,6 +33,10 @@ void states_close(struct states *states);
 void states_load(struct states *states, const Brood__Assignments *assignments);
 /* Drops the child's state, unless it belongs to an epoch after `epoch`. */
 void states_forget(struct states *states, const char *name, uint64_t epoch);
+/* The epoch has ended, and all its files are saved. Call it before that is reported, so that the
+ * changes that were waiting for a save precede the end. Without that save they are dropped, as
+ * after a kill: a stored state or receipt would acknowledge writes that no version has. */
+void states_on_final_save(struct states *states, const char *name, uint64_t epoch);
 /* Whether a process of this assignment will be sent a state. */
 bool states_has_state(const struct states *states, const Brood__Assignment *assignment);
 /* Whether the child's process has yet to be sent its state, which must be its first line. */

@@ -255,3 +255,11 @@ def test_a_reply_and_its_state_wait_for_the_files(cluster):
     os.truncate(directory.file, 7)
     wait_until("the reply is replayed", lambda: call(too_large, **once).status == 200)
     assert directory.is_saved()
+
+    again = {"Idempotency-Key": "again"}
+    assert call(too_large, **again).json["code"] == "unknown_outcome"
+    cluster.api("POST", "/v1/children/resizer/stop", status=(200, 202))
+    cluster.wait_state("resizer", "stopped")
+    cluster.api("POST", "/v1/children/resizer/start", status=(200, 202))
+    cluster.wait_state("resizer", "running")
+    assert call(too_large, **again).json["code"] == "unknown_outcome", "it has left no receipt"
