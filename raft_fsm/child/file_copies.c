@@ -214,7 +214,10 @@ static char *find_final_error(const struct child_record *child, const Brood__Chi
     if (saves != NULL && saves->complete) return NULL;
     if (saves != NULL && saves->error != NULL) return copy_bound_text(saves->error);
     bool was_restoring = child->rare->restore_error != NULL && !status->has_started_at;
-    if (was_restoring || child_has_never_run(child, status)) return NULL;
+    /* It is still bound, and with an error its next start would not adopt the directory. */
+    bool awaits_adoption = child->assigned->files->adopts_directory &&
+                           child_has_unsaved_files(child) && child->rare->save_error == NULL;
+    if (was_restoring || awaits_adoption || child_has_never_run(child, status)) return NULL;
     return g_strdup(ERROR_INCOMPLETE);
 }
 

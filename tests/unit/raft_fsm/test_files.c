@@ -519,6 +519,10 @@ START_TEST(files_from_before_saves_bind_the_key_until_they_are_saved)
     REFUSED(remove_machine("n1", 0, false), CONFLICT);
     DO(worker_request("a", false));
     bring_up(KEY);
+    /* It ends before the agent has adopted the directory. */
+    DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__COMPLETED, true), "{'complete':false}"));
+    ck_assert_pstr_eq(bound_node(KEY), "n1");
+    wake_on("n1");
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
     ck_assert(files->adopts_directory && files->unsaved);
     save(KEY);
