@@ -88,11 +88,17 @@ static bool is_flushed(const Brood__CopyRecord *record)
     return record != NULL && record->state == COPY_STATE(FLUSHED);
 }
 
-/* After a reboot, only a flushed copy is used without verification. A loss of power must therefore
- * neither take that record away, nor bring it back. */
+static bool is_local(const Brood__CopyRecord *record)
+{
+    return record != NULL && record->is_local && record->state == COPY_STATE(IN_USE);
+}
+
+/* After a reboot, only a flushed or local copy is used without verification. A loss of power must
+ * therefore neither take such a record away, nor bring it back. */
 bool copy_job_replace_record(struct copy_job *job, Brood__CopyRecord *record, GError **error)
 {
-    bool is_durable = is_flushed(record) || is_flushed(job->record);
+    bool is_durable =
+        is_flushed(record) || is_flushed(job->record) || is_local(record) != is_local(job->record);
     if (!copy_records_write(job->node->records, job->name, record, is_durable, error)) {
         message_free(record);
         return false;

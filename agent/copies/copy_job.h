@@ -28,6 +28,7 @@ void copy_node_clean(void *node);
 struct copy_memory {
     struct file_index *index; /* NULL: it has not been read yet */
     bool has_unstored_index;  /* the file is older */
+    size_t entry_count;       /* of the index, as of the last check */
     GArray *mapped;           /* uint64_t inode numbers, or NULL */
     bool hides_mappings;      /* any file may be mapped */
 };
@@ -64,7 +65,8 @@ struct copy_job {
     struct child_processes *processes; /* whose mappings to list, or NULL */
     bool is_final;                     /* no process can write to the copy any more */
     bool is_unassigned;
-    bool is_urgent; /* somebody is waiting */
+    bool is_urgent;              /* somebody is waiting */
+    uint64_t freeze_ms, thaw_ms; /* when it was frozen, if it was */
     struct file_capture *capture;
 
     /* Results. */
@@ -98,6 +100,8 @@ void copy_job_capture(void *job);
 void copy_job_upload(void *job);
 /* Makes the copy survive a loss of power, and stores its record. */
 void copy_job_flush(void *job);
+/* Only the first half of that. A failure is logged. */
+void copy_job_flush_directory(const struct copy_job *job);
 
 /* key_directories.c. Keys with local files have no records, so only their directories show them. */
 struct key_listing {

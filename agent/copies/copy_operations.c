@@ -7,11 +7,13 @@
 #include <string.h>
 
 #define LARGE_BYTES (UINT64_C(16) << 20)
+#define LARGE_ENTRIES 10000
 #define POSTPONE_MS 200 /* while other processes or threads may still use the directory */
 #define REMOVAL_RETRY_MS 60000
 /* Writes through a mapping may leave no trace in a file's times. Listing the mappings costs more
  * than a check, so that of a quiet child does it only now and then. */
 #define CHECKS_PER_LISTING 8
+#define PAUSE_PER_FREEZE 4 /* bounds the share of its time that failing saves take from a child */
 #define ERROR_CHARACTERS_MAX 400
 #define FENCED_TEXT "its files were replaced, or belong to another node now"
 #define CUT_OFF_TEXT "the node shut down before its files were saved"
@@ -103,13 +105,15 @@ static uint64_t next_check_ms(const struct copy *copy)
 }
 
 /* When to look at a copy whose operation has succeeded. */
-static uint64_t next_due_ms(const struct copy *copy)
+static uint64_t next_due_ms(struct copy *copy)
 {
     if (copy->start != NULL || copy->waiters != NULL || copy->record == NULL ||
         copy->removal != COPY_KEEP || copy->needs_doubt)
         return clock_boot_ms();
     if (!copy_is_unsaved(copy)) return COPY_NOT_DUE;
-    return copy_is_over(copy) ? clock_boot_ms() : next_check_ms(copy);
+    if (copy_is_over(copy)) return clock_boot_ms();
+    if (copy->check_ms == 0) copy->check_ms = next_check_ms(copy);
+    return copy->check_ms;
 }
 
 static void keep_set_aside(struct copy *copy, struct copy_job *job)
@@ -131,6 +135,7 @@ static void end_job(struct copy *copy)
     enter(copy, COPY_IDLE);
     if (job->aside_name != NULL) keep_set_aside(copy, job);
     copy_set_record(copy, g_steal_pointer(&job->record));
+    if (copy->record == NULL || copy->record->is_local) copy->needs_doubt = false;
     if (copy->record != NULL && copy->record->state == COPY_STATE(IN_USE)) {
         copy->memory = job->memory;
         job->memory = (struct copy_memory){.index = NULL};
@@ -200,8 +205,21 @@ static void fail_prepare(struct copy *copy, const GError *error)
     announce(copy, has_news);
 }
 
+/* A restart does not do this, or a child that keeps exiting would never be saved. */
+static void begin_epoch(struct copy *copy)
+{
+    copy->started_ms = clock_boot_ms();
+    copy->check_ms = 0;
+    copy->is_fenced = false;
+    copy->failures = (struct copy_failures){0};
+    /* The directory may no longer have the writes that they are asking about. */
+    save_waiters_finish(g_steal_pointer(&copy->waiters), "its process has been replaced");
+}
+
 static void end_prepare(struct copy *copy)
 {
+    bool is_restart = copy->record != NULL && !copy->job->has_restored &&
+                      copy->record->copy->epoch == copy->job->assignment->epoch;
     struct save_counts *counts = &copy->saves->counts;
     g_autoptr(GError) error = g_steal_pointer(&copy->job->error);
     if (copy->job->has_restored) counts->restores++;
@@ -213,11 +231,10 @@ static void end_prepare(struct copy *copy)
         return;
     }
     struct start_wait *start = is_awaited ? g_steal_pointer(&copy->start) : NULL;
-    copy->started_ms = clock_boot_ms();
     copy->checks = 0;
-    copy->is_fenced = false;
-    copy->failures = (struct copy_failures){0};
-    copy_set_due(copy, start != NULL ? next_due_ms(copy) : clock_boot_ms());
+    if (!is_restart) begin_epoch(copy);
+    bool is_due = start == NULL || copy->failures.count > 0;
+    copy_set_due(copy, is_due ? clock_boot_ms() : next_due_ms(copy));
     announce(copy, false);
     if (start == NULL) return;
     start->ready(start->data);
@@ -237,6 +254,7 @@ static void succeed(struct copy *copy)
     if (had_error) g_message("files are saved again name=%s", copy->name);
     copy->failures = (struct copy_failures){0};
     copy->is_fenced = false;
+    copy->check_ms = 0;
     if (is_final && !copy->holds_end) sweep_add(copy); /* no status may follow */
     copy_set_due(copy, next_due_ms(copy));
     save_waiters_finish(g_steal_pointer(&copy->served), NULL);
@@ -281,10 +299,13 @@ static void fail(struct copy *copy, const char *message, bool is_temporary)
     g_autofree char *text = error_text_new(saves->stage == SAVES_CUT_OFF ? CUT_OFF_TEXT : message);
     bool was_final = copy->job->is_final;
     bool was_cancelled = copy->job->cancelled;
+    uint64_t rested_ms =
+        copy->job->thaw_ms + PAUSE_PER_FREEZE * (copy->job->thaw_ms - copy->job->freeze_ms);
     copy->is_fenced = copy->job->outcome == OUTCOME_FENCED;
     end_job(copy);
     if (!was_cancelled) saves->counts.save_failures++;
     uint64_t retry_ms = copy_count_failure(&copy->failures, is_temporary, clock_boot_ms());
+    if (copy->failures.is_reported) retry_ms = MAX(retry_ms, rested_ms);
     bool has_news = false;
     bool gave_way = was_cancelled && saves->stage != SAVES_CUT_OFF; /* to a start */
     if (copy->record != NULL && copy->failures.is_reported && !copy->is_fenced && !gave_way)
@@ -342,6 +363,7 @@ static void on_thawed(const char *error, void *data)
     struct saves *saves = copy->saves;
     saves->counts.frozen_us += (uint64_t)g_get_monotonic_time() - copy->frozen_us;
     if (saves->stage == SAVES_CLOSED) return;
+    copy->job->thaw_ms = clock_boot_ms();
     if (error != NULL) fail(copy, error, true);
     else if (copy->job->outcome == OUTCOME_FAILED) end_save(copy);
     else begin_upload(copy);
@@ -366,6 +388,7 @@ static void on_frozen(const char *error, void *data)
         return;
     }
     copy->freeze = NULL;
+    copy->job->thaw_ms = clock_boot_ms();
     fail(copy, error, true);
 }
 
@@ -394,6 +417,7 @@ static void admit_queued(struct saves *saves, enum copy_lane lane)
         enter(copy, COPY_FREEZING);
         saves->counts.freezes++;
         copy->frozen_us = (uint64_t)g_get_monotonic_time();
+        copy->job->freeze_ms = clock_boot_ms();
         copy->freeze = freeze_begin(saves->agent, copy->name, on_frozen, copy);
     }
 }
@@ -426,7 +450,9 @@ static void begin_check(struct copy *copy)
         job->processes = child_processes_new(saves->agent, copy->name);
     copy->checks++;
     /* What could not be saved may be of any size. */
-    copy->lane = copy->failures.is_reported && !job->is_urgent ? LANE_LARGE : lane_of(version);
+    bool may_be_large = copy->failures.is_reported && !job->is_urgent;
+    bool has_many_files = job->memory.entry_count >= LARGE_ENTRIES;
+    copy->lane = may_be_large || has_many_files ? LANE_LARGE : lane_of(version);
     run_step(copy, COPY_CHECKING, saves->lanes[copy->lane].checks, copy_job_check);
 }
 

@@ -36,6 +36,7 @@ static void load_index(struct copy_job *job)
         memory->index = file_index_new();
         memory->has_unstored_index = false;
     }
+    memory->entry_count = file_index_count(memory->index);
     if (version != NULL && file_index_number(memory->index) != version->number)
         copy_record_doubt(job->record, version);
 }
@@ -182,12 +183,17 @@ static bool flush_directory(const struct copy_job *job, GError **error)
 }
 
 /* Even a copy that cannot be flushed is the best one there is. */
+void copy_job_flush_directory(const struct copy_job *job)
+{
+    g_autoptr(GError) error = NULL;
+    if (!flush_directory(job, &error))
+        g_warning("cannot flush files name=%s error=%s", job->name, error->message);
+}
+
 void copy_job_flush(void *data)
 {
     struct copy_job *job = data;
-    g_autoptr(GError) error = NULL;
-    if (!flush_directory(job, &error))
-        g_warning("cannot flush unsaved files name=%s error=%s", job->name, error->message);
+    copy_job_flush_directory(job);
     copy_job_store_index(job);
     job->record->state = COPY_STATE(FLUSHED);
     store_record(job, true);

@@ -261,6 +261,9 @@ static bool record_use(struct copy_job *job, const struct copy_start *start, enu
     if (assignment->has_key_index) MESSAGE_SET(record->copy, key_index, assignment->key_index);
     if (assignment->dynamic_user != NULL && assignment->dynamic_user->has_key_number)
         MESSAGE_SET(record->copy, key_number, assignment->dynamic_user->key_number);
+    /* A program with local files relies on what it has synced, which a restore has not. */
+    bool was_saved = job->record != NULL && (!job->record->is_local || plan == COPY_REPLACE);
+    if (start->is_local && was_saved) copy_job_flush_directory(job);
     return copy_job_replace_record(job, record, error);
 }
 

@@ -49,9 +49,10 @@ struct copy {
     enum copy_action removal;    /* COPY_KEEP, or what to do instead of a save */
     Brood__FilesVersion *newest; /* with COPY_DISPOSE; may be NULL */
     struct copy_failures failures;
-    uint64_t started_ms; /* of the last start */
-    unsigned checks;     /* since then */
-    char *set_aside;     /* what that start has displaced */
+    uint64_t started_ms; /* of the epoch's first start */
+    uint64_t check_ms;   /* when the next periodic check is due; 0: not chosen yet */
+    unsigned checks;     /* since the last start */
+    char *set_aside;     /* what a start has displaced */
 
     bool is_fenced;   /* the last save was refused for its token */
     bool needs_doubt; /* the servers may have lost its version */

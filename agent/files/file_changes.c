@@ -13,7 +13,8 @@ struct comparison {
     const struct file_index *index;
     guint position; /* of its first entry that the walk has not reached */
     const struct capture_options *options;
-    uint8_t *chunk; /* ENTRY_CHUNK_BYTES, allocated by the first read */
+    GHashTable *mapped; /* set of pointers into options->mapped_inodes */
+    uint8_t *chunk;     /* ENTRY_CHUNK_BYTES, allocated by the first read */
     /* Only for a capture. */
     struct file_changes *changes;
     int directory;
@@ -37,11 +38,18 @@ static bool is_same_entry(const struct entry *first, const struct entry *second)
 
 /* ---------------------------------------------------------------- which files to read */
 
-static bool is_mapped(const struct capture_options *options, uint64_t inode)
+/* A program can have as many mappings as files. */
+static GHashTable *mapped_set_new(const struct capture_options *options)
 {
-    EACH_IN (const uint64_t, mapped, options->mapped_inodes, options->mapped_count)
-        if (*mapped == inode) return true;
-    return false;
+    GHashTable *mapped = g_hash_table_new(g_int64_hash, g_int64_equal);
+    for (size_t i = 0; i < options->mapped_count; i++)
+        g_hash_table_add(mapped, (void *)&options->mapped_inodes[i]);
+    return mapped;
+}
+
+static bool is_mapped(const struct comparison *comparison, uint64_t inode)
+{
+    return g_hash_table_contains(comparison->mapped, &inode);
 }
 
 /* Whether the file is known to have the content that `old` describes. */
@@ -50,8 +58,7 @@ static bool is_trusted(const struct comparison *comparison, const struct indexed
 {
     return !comparison->options->is_thorough && old->trust == TRUST_STATUS &&
            old->inode == found->inode && old->ctime_ns == found->ctime_ns &&
-           is_same_entry(&old->entry, &found->entry) &&
-           !is_mapped(comparison->options, found->inode);
+           is_same_entry(&old->entry, &found->entry) && !is_mapped(comparison, found->inode);
 }
 
 /* Records that `file` describes the content as of now. */
@@ -60,7 +67,7 @@ static void note_status(const struct comparison *comparison, struct indexed_file
 {
     file->inode = found->inode;
     file->ctime_ns = found->ctime_ns;
-    if (is_mapped(comparison->options, found->inode)) file->trust = TRUST_MAPPED;
+    if (is_mapped(comparison, found->inode)) file->trust = TRUST_MAPPED;
     else if (file->trust != TRUST_MAPPED)
         file->trust = found->has_reliable_times ? TRUST_STATUS : TRUST_NONE;
 }
@@ -154,7 +161,8 @@ static bool check_entry(const struct found *found, void *data, GError **error)
 bool file_check(struct file_index *index, int directory, const struct capture_options *options,
                 bool *differs, GError **error)
 {
-    struct comparison comparison = {.index = index, .options = options};
+    g_autoptr(GHashTable) mapped = mapped_set_new(options);
+    struct comparison comparison = {.index = index, .options = options, .mapped = mapped};
     /* The walk ends at the first difference, so the index bounds it. A version that exceeds a
      * lowered limit is still saved. */
     struct file_walk walk = {.max_bytes = UINT64_MAX,
@@ -297,8 +305,12 @@ bool file_changes_collect(const struct file_index *index, int directory,
                           const struct capture_options *options, struct file_changes *changes,
                           GError **error)
 {
-    struct comparison comparison = {
-        .index = index, .options = options, .changes = changes, .directory = directory};
+    g_autoptr(GHashTable) mapped = mapped_set_new(options);
+    struct comparison comparison = {.index = index,
+                                    .options = options,
+                                    .mapped = mapped,
+                                    .changes = changes,
+                                    .directory = directory};
     struct file_walk walk = {.max_bytes = options->max_bytes,
                              .is_frozen = true,
                              .cancelled = options->cancelled,

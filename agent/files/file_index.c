@@ -59,6 +59,11 @@ uint64_t file_index_base_id(const struct file_index *index)
     return index->base_id;
 }
 
+size_t file_index_count(const struct file_index *index)
+{
+    return index->files->len;
+}
+
 uint64_t file_index_size_bytes(const struct file_index *index)
 {
     uint64_t size_bytes = 0;

@@ -22,6 +22,8 @@ void file_index_set_version(struct file_index *index, uint64_t number, uint64_t 
 /* Both are 0 for the index of no version. */
 uint64_t file_index_number(const struct file_index *index);
 uint64_t file_index_base_id(const struct file_index *index);
+/* The number of its entries, including those that were removed since the base. */
+size_t file_index_count(const struct file_index *index);
 /* The sum of the apparent sizes of the files. Several hard links count once. */
 uint64_t file_index_size_bytes(const struct file_index *index);
 

@@ -1,5 +1,6 @@
 """A node restores, saves and removes its copy of a child's saved files."""
 
+import glob
 import os
 import pathlib
 import re
@@ -86,11 +87,15 @@ def other(node):
     return "n2" if node == "n1" else "n1"
 
 
+def kill_agent(cluster, node):
+    os.kill(int((cluster.agent_directory(node) / "agent.pid").read_text()), signal.SIGKILL)
+
+
 def kill_node(cluster, node):
     """The warden is suspended first, because it would replace the agent."""
     warden = cluster.programs[f"agent-{node}"]
     warden.freeze()
-    os.kill(int((cluster.agent_directory(node) / "agent.pid").read_text()), signal.SIGKILL)
+    kill_agent(cluster, node)
     warden.end()
 
 
@@ -213,6 +218,43 @@ def test_saves_continue_after_crashes_of_the_agent(cluster):
     cluster.wait_state("job", "completed")
     assert log.read_text().endswith("end\n")
     assert files(cluster, "job")["versions"][0]["size_bytes"] == log.stat().st_size
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_the_next_agent_completes_a_final_save_and_a_restore(cluster):
+    script = 'cd "$BROOD_DATA_DIR"; until [ -e done ]; do sleep 0.02; done; seq 500 | xargs touch'
+    job = {"name": "job", "command": ["sh", "-c", script], "restart": "temporary"}
+    cluster.put(job | {"files": "saved", "saves": NEVER})
+    cluster.wait_state("job", "running")
+    copy, pid = directory(cluster, "n1", "job"), cluster.child("job")["pid"]
+    cluster.server(1).freeze()
+    (copy / "done").touch()
+    wait_until("the job has exited", lambda: not os.path.exists(f"/proc/{pid}"))
+    kill_agent(cluster, "n1")
+    cluster.server(1).thaw()
+    cluster.wait_state("job", "completed")
+    assert files(cluster, "job")["unsaved_on"] is None
+
+    shutil.rmtree(copy)
+    cluster.api("POST", "/v1/children/job/restart", status=(200, 202))
+    scratch = copy.with_name(".scratch")
+    wait_until(
+        "the restore has begun",
+        lambda: copy.exists() or glob.glob(f"{scratch}/*/*/1"),
+        every=0.002,
+    )
+    kill_agent(cluster, "n1")
+    wait_until("it is restored", copy.exists)
+    assert len(os.listdir(copy)) == 501
+    wait_until("nothing is left over", lambda: not glob.glob(f"{scratch}/*/*"))
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_child_that_exits_within_each_interval_is_saved(cluster):
+    command = ["sh", "-c", 'echo x >>"$BROOD_DATA_DIR"/log; sleep 0.2']
+    child = {"name": "loop", "command": command, "files": "saved", "saves": {"interval_ms": 2000}}
+    cluster.put(child | {"backoff": {"max_ms": 100}, "restart_limit": {"max": 10000}})
+    wait_until("it is saved", lambda: newest(cluster, "loop"))
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=2)
