@@ -74,7 +74,8 @@ static void follow_verdict(struct saves *saves, const struct swept *swept,
     struct copy *copy = g_hash_table_lookup(saves->copies, swept->name);
     if (copy == NULL || copy->record == NULL) return;
     /* The recovered cluster has gone on without this copy, which must therefore be set aside. */
-    if (response->unsaved && !copy->record->is_local && copy->record->copy->epoch == swept->epoch)
+    bool is_saved = !copy->record->is_local && !copy->record->copy->set_aside;
+    if (response->unsaved && is_saved && copy->record->copy->epoch == swept->epoch)
         copy->needs_doubt = true;
     if (is_assigned(copy) || copy->record->copy->epoch != swept->epoch ||
         version_number(copy) != swept->number) {
