@@ -32,14 +32,15 @@ struct object_upkeep {
 };
 
 /* The first leader may have had a secrets key that the operator has since withdrawn from all
- * servers. While nothing is encrypted with the object key, it is simply replaced. */
+ * servers. While nothing is encrypted with the object key, it is simply replaced. After a
+ * recovery, a bucket may have objects that the state does not list yet. */
 static void replace_lost_key(struct object_store *store)
 {
     const struct state *state = shared_state_read(store->plane->state);
     const Brood__ObjectStoreSettings *settings = state_object_settings(state);
     const char *sealed_with = settings != NULL ? settings->key->value->sealed_with : NULL;
     bool is_lost = sealed_with != NULL && state_knows_all_nodes(state) &&
-                   state_server_with_unknown_keys(state, 0) == NULL &&
+                   state_server_with_unknown_keys(state, 0) == NULL && settings->bucket == NULL &&
                    !object_references_may_exist(state);
     for (size_t i = 0; is_lost && i < state_server_count(state); i++)
         is_lost = !server_has_key(state_server(state, i), sealed_with);
