@@ -2,6 +2,7 @@
 
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
+#include "lib/model/manifest/replica.h"
 #include "raft_fsm/store/selection.h"
 
 #define DETAILS_MAX 3 /* that one item joins */
@@ -183,13 +184,25 @@ static bool is_in_scope(const Brood__Token *token, const Brood__ClusterProblem *
     return problem->child_count > 0 || !g_strv_contains(shared, problem->subject_type);
 }
 
+static bool names_selected_child(const struct selection *selection,
+                                 const Brood__ClusterProblem *problem)
+{
+    EACH_REPEATED (const char, name, problem, children) {
+        g_autofree char *service = worker_name_service(name);
+        if (g_hash_table_contains(selection->workloads, name)) return true;
+        if (service != NULL && g_hash_table_contains(selection->workloads, service)) return true;
+    }
+    return false;
+}
+
 /* Most subjects have been checked before their problems were raised. */
 static bool is_selected(const struct selection *selection, const Brood__ClusterProblem *problem)
 {
     static const char *const checked[] = {"child", "service", "supervisor", "rollout", NULL};
     if (g_str_equal(problem->subject_type, "node"))
         return problem->child_count > 0 || selection_is(selection, SELECTS(NODE), problem->subject);
-    return selection == NULL || g_strv_contains(checked, problem->subject_type);
+    return selection == NULL || g_strv_contains(checked, problem->subject_type) ||
+           names_selected_child(selection, problem);
 }
 
 Brood__ClusterProblems *problem_list_finish(struct problem_list *list,

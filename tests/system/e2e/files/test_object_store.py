@@ -305,6 +305,7 @@ def test_a_move_replaces_a_truncated_object_and_a_vanished_one_is_noticed(cluste
 
         assert s3.curl("DELETE", key).returncode == 0
         wait_problem(cluster, "versions_lost", "notes")
+        assert "versions_lost" in cluster.get("/v1/status?about=notes").text
         assert saver.save(b"change", base_id=base_id).json["result"] == "out_of_sequence"
 
 
