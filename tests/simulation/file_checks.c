@@ -280,7 +280,8 @@ static void follow_commit(const struct state *state, const char *name, uint64_t 
     header->files_id = files_id;
     header->copy_epoch = copy_epoch;
     header->version = message_copy(&newest.base);
-    promise_of(name)->committed = header;
+    /* A replacement that has overlapped a save or the backup is not recognised as the later one. */
+    if (newest.origin == ORIGIN(SAVE)) promise_of(name)->committed = header;
 }
 
 static void follow_versions(const struct state *state, const Brood__Command *command)
@@ -293,12 +294,31 @@ static void follow_versions(const struct state *state, const Brood__Command *com
                       state_index(state));
 }
 
+/* Most children never start again after a recovery, so their versions are checked too. */
+static void check_adopted_versions(const struct state *state)
+{
+    EACH_HASH_VALUE (const struct promise, promise, files.promises) {
+        const Brood__FilesCopy *last = promise->committed;
+        struct files_owner owner;
+        if (last == NULL || !objects_have(last->version) ||
+            !state_find_files(state, last->name, last->files_id, &owner))
+            continue;
+        if (!saved_files_has_object(owner.files,
+                                    last->version->difference_id ?: last->version->base_id))
+            world_fail("the recovery has missed version %" PRIu64 " of %s, which the store has",
+                       last->version->number, last->name);
+    }
+}
+
 void file_checks_applied(const struct state *state, const Brood__Command *command,
                          const struct apply_result *result)
 {
     files.index = state_index(state);
     if (result->save != NULL && result->save->result == SAVE_RESULT(COMMITTED))
         follow_versions(state, command);
+    if (files.recoveries == 1 && store_survives() &&
+        state_era(state).files_known_index == files.index)
+        check_adopted_versions(state);
     if (files.recoveries > 0) return;
     collect_objects(state);
     switch (command->kind_case) {
