@@ -93,6 +93,9 @@ static bool read_bucket(struct request *request, const Brood__FilesStore *wanted
                         Brood__Bucket **result, struct fault *fault)
 {
     const char *secret = wanted->secret_access_key;
+    if (wanted->url == brood__files_store__url__default_value)
+        return fault_set(fault, FAULT_INVALID, "/files_store",
+                         "'url' is required; an empty string selects the servers' disks");
     if (strlen(wanted->region) > LIMIT_TEXT_BYTES)
         return fault_set(fault, FAULT_INVALID, "/files_store/region", "the region is too long");
     if (wanted->url[0] == '\0') {
