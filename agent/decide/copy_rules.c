@@ -191,9 +191,8 @@ Brood__FilesCopy copy_describe_for_recovery(const Brood__CopyRecord *record, con
 {
     Brood__FilesCopy copy = copy_describe(record);
     if (record->is_local) MESSAGE_SET(&copy, is_local, true);
-    /* What a crash has left is worth less than a version, so it must not bind the child. */
-    if (!copy_is_trusted(record, boot_id) && copy.version != NULL && !copy.set_aside)
-        copy.unsaved = false;
+    /* A crash may have damaged or lost its changes, so they must not bind the child. */
+    if (!copy_is_trusted(record, boot_id) && !copy.set_aside) copy.unsaved = false;
     return copy;
 }
 
