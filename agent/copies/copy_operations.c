@@ -312,7 +312,9 @@ static void fail(struct copy *copy, const char *message, bool is_temporary)
         has_news = set_error(copy, text);
     bool is_over = copy->record == NULL || copy_is_over(copy);
     if (is_over && copy->is_fenced) retry_ms = COPY_NOT_DUE; /* the sweep decides */
-    if (is_over && (has_news || copy->is_fenced)) sweep_add(copy);
+    /* Without an assignment, only a verdict tells that saves.max_size has been raised. */
+    bool needs_limit = !is_temporary && !was_cancelled;
+    if (is_over && (has_news || needs_limit || copy->is_fenced)) sweep_add(copy);
     /* The directory may have been repaired since it was read, so later callers get their own save.
      */
     bool retries_waiters = !is_temporary && copy->waiters != NULL;

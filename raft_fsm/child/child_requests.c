@@ -48,6 +48,11 @@ static bool check_binding(const struct state *state, const struct child_record *
         return fault_advise(fault, ADVICE_REBIND_WITHOUT_CHANGES, child->name, NULL);
     }
     if (binding == NULL || (to != NULL && data_is_on(binding, state_node(state, to)))) return true;
+    if (child->spec->saved && child_has_unsaved_files(child))
+        return fault_set(fault, FAULT_CONFLICT, "/rebind",
+                         "'%s' has files on '%s' that are not saved yet; it can move once it has "
+                         "run there for a few seconds",
+                         child->name, binding->node);
     fault_set(fault, FAULT_CONFLICT, "/rebind",
               "'%s' is bound to its data on '%s', and brood does not move data", child->name,
               binding->node);

@@ -262,6 +262,13 @@ static const char *handoff_failure(const struct child_record *child)
     return child->rare->handoff_error != NULL ? child->rare->handoff_error : "its hand-off failed";
 }
 
+/* Whether a failed save has made the child start on its old node again, after the index `since`. */
+static bool has_returned_unsaved(const struct child_record *child, uint64_t since)
+{
+    return child->epoch > since && child->rare->save_error != NULL &&
+           child_has_unsaved_files(child) && g_strcmp0(child->node, child->rare->files_on) == 0;
+}
+
 void evaluate_last_stop(struct evaluation *evaluation, const struct child_record *child)
 {
     if (child->rare->killed_index > evaluation->expected->since)
@@ -292,6 +299,10 @@ void evaluate_child(struct evaluation *evaluation, const struct child_record *ch
         stop->cause == STOP_FOR(MOVE) && stop->index > evaluation->expected->since)
         evaluation_find(evaluation, OUTCOME(CONFLICT), 0, "%s was not moved: %s", child->name,
                         handoff_failure(child));
+    if (goal == GOAL_MOVED && has_returned_unsaved(child, evaluation->expected->since))
+        evaluation_find(evaluation, OUTCOME(CONFLICT), 0,
+                        "%s stays on '%s', because its files could not be saved: %s", child->name,
+                        child->node, child->rare->save_error);
 }
 
 /* ------------------------------------------------------------------ a name */

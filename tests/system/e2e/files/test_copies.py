@@ -283,6 +283,41 @@ def test_a_key_that_is_too_large_stays_on_its_node_until_it_is_saved(cluster):
     assert run(cluster, "echo $BROOD_NODE $(cat *)") == f"{other(home)} a"
 
 
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_move_fails_with_its_save_and_a_raised_limit_reaches_a_sleeper(cluster):
+    def deploy_with_limit(size):
+        deploy(cluster, saves=NEVER | {"max_size_bytes": size}, on_demand={"idle_ms": 0})
+
+    deploy_with_limit(8192)
+    run(cluster, "echo bob >notes", "bob")
+    home = run(cluster, "echo a >notes; echo $BROOD_NODE")
+    wait_until("it is saved", lambda: newest(cluster))
+    run(cluster, "head -c 20000 /dev/zero >large")
+    assert "max_size" in brood(cluster, "child", "move", ANN, other(home), exits=4)
+
+    stop(cluster)
+    deploy_with_limit(65536)  # bob is awake, so the release does not wake ann
+    wait_until("it is saved", lambda: files(cluster)["unsaved_on"] is None, 60 * cluster.slow)
+    assert cluster.child(ANN)["state"] == "stopped"
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_child_whose_files_become_saved_can_move_once_it_has_run(cluster):
+    def define(kind):
+        command = ["sh", "-c", 'echo a >>"$BROOD_DATA_DIR/notes"; exec sleep 1000']
+        cluster.api("PUT", child_path("db"), {"command": command, "files": kind}, (200, 201, 202))
+
+    define("local")
+    home = cluster.wait_state("db", "running")["node"]
+    wait_until("it has written", (directory(cluster, home, "db") / "notes").exists)
+    stop(cluster, "db")
+    define("saved")
+    assert "not saved yet" in brood(cluster, "child", "move", "db", other(home), exits=4)
+    start(cluster, "db")
+    wait_until("it is saved", lambda: files(cluster, "db")["unsaved_on"] is None)
+    assert f"running on {other(home)}" in brood(cluster, "child", "move", "db", other(home))
+
+
 @pytest.mark.cluster(servers=1, agents=1)
 def test_files_become_saved_and_are_erased_with_their_key(cluster):
     deploy(cluster, files="local")
