@@ -5329,13 +5329,13 @@ components:
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica's node is silent."}
         binding:
           type: "object"
+          description: "null if the child is not bound to its data, or has not been placed yet."
           required: ["node", "waits", "rebind"]
           properties:
             node: {"type": "string", "description": "The node that has its data."}
             waits: {"type": "boolean", "description": "The child should run, but that node or a state directory is unavailable; see reason."}
             rebind: {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement."}
           nullable: true
-          description: "null if the child is not bound to its data, or has not been placed yet."
         files:
           type: "object"
           description: "null unless the child's files are saved, or it has versions."
@@ -6134,13 +6134,13 @@ components:
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica's node is silent."}
         binding:
           type: "object"
+          description: "null if the child is not bound to its data, or has not been placed yet."
           required: ["node", "waits", "rebind"]
           properties:
             node: {"type": "string", "description": "The node that has its data."}
             waits: {"type": "boolean", "description": "The child should run, but that node or a state directory is unavailable; see reason."}
             rebind: {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement."}
           nullable: true
-          description: "null if the child is not bound to its data, or has not been placed yet."
         files:
           type: "object"
           description: "null unless the child's files are saved, or it has versions."
