@@ -50,8 +50,9 @@ def call(cluster, key):
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
-def test_any_key_has_its_own_process_files_log_and_token(cluster):
-    deploy(cluster)
+@pytest.mark.parametrize("mode", ["saved", "disposable"])
+def test_any_key_has_its_own_process_files_log_and_token(cluster, mode):
+    deploy(cluster, files=mode)
     names = {key: f"{SERVICE}/{key}" for key in KEYS}
     first = {key: call(cluster, key) for key in KEYS}
     homes = {pathlib.Path(each["BROOD_DATA_DIR"]) for each in first.values()}
@@ -84,6 +85,9 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster):
 
     for name in names.values():
         cluster.api("DELETE", child_path(name) + "?wait", status=(200, 204))
+    if mode == "saved":
+        wait_until("the copies are erased", lambda: not any(home.exists() for home in homes))
+        return
     files = cluster.api("GET", "/v1/nodes/n1/data")["items"]
     assert {each["name"] for each in files if not each["in_use"]} == set(names.values())
     brood(cluster, "node", "data", "rm", "n1", names["a@7"])
