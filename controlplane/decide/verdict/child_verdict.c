@@ -269,6 +269,15 @@ static bool has_returned_unsaved(const struct child_record *child, uint64_t sinc
            child_has_unsaved_files(child) && g_strcmp0(child->node, child->rare->files_on) == 0;
 }
 
+/* The user may be about to give up the machine that has the only copy. */
+static void evaluate_final_save(struct evaluation *evaluation, const struct child_record *child)
+{
+    if (child->node != NULL || child->rare->save_error == NULL) return;
+    evaluation_find(evaluation, OUTCOME(FAILED), 0,
+                    "%s has stopped, but its files could not be saved: %s", child->name,
+                    child->rare->save_error);
+}
+
 void evaluate_last_stop(struct evaluation *evaluation, const struct child_record *child)
 {
     if (child->rare->killed_index > evaluation->expected->since)
@@ -292,6 +301,7 @@ void evaluate_child(struct evaluation *evaluation, const struct child_record *ch
     else if (goal == GOAL_REMOVED) find(evaluation, child, OUTCOME(PENDING));
     else if (!goal_is_of_rollout(goal) || !(stays_down(child) || spec_is_job(child->spec)))
         evaluate_running(evaluation, child, goal);
+    if (goal == GOAL_STOPPED) evaluate_final_save(evaluation, child);
     if (reports_kills(goal) || evaluation->expected->has_parameters)
         evaluate_last_stop(evaluation, child);
     const Brood__PendingStop *stop = child_stop(child);
@@ -336,6 +346,13 @@ static void evaluate_stopped_workers(struct evaluation *evaluation, const char *
     EACH_KEY (key, walk_failing_sleepers(evaluation->state, service)) {
         if (key->modify_index < evaluation->expected->since ||
             evaluation->verdict->outcome == OUTCOME(STATE_LOST))
+            break;
+        g_autoptr(child_scope) worker = key_as_child(evaluation->state, key);
+        evaluate_replica(worker, evaluation);
+    }
+    EACH_KEY (key, walk_sleepers_with_file_errors(evaluation->state, service)) {
+        if (key->modify_index < evaluation->expected->since ||
+            evaluation->verdict->outcome == OUTCOME(FAILED))
             break;
         g_autoptr(child_scope) worker = key_as_child(evaluation->state, key);
         evaluate_replica(worker, evaluation);

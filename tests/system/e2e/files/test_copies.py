@@ -269,9 +269,8 @@ def test_a_node_saves_before_it_leaves(cluster):
 def test_a_key_that_is_too_large_stays_on_its_node_until_it_is_saved(cluster):
     deploy(cluster, saves=NEVER | {"max_size_bytes": 8192}, on_demand={"idle_ms": 0})
     home = run(cluster, "echo a >notes; head -c 20000 /dev/zero >large; echo $BROOD_NODE")
-    cluster.api("POST", child_path(ANN) + "/stop", status=(200, 202))
-    wait_until("it is bound", lambda: files(cluster)["unsaved_on"] == home)
-    cluster.wait_state(ANN, "stopped")
+    assert "its files could not be saved" in brood(cluster, "stop", ANN, exits=1)
+    assert files(cluster)["unsaved_on"] == home
     assert "max_size" in files(cluster)["error"]
     assert ANN in cluster.problems()["save_failed"]
     assert ANN in brood(cluster, "drain", home, exits=5)
