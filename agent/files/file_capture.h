@@ -52,7 +52,8 @@ struct capture_object {
     uint64_t base_id;      /* what the object is a difference from, or 0 if it is a base */
 };
 
-/* Compresses the capture, without using the directory. Only a base needs a process. Call it once. */
+/* Compresses the capture, without using the directory. Only a base needs a process. Call it once.
+ */
 bool file_capture_finish(struct file_capture *capture, const struct capture_options *options,
                          struct capture_object *object, GError **error);
 

@@ -5,9 +5,10 @@
 
 #include "lib/pack/entry_stream.h"
 
-#define ENTRY_DEPTH_MAX 128                    /* names in a path; as deep as ownership.h goes */
-#define ENTRY_NAMES_BYTES (UINT64_C(64) << 20) /* of all paths and targets, which stay in memory   \
-                                                */
+#define ENTRY_DEPTH_MAX 128 /* names in a path; as deep as ownership.h goes */
+#define ENTRY_NAMES_BYTES                                                                          \
+    (UINT64_C(64) << 20) /* of all paths and targets, which stay in memory                         \
+                          */
 
 /* Set `max_bytes`, and zero the rest. */
 struct entry_totals {

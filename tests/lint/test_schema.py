@@ -17,6 +17,7 @@ from tests.lint import tree
 
 # The other fields that a valid file needs in order to have a field with this prefix.
 CONTEXT = {
+    "saves.": {"files": "saved"},
     "health.": {"health": {"port": 80}},
     "ready.status": {"ready": {"port": 80}},
     "on_demand.busy": {"count": "on_demand", "on_demand": {"busy": {"port": 80}}},
