@@ -12,6 +12,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/schedules.h"

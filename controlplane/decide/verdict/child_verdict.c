@@ -6,6 +6,7 @@
 #include "lib/model/spec/signals.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/access.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"

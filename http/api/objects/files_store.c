@@ -93,13 +93,14 @@ static bool read_bucket(struct request *request, const Brood__FilesStore *wanted
                         Brood__Bucket **result, struct fault *fault)
 {
     const char *secret = wanted->secret_access_key;
-    if (wanted->url == brood__files_store__url__default_value)
-        return fault_set(fault, FAULT_INVALID, "/files_store",
-                         "'url' is required; an empty string selects the servers' disks");
     if (strlen(wanted->region) > LIMIT_TEXT_BYTES)
         return fault_set(fault, FAULT_INVALID, "/files_store/region", "the region is too long");
     if (wanted->url[0] == '\0') {
-        if (secret == NULL && wanted->access_key_id == NULL) return true;
+        bool has_credentials = secret != NULL || wanted->access_key_id != NULL;
+        if (!has_credentials && wanted->url != brood__files_store__url__default_value) return true;
+        if (!has_credentials)
+            return fault_set(fault, FAULT_INVALID, "/files_store",
+                             "'url' is required; an empty string selects the servers' disks");
         const char *field =
             secret != NULL ? "/files_store/secret_access_key" : "/files_store/access_key_id";
         return fault_set(fault, FAULT_INVALID, field, "credentials require a 'url'");

@@ -164,8 +164,12 @@ class Fossil(Application):
         return [id] if response.status == 200 and f'"P{id}"' in response.text else []
 
     def examine(self, directory):
+        # Two processes cannot create the same configuration database at once.
+        home = pathlib.Path(self.cluster.directory, f"home-{self.service}")
+        home.mkdir(exist_ok=True)
+
         def fossil(*arguments):
-            environment = dict(os.environ, FOSSIL_HOME=self.cluster.directory, USER="test")
+            environment = dict(os.environ, FOSSIL_HOME=str(home), USER="test")
             return call("fossil", *arguments, "-R", directory / "notes", env=environment)
 
         report = fossil("test-integrity")
