@@ -189,7 +189,10 @@ static void send_batch(void *data)
     fill_batch(saves, sweep, sent);
     add_directories(saves, sweep);
     MESSAGE_SET(sweep, session, session_id(session));
-    if (saves->sweep.completes == SWEEP_COMPLETE_OWED && has_listed_all(saves)) {
+    /* A recovered cluster judges the copies of a late node differently until it has finished, so
+     * their verdicts must have arrived before that. */
+    bool needs_verdicts = saves->sweep.is_for_recovery && sweep->n_copies > 0;
+    if (saves->sweep.completes == SWEEP_COMPLETE_OWED && has_listed_all(saves) && !needs_verdicts) {
         MESSAGE_SET(sweep, complete, true);
         saves->sweep.completes = SWEEP_COMPLETE_SENT;
     }

@@ -45,6 +45,7 @@ static bool verify_content(const struct search *search, struct object_reader *re
 static struct object *examine(struct search *search, const char *place, struct object_file *file,
                               GError *error)
 {
+    g_assert(file != NULL || error != NULL);
     struct object *object = g_new0(struct object, 1);
     object->file = file;
     if (error == NULL)

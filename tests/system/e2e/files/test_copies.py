@@ -294,7 +294,7 @@ def test_a_move_fails_with_its_save_and_a_raised_limit_reaches_a_sleeper(cluster
     run(cluster, "head -c 20000 /dev/zero >large")
     assert "max_size" in brood(cluster, "child", "move", ANN, other(home), exits=4)
 
-    stop(cluster)
+    brood(cluster, "stop", ANN, exits=1)
     deploy_with_limit(65536)  # bob is awake, so the release does not wake ann
     wait_until("it is saved", lambda: files(cluster)["unsaved_on"] is None, 60 * cluster.slow)
     assert cluster.child(ANN)["state"] == "stopped"
