@@ -321,7 +321,8 @@ static bool is_unknown(const struct state *state, const Brood__FilesCopy *copy)
 /* NULL for most keys. */
 static const Brood__ChildRare *owner_rare(const struct files_owner *owner)
 {
-    return owner->child != NULL ? owner->child->rare : owner->key->rare;
+    if (owner->child != NULL) return owner->child->rare;
+    return owner->key != NULL ? owner->key->rare : NULL;
 }
 
 /* Sets `*owner` if the verdict is CURRENT or STALE. */
