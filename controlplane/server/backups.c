@@ -241,7 +241,8 @@ static bool store_blobs(struct job *job, const char *path, struct new_file *file
     if (!snapshot_file_read((const uint8_t *)g_mapped_file_get_contents(map),
                             g_mapped_file_get_length(map), &contents, error))
         return false;
-    message_autofree Brood__SnapshotDescription *description = contents.description;
+    /* Owns the description for as long as `blobs` may use it. */
+    G_GNUC_UNUSED message_autofree Brood__SnapshotDescription *description = contents.description;
     g_autoptr(backup_blobs_scope) blobs = backup_blobs_open(path, &contents);
     g_autofree char *newest = path_of(job->folder, job->owner, job->found.newest_ms);
     g_autofree char *earlier = g_strconcat(newest, BACKUP_BLOBS_SUFFIX, NULL);
