@@ -284,4 +284,6 @@ void agent_on_assignments(const Brood__Assignments *response, bool whole, void *
     assignment_events_from_assignments(&batch, agent->manager, response, whole);
     feed_all(agent, &batch);
     assignment_events_close(&batch);
+    EACH_REPEATED (const Brood__Assignment, assignment, response, assignments)
+        saves_on_assignment(agent->saves, assignment);
 }

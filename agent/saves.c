@@ -97,6 +97,17 @@ void saves_commit_now(struct agent *agent, const char *name, uint64_t epoch, sav
     save_soon(copy);
 }
 
+void saves_on_assignment(struct saves *saves, const Brood__Assignment *assignment)
+{
+    const Brood__FilesAssignment *files = assignment->files;
+    if (files == NULL || assignment->spec == NULL || assignment->spec->name == NULL) return;
+    struct copy *copy = find_copy(saves, assignment->spec->name);
+    if (copy == NULL || !copy_has_token(copy->record, files)) return;
+    if (!copy_must_replace(copy->record, files->version)) return;
+    copy->needs_doubt = true;
+    save_soon(copy);
+}
+
 bool saves_hold_end(struct saves *saves, const Brood__ChildStatus *status)
 {
     struct copy *copy = status->ended ? find_copy(saves, status->name) : NULL;

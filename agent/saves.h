@@ -42,6 +42,9 @@ typedef void saves_done(const char *error, void *data);
 void saves_commit_now(struct agent *agent, const char *name, uint64_t epoch, saves_done *done,
                       void *data);
 
+/* Saves the child's copy again if the assignment says that the store has lost its version. */
+void saves_on_assignment(struct saves *saves, const Brood__Assignment *assignment);
+
 /* Whether the epoch has ended, but that must not be reported before its final save. If so, this
  * begins the save, and agent_report is called after it. */
 bool saves_hold_end(struct saves *saves, const Brood__ChildStatus *status);

@@ -5207,7 +5207,7 @@ components:
         session: {"type": "integer", "format": "int64"}
         assignments: {"type": "array", "items": {"$ref": "#/components/schemas/Assignment"}}
         states: {"type": "array", "items": {"$ref": "#/components/schemas/StateResponse"}, "description": "The stored states for new assignments, up to a total size. The agent requests the others in a report."}
-        sweep_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Increases when copies on the node may have to be erased, which the agent finds out by a sweep."}
+        sweep_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Increases when copies on the node may have to be erased or saved again, which the agent finds out by a sweep."}
     Backoff:
       type: "object"
       additionalProperties: false
@@ -5777,7 +5777,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The index of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "rollout", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -5864,6 +5864,7 @@ components:
         retained: {"type": "boolean", "x-default": false, "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
         base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}
         difference_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object with the changes since that archive, if there are any. The API does not show it."}
+        lost: {"type": "boolean", "nullable": true, "description": "While it was the newest version, one of its objects was found to be missing or damaged."}
     Group:
       type: "object"
       required: ["name", "members", "running"]
@@ -7328,7 +7329,7 @@ components:
     StoredFilesVersion:
       type: "object"
       description: "One saved state of a child's BROOD_DATA_DIR."
-      required: ["number", "saved_at", "size_bytes", "revision", "origin", "retained", "base_id", "difference_id"]
+      required: ["number", "saved_at", "size_bytes", "revision", "origin", "retained", "base_id", "difference_id", "lost"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
         saved_at: {"type": "string", "format": "date-time"}
@@ -7338,6 +7339,7 @@ components:
         retained: {"type": "boolean", "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
         base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}
         difference_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object with the changes since that archive, if there are any. The API does not show it."}
+        lost: {"type": "boolean", "nullable": true, "description": "While it was the newest version, one of its objects was found to be missing or damaged."}
     StoredHealthCheck:
       type: "object"
       nullable: true

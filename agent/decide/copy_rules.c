@@ -31,6 +31,12 @@ bool copy_has_token(const Brood__CopyRecord *record, const Brood__FilesAssignmen
            record->copy->copy_epoch == files->copy_epoch;
 }
 
+bool copy_must_replace(const Brood__CopyRecord *record, const Brood__FilesVersion *newest)
+{
+    return newest != NULL && newest->lost && !record->is_local &&
+           newest->number >= number_of(record->copy->version);
+}
+
 bool copy_is_trusted(const Brood__CopyRecord *record, const char *boot_id)
 {
     return record->is_local || record->state == COPY_STATE(FLUSHED) ||
@@ -125,6 +131,7 @@ Brood__CopyRecord *copy_record_start(const struct copy_start *start, const char 
     MESSAGE_SET(record->copy, epoch, start->epoch);
     record->has_is_local = record->is_local = start->is_local;
     if (start->is_local) g_clear_pointer(&record->copy->error, g_free);
+    if (copy_must_replace(record, files->version)) copy_record_doubt(record, files->version);
     g_free(record->boot_id);
     record->boot_id = g_strdup(start->boot_id);
     return record;
@@ -208,6 +215,7 @@ enum copy_action copy_follow_verdict(const Brood__CopyRecord *record,
     if (response->verdict == BROOD__FILES_COPY__VERDICT__STALE) return COPY_DISPOSE;
     if (response->verdict != BROOD__FILES_COPY__VERDICT__CURRENT) return COPY_KEEP;
     if (record->state != COPY_STATE(SAVED)) return COPY_SAVE;
+    if (copy_must_replace(record, response->version)) return COPY_SAVE_AGAIN;
     return copy_versions_equal(response->version, own->version) ? COPY_KEEP : COPY_SAVE_AGAIN;
 }
 

@@ -17,6 +17,8 @@
 bool copy_versions_equal(const Brood__FilesVersion *one, const Brood__FilesVersion *other);
 /* Whether the record, which may be NULL, was made under the token of `files`. */
 bool copy_has_token(const Brood__CopyRecord *record, const Brood__FilesAssignment *files);
+/* Whether the store has lost `newest`, which may be NULL, and the copy has not been saved since. */
+bool copy_must_replace(const Brood__CopyRecord *record, const Brood__FilesVersion *newest);
 /* False if a loss of power may have damaged the copy since it was last written or verified. */
 bool copy_is_trusted(const Brood__CopyRecord *record, const char *boot_id);
 
@@ -97,7 +99,7 @@ Brood__FilesCopy copy_describe_for_recovery(const Brood__CopyRecord *record, con
 enum copy_action {
     COPY_KEEP,
     COPY_SAVE,       /* it is valid, and has unsaved changes */
-    COPY_SAVE_AGAIN, /* the servers have lost its version, as in a recovery */
+    COPY_SAVE_AGAIN, /* the store or a recovery has lost its version */
     COPY_DISPOSE,
     COPY_ERASE,
 };

@@ -59,11 +59,12 @@ static void add_version_row(struct table *table, const void *item)
     table_add(table, ENUM_TEXT(version, origin));
     cell_number(table, version->revision);
     cell_yes_no(table, version->retained);
+    cell_yes_no(table, version->lost);
 }
 
 static const struct columns version_columns = {
     .type = &brood__files_version__descriptor,
-    .headings = {"VERSION", "SAVED", "AGE", "SIZE", "ORIGIN", "REVISION", "RETAINED"},
+    .headings = {"VERSION", "SAVED", "AGE", "SIZE", "ORIGIN", "REVISION", "RETAINED", "LOST"},
     .add_row = add_version_row,
 };
 
@@ -97,7 +98,8 @@ const struct command files_list_command = {
     .summary = "List the versions of a child's or key's saved files",
     .usage = "NAME [OPTION...]",
     .description = "Lists the versions, newest first. A retained version is the last one before a\n"
-                   "release or a replacement, and is kept longer. A sleeping worker is not woken.",
+                   "release or a replacement, and is kept longer. A lost one has been found\n"
+                   "missing or damaged in the store. A sleeping worker is not woken.",
     .arguments = {1, 1},
     .run = run_list,
 };

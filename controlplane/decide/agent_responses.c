@@ -57,7 +57,7 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->session = node != NULL ? node->session : 0;
     collected->index = state_index(state);
     collected->after = index;
-    collected->sweep_index = state_files_erased_index(state);
+    collected->sweep_index = state_sweep_index(state);
     collected->has_changed = state_node_wanted_index(state, name) > index;
     collected->forbids_root = state_forbids_root_by_default(state);
     collected->route_key = g_strdup(state_route_key(state));
@@ -249,7 +249,9 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     /* The response is complete up to our index, so the agent continues from there. If nothing is
      * new it keeps its index, which may be ahead of this server. It must also get past a change
      * whose child has left the node since, or that change would end each of its polls at once. */
-    bool keeps_index = collected->after > 0 && all->len == 0 && !collected->has_changed;
+    bool has_news =
+        all->len > 0 || collected->has_changed || collected->sweep_index > collected->after;
+    bool keeps_index = collected->after > 0 && !has_news;
     MESSAGE_SET(response, index, keeps_index ? collected->after : collected->index);
     MESSAGE_SET(response, session, collected->session);
     if (collected->sweep_index != 0) MESSAGE_SET(response, sweep_index, collected->sweep_index);

@@ -220,17 +220,3 @@ bool bucket_test(const struct bucket *bucket, GError **error)
     delete_key(bucket, key, NULL);
     return false;
 }
-
-bool bucket_compare(const struct bucket *bucket, const struct bucket *other, bool *is_same,
-                    GError **error)
-{
-    g_autofree char *key = put_probe(bucket, error);
-    if (key == NULL) return false;
-    g_autoptr(GError) failure = NULL;
-    g_autoptr(GString) content = get_key(other, key, 0, NULL, &failure);
-    delete_key(bucket, key, NULL);
-    *is_same = content != NULL;
-    if (*is_same || error_is(failure, ERROR_NOT_FOUND)) return true;
-    g_propagate_error(error, g_steal_pointer(&failure));
-    return false;
-}

@@ -31,8 +31,5 @@ bool bucket_list(const struct bucket *bucket, char **cursor, GArray *names, GErr
 
 /* Writes, reads, lists and deletes a small object. */
 bool bucket_test(const struct bucket *bucket, GError **error);
-/* Sets whether `other` shows what is written to `bucket`, as when a server has two addresses. */
-bool bucket_compare(const struct bucket *bucket, const struct bucket *other, bool *is_same,
-                    GError **error);
 
 #endif

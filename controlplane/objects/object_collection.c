@@ -134,8 +134,8 @@ static void advance_since_index(struct object_collection *collection)
     if (!store->has_uploaded && !collection->has_undecided) return;
     Brood__ObjectStoreSettings next = *view->settings;
     g_mutex_lock(&store->mutex);
-    const uint64_t *oldest_id = g_queue_peek_head(&store->uploads);
-    next.since_index = oldest_id != NULL ? *oldest_id >> OBJECT_INDEX_SHIFT : view->index;
+    uint64_t oldest_id = store_oldest_upload(store);
+    next.since_index = oldest_id != 0 ? oldest_id >> OBJECT_INDEX_SHIFT : view->index;
     store->has_uploaded = store->last_id >> OBJECT_INDEX_SHIFT >= next.since_index;
     g_mutex_unlock(&store->mutex);
     collection->has_undecided = false;

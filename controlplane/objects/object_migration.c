@@ -33,6 +33,9 @@ static void end_copying(struct object_store *store, const struct store_view *vie
     if (view->bucket == NULL && !has_majority_copied(store, view)) return;
     Brood__ObjectStoreSettings next = *view->settings;
     MESSAGE_SET(&next, migrating, false);
+    /* Two URLs can lead to the same bucket, and no test can rule that out, because servers cache.
+     */
+    if (view->bucket != NULL) next.previous = NULL;
     store_propose_settings(store, next);
 }
 
@@ -56,14 +59,6 @@ static void delete_object(const struct object_name *name, void *data)
 static bool empty_page(struct object_migration *migration, struct object_store *store,
                        const struct store_view *view, GError **error)
 {
-    /* Two URLs can lead to the same bucket, and then nothing has been copied. */
-    bool is_same = false;
-    if (view->bucket != NULL && !migration->is_compared &&
-        !bucket_compare(view->bucket, view->previous, &is_same, error))
-        return false;
-    if (is_same) return true;
-    migration->is_compared = true;
-
     g_autoptr(GArray) names = object_batch_new();
     g_autofree char *cursor = g_strdup(migration->cursor);
     if (!bucket_list(view->previous, &cursor, names, error)) return false;

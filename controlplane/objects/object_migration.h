@@ -1,6 +1,7 @@
 /* object_migration.h — the leader's steps after another store has been selected. It ends the phase
- * STORE_COPYING once object_repair.h has completed the new store, and then empties a previous
- * bucket. Each server empties its own disk: see object_collection.h. The upkeep's thread only. */
+ * STORE_COPYING once object_repair.h has completed the new store, and after a move to the disks
+ * it empties the bucket. Each server empties its own disk: see object_collection.h. The upkeep's
+ * thread only. */
 #ifndef BROOD_OBJECTS_OBJECT_MIGRATION_H
 #define BROOD_OBJECTS_OBJECT_MIGRATION_H
 
@@ -8,7 +9,6 @@
 
 /* Starts zeroed. */
 struct object_migration {
-    bool is_compared;          /* the previous bucket is known to be another one */
     char *cursor;              /* in the previous bucket */
     uint64_t retry_ms;         /* nothing is tried before then */
     uint64_t failing_since_ms; /* 0: emptying is not failing */

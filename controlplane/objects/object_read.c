@@ -3,6 +3,7 @@
 #include "controlplane/objects/object_store_internal.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
+#include "raft_fsm/commands/files.h"
 #include <inttypes.h>
 
 struct search {
@@ -146,6 +147,52 @@ bool store_bucket_has(struct object_store *store, const struct store_view *view,
     return has_object;
 }
 
+/* ------------------------------------------------------------------ losses */
+
+/* Only the leader can propose. It finds the loss itself when it is asked for the object. */
+static void tell_leader(struct object_store *store, const struct store_view *view,
+                        const struct object_name *name)
+{
+    if (view->peer_count == 0 || view->peers[0].id != view->status.leader_id) return;
+    g_autofree char *path = g_strconcat(OBJECT_PATH "/", object_text_of(name).text, NULL);
+    object_http_ask_server(store->http, view->peers[0].http, path, NULL, NULL, NULL);
+}
+
+/* If this fails, the next attempt repeats it. */
+static void report_loss(struct object_store *store, const struct store_view *view,
+                        struct object_name name)
+{
+    Brood__MissingObjects lost = BROOD__MISSING_OBJECTS__INIT;
+    lost.name = name.child;
+    lost.files_id = name.files_id;
+    lost.ids = &name.id;
+    lost.n_ids = 1;
+    bool is_news = files_loss_is_news(shared_state_read(store->plane->state), &lost);
+    shared_state_done(store->plane->state);
+    if (!is_news) return;
+    Brood__ReviewFiles review = BROOD__REVIEW_FILES__INIT;
+    Brood__Command command = BROOD__COMMAND__INIT;
+    review.lost = &lost;
+    command.kind_case = BROOD__COMMAND__KIND_REVIEW_FILES;
+    command.review_files = &review;
+    if (view->status.leads) store_apply(store, &command);
+    else tell_leader(store, view, &name);
+}
+
+static bool is_loss(const GError *error)
+{
+    return error_is(error, ERROR_NOT_FOUND) || error_is(error, ERROR_DAMAGED);
+}
+
+void store_record_attempt(struct object_store *store, const struct store_view *view,
+                          const struct object_name *name, const GError *error)
+{
+    object_troubles_record(store->troubles, name, error, clock_boot_ms());
+    if (is_loss(error) && view->is_reviewed) report_loss(store, view, *name);
+}
+
+/* ------------------------------------------------------------------ readers */
+
 struct object *object_store_read(struct object_store *store, const struct object_name *name,
                                  GError **error)
 {
@@ -155,8 +202,7 @@ struct object *object_store_read(struct object_store *store, const struct object
     struct object *object = store_fetch(store, view, name, &failure);
     if (object != NULL && view->bucket == NULL && object->file->temporary_path != NULL)
         object_disk_keep(store->disk, object->file, name, NULL); /* a later pass tries again */
-    if (error_is(failure, ERROR_NOT_FOUND) || error_is(failure, ERROR_DAMAGED))
-        object_troubles_record(store->troubles, name, failure, clock_boot_ms());
+    if (is_loss(failure)) store_record_attempt(store, view, name, failure);
     if (object == NULL) g_propagate_error(error, g_steal_pointer(&failure));
     return object;
 }

@@ -24,12 +24,13 @@ struct object_repair {
     uint64_t move_index; /* the settings' since_index, while objects are being moved; or 0 */
     enum walk walk;
     char *cursor;
-    unsigned share; /* of the files that the current walk verifies */
+    unsigned share;        /* of the files that the current walk verifies */
+    uint64_t unread_index; /* objects from this index on have not been read back from the bucket */
     /* A walk over a bucket to which nothing is being moved begins with its listing. */
     struct {
-        GArray *ids;    /* NULL: it has not begun; sorted once it has ended */
-        char *cursor;   /* NULL: it has ended */
-        uint64_t index; /* of the state when it began */
+        GArray *ids;                 /* NULL: it has not begun; sorted once it has ended */
+        char *cursor;                /* NULL: it has ended */
+        uint64_t index, since_index; /* of the state when it began */
     } listing;
 };
 
@@ -80,6 +81,7 @@ static void list_page(struct object_repair *repair)
     if (repair->listing.ids == NULL) {
         repair->listing.ids = g_array_new(FALSE, FALSE, sizeof(uint64_t));
         repair->listing.index = repair->view->index;
+        repair->listing.since_index = repair->view->settings->since_index;
     }
     g_autoptr(GArray) names = object_batch_new();
     if (!bucket_list(repair->view->bucket, &repair->listing.cursor, names, NULL)) {
@@ -127,7 +129,7 @@ static bool bucket_has(const struct object_repair *repair, const struct object_n
 {
     struct object_store *store = repair->store;
     bool wants_content = repair->view->previous != NULL || object_disk_has(store->disk, name) ||
-                         object_store_has_lost(store, name);
+                         uses_listing(repair) || object_troubles_is_lost(store->troubles, name);
     return store_bucket_has(store, repair->view, name, wants_content, error);
 }
 
@@ -143,7 +145,7 @@ static void repair_object(const struct object_name *name, void *data)
         !object_disk_has(store->disk, name))
         atomic_compare_exchange_strong(&store->lacking_ms, &(uint64_t){0}, clock_boot_ms());
     if (is_wanted && error == NULL) copy_object(repair, name, &error);
-    object_troubles_record(store->troubles, name, error, clock_boot_ms());
+    store_record_attempt(store, repair->view, name, error);
 }
 
 static bool needs_attention(const struct object_repair *repair, const struct object_name *name)
@@ -153,8 +155,13 @@ static bool needs_attention(const struct object_repair *repair, const struct obj
     return !object_disk_has(repair->store->disk, name);
 }
 
+/* Downloads cost money, so an object in a bucket is read only once. That finds those which the
+ * bucket has acknowledged, and then not stored completely. */
 static bool is_due_for_scrub(const struct object_repair *repair, const struct object_name *name)
 {
+    uint64_t index = name->id >> OBJECT_INDEX_SHIFT;
+    if (uses_listing(repair))
+        return index >= repair->unread_index && index < repair->listing.since_index;
     return repair->duty == DUTY_DISK && repair->walk == WALK_REPEATED &&
            hash_bytes(HASH_INIT, &name->id, sizeof name->id) % SCRUB_SHARES == repair->share;
 }
@@ -183,6 +190,13 @@ static bool repair_objects(struct object_repair *repair, const GArray *names, bo
     return true;
 }
 
+/* Only the uploads from before since_index are known to have ended before this walk. */
+static void end_walk(struct object_repair *repair)
+{
+    if (uses_listing(repair)) repair->unread_index = repair->listing.since_index;
+    set_walk(repair, WALK_DONE);
+}
+
 static void continue_walk(struct object_repair *repair)
 {
     struct shared_state *shared = repair->store->plane->state;
@@ -196,7 +210,7 @@ static void continue_walk(struct object_repair *repair)
         object_references_list(shared_state_read(shared), &repair->cursor, names);
         shared_state_done(shared);
         if (!repair_objects(repair, names, true)) set_walk(repair, WALK_FIRST);
-        else if (repair->cursor == NULL) set_walk(repair, WALK_DONE);
+        else if (repair->cursor == NULL) end_walk(repair);
     }
 }
 
@@ -209,6 +223,7 @@ static void follow_duty(struct object_repair *repair, const struct store_view *v
     else if (view->status.leads) duty = DUTY_BUCKET;
     if (duty != repair->duty || move_index != repair->move_index) set_walk(repair, WALK_FIRST);
     if (duty != DUTY_DISK) repair->store->lacking_ms = 0;
+    if (duty != repair->duty) repair->unread_index = view->settings->since_index;
     if (duty != repair->duty) object_troubles_drop_failing(repair->store->troubles);
     repair->duty = duty;
     repair->move_index = move_index;

@@ -12,7 +12,7 @@ struct object_repair *object_repair_new(struct object_store *store);
 void object_repair_free(struct object_repair *repair);
 
 /* Starts a walk over all versions, unless one is in progress. It also verifies a share of this
- * server's files, so that each is read once in 24 walks. */
+ * server's files, so that each is read once in 24 walks, or else the bucket's new objects. */
 void object_repair_begin_pass(struct object_repair *repair);
 /* Does a bounded amount of work. `added` has the objects (struct object_name) that commands have
  * added since the last call; NULL if they are not all known. Returns whether the store that this

@@ -226,11 +226,6 @@ bool object_store_is_complete(struct object_store *store, uint64_t index)
     return store->complete_index >= MAX(index, 1);
 }
 
-bool object_store_has_lost(struct object_store *store, const struct object_name *name)
-{
-    return object_troubles_is_lost(store->troubles, name);
-}
-
 void object_store_find_problems(struct object_store *store, struct problem_list *list)
 {
     object_troubles_find_problems(store->troubles, list, store->options.server_id);
@@ -258,6 +253,8 @@ struct object_store *object_store_open(const struct object_store_options *option
     store->disk = object_disk_open(folder);
     store->http = object_http_new(options->tls);
     store->troubles = object_troubles_new();
+    store->replaced = g_hash_table_new(g_str_hash, g_str_equal);
+    g_cond_init(&store->upload_closed);
     store->pushes = job_pool_open(NULL, JOB_POOL_UNLIMITED);
     store->stragglers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     g_mutex_init(&store->mutex);
@@ -277,6 +274,8 @@ void object_store_free(struct object_store *store)
     g_assert(store->closed && store->uploads.length == 0);
     job_pool_wait(store->pushes, JOB_POOL_FOREVER);
     job_pool_close(store->pushes);
+    g_hash_table_unref(store->replaced);
+    g_cond_clear(&store->upload_closed);
     object_troubles_free(store->troubles);
     object_http_free(store->http);
     object_disk_close(store->disk);

@@ -36,15 +36,19 @@ void object_store_free(struct object_store *store);
 struct object_upload;
 /* Names a new object of the files in `copy`, which becomes its header. copy->version is the version
  * that the object completes: with a base_id it is a difference, and otherwise a base. The new id is
- * filled in. Does not block. NULL with an error. */
+ * filled in. NULL with an error.
+ *
+ * A save does not block, and fails while the child's files are being replaced. Any other version is
+ * a replacement: it waits until the child's other uploads are closed, and is then given its number
+ * and copy epoch. */
 struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
                                          GError **error);
 uint64_t object_upload_id(const struct object_upload *upload);
 /* Adds plaintext. After an error here or below, the upload can only be closed. */
 bool object_upload_write(struct object_upload *upload, const void *bytes, size_t size,
                          GError **error);
-/* Returns true once the object is durable. The caller then proposes the command that refers to it,
- * which must call state_check_new_object. */
+/* Returns true once the object is durable, and the base of a difference still exists. The caller
+ * then proposes the command that refers to it, which must call state_check_new_object. */
 bool object_upload_finish(struct object_upload *upload, GError **error);
 /* Call it after that command has been applied, or it may be refused. An object that no command
  * refers to is collected. Accepts NULL. */
@@ -86,9 +90,6 @@ bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *b
 /* Whether this server's disk has every object that it should have had at `index`, apart from those
  * that are lost. Never while objects are being moved from the disks to a bucket. */
 bool object_store_is_complete(struct object_store *store, uint64_t index);
-
-/* Whether this server has found that no place has a good copy of the object. */
-bool object_store_has_lost(struct object_store *store, const struct object_name *name);
 
 struct problem_list;
 /* Adds a failing bucket, and the objects that this server lacks or has found to be lost. */

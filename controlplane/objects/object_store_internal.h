@@ -32,7 +32,9 @@ struct object_store {
         uint64_t holder, until_ms;
     } holds[STORE_HOLDS_MAX];
     uint64_t last_id;
-    GQueue uploads;     /* the ids of open ones, as pointers to uint64_t, the oldest first */
+    GQueue uploads;       /* the open struct object_upload, by id */
+    GHashTable *replaced; /* the names of the children whose files are being replaced; borrowed */
+    GCond upload_closed;
     GArray *stragglers; /* a server's id for each push that has outlasted its upload */
     char *bucket_error; /* of the leader's last test; or NULL */
 };
@@ -75,9 +77,16 @@ void store_propose_settings(struct object_store *store, Brood__ObjectStoreSettin
 /* Whether a version refers to the object. Takes the state's lock. */
 bool store_is_referenced(struct object_store *store, const struct object_name *name);
 
+/* object_upload.c: the id of the oldest open upload, or 0. The caller holds the store's mutex. */
+uint64_t store_oldest_upload(const struct object_store *store);
+
 /* object_read.c: object_store_read with a given view, and without a report to `troubles`. */
 struct object *store_fetch(struct object_store *store, const struct store_view *view,
                            const struct object_name *name, GError **error);
+/* Records in `troubles` the result of an attempt to read or copy the object. If a child's newest
+ * version is lost with it, this also waits until the leader has recorded that in the state. */
+void store_record_attempt(struct object_store *store, const struct store_view *view,
+                          const struct object_name *name, const GError *error);
 /* Looks for an object that need not belong to a version. Without `wants_content`, only its header
  * is fetched and verified. Returns NULL without an error if no place has a good copy. */
 struct object *store_find(struct object_store *store, const struct store_view *view,

@@ -6,6 +6,7 @@
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 #include <inttypes.h>
 
@@ -17,12 +18,15 @@
 /* A server gets no further pushes while so many are overdue. It repairs itself later. */
 #define STRAGGLERS_MAX 16
 #define POLL_US 100000
+#define TURN_WAIT_US (60 * G_TIME_SPAN_SECOND) /* of a replacement, for the saves in progress */
 
 struct object_upload {
     struct object_store *store;
     struct store_view *view;
     struct object_name name;
-    GList link; /* in store->uploads */
+    uint64_t base_id;    /* 0: it is a base itself */
+    bool is_replacement; /* and not a save */
+    GList link;          /* in store->uploads */
     struct object_sealer *sealer;
     GByteArray *sealed;       /* not written yet */
     struct object_file *file; /* NULL until the first write */
@@ -163,21 +167,61 @@ static bool store_on_disks(struct object_upload *upload, GError **error)
     return is_stored;
 }
 
+/* ------------------------------------------------------------------ turns */
+
+/* A recovered cluster takes the object with the highest id for a child's newest version, because no
+ * object says whether it was committed. A replacement therefore has the child to itself, from
+ * before it takes its id until its command has been applied. */
+
+/* With the store's mutex. */
+static bool has_open_upload(const struct object_store *store, const char *child)
+{
+    EACH_LINKED (const struct object_upload, upload, store->uploads.head)
+        if (g_str_equal(upload->name.child, child)) return true;
+    return false;
+}
+
+/* With the store's mutex. */
+static bool check_not_replaced(const struct object_upload *upload, GError **error)
+{
+    if (upload->is_replacement ||
+        !g_hash_table_contains(upload->store->replaced, upload->name.child))
+        return true;
+    return error_set(error, ERROR_AGAIN, "the files of '%s' are being replaced",
+                     upload->name.child);
+}
+
+static bool await_turn(struct object_upload *upload, GError **error)
+{
+    struct object_store *store = upload->store;
+    const gint64 end_us = g_get_monotonic_time() + TURN_WAIT_US;
+    LOCK_SCOPE(&store->mutex);
+    while (!store->closed && g_get_monotonic_time() < end_us) {
+        if (!upload->is_replacement && !g_hash_table_contains(store->replaced, upload->name.child))
+            upload->is_replacement = g_hash_table_add(store->replaced, upload->name.child);
+        if (upload->is_replacement && !has_open_upload(store, upload->name.child)) return true;
+        g_cond_wait_until(&store->upload_closed, &store->mutex, g_get_monotonic_time() + POLL_US);
+    }
+    return error_set(error, ERROR_AGAIN, "another version of '%s' is still being stored",
+                     upload->name.child);
+}
+
 /* ------------------------------------------------------------------ uploads */
 
 /* The view's index is a lower bound of the id, so that a later change of the store refuses it. */
-static bool take_id(struct object_upload *upload)
+static bool take_id(struct object_upload *upload, GError **error)
 {
     struct object_store *store = upload->store;
     const struct store_view *view = upload->view;
     uint64_t first = view->index << OBJECT_INDEX_SHIFT | (view->status.term % TERMS)
                                                              << SEQUENCE_BITS;
     LOCK_SCOPE(&store->mutex);
+    if (!check_not_replaced(upload, error)) return false;
     if (store->last_id >> OBJECT_INDEX_SHIFT > view->index) return false;
     bool continues = (store->last_id & ~SEQUENCE_MASK) == first;
     if (continues && (store->last_id & SEQUENCE_MASK) == SEQUENCE_MASK) return false;
     upload->name.id = store->last_id = continues ? store->last_id + 1 : first;
-    upload->link.data = &upload->name.id;
+    upload->link.data = upload;
     g_queue_push_tail_link(&store->uploads, &upload->link);
     store->has_uploaded = true;
     return true;
@@ -192,11 +236,22 @@ static bool take_view_and_id(struct object_upload *upload, GError **error)
         if (upload->view == NULL) return false;
         if (!upload->view->status.leads)
             return error_set(error, ERROR_AGAIN, "this server is not the leader");
-        if (take_id(upload)) return true;
+        GError *refusal = NULL;
+        if (take_id(upload, &refusal)) return true;
+        if (refusal == NULL) continue;
+        g_propagate_error(error, refusal);
+        return false;
     }
     /* The ids of this index are used up. Any command raises it. */
     store_propose_settings(upload->store, *upload->view->settings);
     return error_set(error, ERROR_AGAIN, "too many saves have failed; try again");
+}
+
+static uint64_t next_number(const struct state *state, const struct object_name *name)
+{
+    struct files_owner owner;
+    if (!state_find_files(state, name->child, name->files_id, &owner)) return 1;
+    return saved_files_newest(owner.files).number + 1;
 }
 
 static bool begin_sealing(struct object_upload *upload, const Brood__FilesCopy *copy,
@@ -209,8 +264,14 @@ static bool begin_sealing(struct object_upload *upload, const Brood__FilesCopy *
     else MESSAGE_SET(&version, base_id, upload->name.id);
     described.version = &version;
     header.copy = &described;
-    const struct era era = state_era(shared_state_read(upload->store->plane->state));
+    const struct state *state = shared_state_read(upload->store->plane->state);
+    const struct era era = state_era(state);
+    version.number = next_number(state, &upload->name);
+    /* A replacement supersedes every copy that a node has now. */
+    if (upload->is_replacement) described.copy_epoch = state_index(state) + 1;
     shared_state_done(upload->store->plane->state);
+    if (!upload->is_replacement && version.number != copy->version->number)
+        return error_set(error, ERROR_AGAIN, "another version has just been committed");
     header.era_id = era.id;
     if (era.number > 1 && !era.taken_over) MESSAGE_SET(&header, may_be_rehearsal, true);
     upload->sealer =
@@ -225,7 +286,9 @@ struct object_upload *object_upload_open(struct object_store *store, const Brood
     upload->store = store;
     upload->name = object_name_of(copy->name, copy->files_id, 0);
     upload->sealed = g_byte_array_new();
-    bool is_open = take_view_and_id(upload, error);
+    upload->base_id = copy->version->base_id;
+    bool is_open = copy->version->origin == ORIGIN(SAVE) || await_turn(upload, error);
+    if (is_open) is_open = take_view_and_id(upload, error);
     if (is_open) is_open = begin_sealing(upload, copy, error);
     if (is_open) return upload;
     object_upload_close(upload);
@@ -257,15 +320,50 @@ bool object_upload_write(struct object_upload *upload, const void *bytes, size_t
     return flush(upload, error);
 }
 
+/* A difference from a lost base could never be restored. Returns a GError, or NULL if the base
+ * exists. It is verified, and its loss is reported, only if it is not where it should be. */
+static void *check_base(void *data)
+{
+    const struct object_upload *upload = data;
+    const struct store_view *view = upload->view;
+    const struct object_name base =
+        object_name_of(upload->name.child, upload->name.files_id, upload->base_id);
+    if (view->uses_disks && object_disk_has(upload->store->disk, &base)) return NULL;
+    if (view->bucket != NULL && bucket_get(view->bucket, &base, 1, NULL, NULL)) return NULL;
+    if (view->previous != NULL && view->phase == STORE_COPYING &&
+        bucket_get(view->previous, &base, 1, NULL, NULL))
+        return NULL;
+    GError *error = NULL;
+    object_close(object_store_read(upload->store, &base, &error));
+    return error;
+}
+
+/* The base is checked meanwhile, so that a durable response waits for one round trip. */
+static bool store_in_bucket(struct object_upload *upload, GError **error)
+{
+    GThread *check = upload->base_id != 0 ? g_thread_new("base", check_base, upload) : NULL;
+    bool is_stored = bucket_put(upload->view->bucket, &upload->name, upload->file, error);
+    g_autoptr(GError) failure = check != NULL ? g_thread_join(check) : NULL;
+    if (!is_stored) upload->store->suspects_bucket = true;
+    if (!is_stored || failure == NULL) return is_stored;
+    return error_set(error, ERROR_AGAIN, "%s", failure->message);
+}
+
 bool object_upload_finish(struct object_upload *upload, GError **error)
 {
     object_sealer_finish(upload->sealer, upload->sealed);
     if (!flush(upload, error)) return false;
     upload->may_be_stored = true;
-    if (upload->view->bucket == NULL) return store_on_disks(upload, error);
-    if (bucket_put(upload->view->bucket, &upload->name, upload->file, error)) return true;
-    upload->store->suspects_bucket = true;
-    return false;
+    if (upload->view->bucket != NULL) return store_in_bucket(upload, error);
+    g_autoptr(GError) failure = upload->base_id != 0 ? check_base(upload) : NULL;
+    if (failure != NULL) return error_set(error, ERROR_AGAIN, "%s", failure->message);
+    return store_on_disks(upload, error);
+}
+
+uint64_t store_oldest_upload(const struct object_store *store)
+{
+    const GList *oldest = store->uploads.head;
+    return oldest != NULL ? object_upload_id(oldest->data) : 0;
 }
 
 void object_upload_close(struct object_upload *upload)
@@ -273,6 +371,8 @@ void object_upload_close(struct object_upload *upload)
     if (upload == NULL) return;
     g_mutex_lock(&upload->store->mutex);
     if (upload->link.data != NULL) g_queue_unlink(&upload->store->uploads, &upload->link);
+    if (upload->is_replacement) g_hash_table_remove(upload->store->replaced, upload->name.child);
+    g_cond_broadcast(&upload->store->upload_closed);
     g_mutex_unlock(&upload->store->mutex);
     if (upload->may_be_stored && !upload->store->closed &&
         !store_is_referenced(upload->store, &upload->name))

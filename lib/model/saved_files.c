@@ -7,7 +7,8 @@
 #define HAS_DIFFERENCE 0x08
 #define HAS_NEW_BASE 0x10
 #define HAS_NEW_REVISION 0x20
-#define FLAGS_MASK 0x3f
+#define IS_LOST 0x40
+#define FLAGS_MASK 0x7f
 
 /* An object's id is an index and a counter, each of which is close to that of its neighbour. */
 #define COUNTER_MASK ((UINT64_C(1) << OBJECT_INDEX_SHIFT) - 1)
@@ -61,6 +62,7 @@ static void put_version(struct writer *writer, const Brood__FilesVersion *newer,
 {
     unsigned flags = (unsigned)version->origin & ORIGIN_MASK;
     if (version->retained) flags |= IS_RETAINED;
+    if (version->lost) flags |= IS_LOST;
     if (version->has_difference_id) flags |= HAS_DIFFERENCE;
     if (version->base_id != newer->base_id) flags |= HAS_NEW_BASE;
     if (version->revision != newer->revision) flags |= HAS_NEW_REVISION;
@@ -148,6 +150,7 @@ static bool read_version(struct reader *reader)
     uint64_t flags = get_number(reader);
     version->origin = (Brood__FilesVersion__Origin)(flags & ORIGIN_MASK);
     version->retained = (flags & IS_RETAINED) != 0;
+    version->has_lost = version->lost = (flags & IS_LOST) != 0;
     version->number = get_step(reader, newer.number);
     version->saved_at = get_step(reader, newer.saved_at);
     version->size_bytes = get_step(reader, newer.size_bytes);
@@ -326,6 +329,15 @@ struct saved_files *saved_files_retain_newest(const struct saved_files *files)
         retained += versions[i].retained != 0;
         if (retained > LIMIT_FILES_RETAINED) versions[i].retained = false;
     }
+    return pack(saved_files_id(files), versions, count);
+}
+
+struct saved_files *saved_files_lose_newest(const struct saved_files *files)
+{
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    size_t count = saved_files_list(files, versions);
+    g_assert(count > 0);
+    versions[0].lost = true;
     return pack(saved_files_id(files), versions, count);
 }
 

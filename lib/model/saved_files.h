@@ -50,7 +50,7 @@ Brood__FilesVersion saved_files_find(const struct saved_files *files, uint64_t n
 size_t saved_files_objects(const struct saved_files *files, uint64_t ids[2 * SAVED_FILES_MAX]);
 bool saved_files_has_object(const struct saved_files *files, uint64_t object_id);
 
-/* The next three return a new list. `files` must not be NULL. */
+/* The remaining functions return a new list. `files` must not be NULL. */
 
 /* Adds `version`, whose number must be higher than the others. At most `keep` versions remain
  * besides the retained ones: the newest, and older ones at intervals that grow with their age. */
@@ -59,6 +59,8 @@ struct saved_files *saved_files_add(const struct saved_files *files,
 /* Marks the newest version, which must exist, as retained. Beyond LIMIT_FILES_RETAINED, the oldest
  * such version becomes an ordinary one. */
 struct saved_files *saved_files_retain_newest(const struct saved_files *files);
+/* Marks the newest version, which must exist, as lost. */
+struct saved_files *saved_files_lose_newest(const struct saved_files *files);
 /* Drops the versions that need any of these objects. */
 struct saved_files *saved_files_without(const struct saved_files *files, const uint64_t *ids,
                                         size_t id_count);

@@ -155,10 +155,19 @@ struct claim {
     uint64_t epoch;                 /* by which claims are compared */
 };
 
-static struct claim claim_of(const Brood__FilesCopy *copy, const struct node_record *node)
+static bool is_replacement(const struct claim *claim)
+{
+    const Brood__FilesVersion *version = claim->copy->version;
+    return claim->node == NULL && version != NULL && version->origin != ORIGIN(SAVE);
+}
+
+static struct claim claim_of(const struct state *state, const Brood__FilesCopy *copy,
+                             const struct node_record *node)
 {
     struct claim claim = {copy, node, copy->copy_epoch};
     if (node != NULL) claim.epoch = MAX(MAX(copy->epoch, copy->copy_epoch), copy->files_id);
+    /* A replacement that the backup lacks was committed after it, whenever its upload began. */
+    if (is_replacement(&claim)) claim.epoch = MAX(claim.epoch, state->era.files_index + 1);
     return claim;
 }
 
@@ -269,7 +278,7 @@ static bool begin_lineage(const struct state *state, struct holder *holder,
 }
 
 /* The leader has checked that the copy was valid when the upload began. If that was before the
- * backup, the files may have been replaced since. */
+ * backup, a save may have been fenced since. */
 static bool merge_version(const struct state *state, struct holder *holder,
                           const struct claim *claim)
 {
@@ -277,10 +286,13 @@ static bool merge_version(const struct state *state, struct holder *holder,
     Brood__FilesVersion version = *claim->copy->version;
     Brood__FilesVersion newest = saved_files_newest(record->files);
     bool is_own = record->copy_epoch != 0 && record->copy_epoch == claim->copy->copy_epoch;
-    if (!is_own && !state_files_may_be_lost(state, upload_index(&version))) return false;
+    if (!is_own && !is_replacement(claim) &&
+        !state_files_may_be_lost(state, upload_index(&version)))
+        return false;
     if (version.number <= newest.number || last_object(&version) <= last_object(&newest))
         return false;
-    version.retained = false;
+    if (is_replacement(claim) && newest.number != 0)
+        saved_files_set(&record->files, saved_files_retain_newest(record->files));
     saved_files_set(&record->files, saved_files_add(record->files, &version, LIMIT_FILES_VERSIONS));
     if (is_own || !supersedes(state, holder, claim)) return true;
     forget_copy(record);
@@ -416,7 +428,7 @@ bool file_adoption_has_missed(const struct state *state, const char *node,
 {
     const struct node_record *record = state_node(state, node);
     if (record == NULL || record->files_report != FILES_REPORT(LATE)) return false;
-    struct claim claim = claim_of(copy, record);
+    struct claim claim = claim_of(state, copy, record);
     if (!is_plausible(state, &claim)) return false;
     struct files_owner owner;
     if (!state_find_files(state, copy->name, copy->files_id, &owner))
@@ -433,7 +445,7 @@ bool file_adoption_has_news(const struct state *state, const char *node,
     const struct node_record *record = state_node(state, node);
     if (record->files_report == FILES_REPORT(LATE))
         return file_adoption_has_missed(state, node, copy);
-    struct claim claim = claim_of(copy, record);
+    struct claim claim = claim_of(state, copy, record);
     if (!is_plausible(state, &claim)) return false;
     g_auto(holder_scope) holder = find_holder(state, copy);
     return merge(state, &holder, &claim);
@@ -536,7 +548,7 @@ static void apply_claims(struct state *state, const Brood__ReviewFiles *review)
     struct room room = measure_room(state);
     EACH_REPEATED (const Brood__FilesCopy, copy, review, copies) {
         struct claim claim =
-            claim_of(copy, review->node != NULL ? state_node(state, review->node) : NULL);
+            claim_of(state, copy, review->node != NULL ? state_node(state, review->node) : NULL);
         apply_claim(state, &claim, &room);
     }
 }

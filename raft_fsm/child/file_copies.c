@@ -329,3 +329,40 @@ void owner_record_save(struct state *state, const struct files_owner *owner,
     }
     key_table_put(owner->table, next);
 }
+
+/* The event ends the agent's wait for assignments. The response makes it sweep, or has the child's
+ * assignment with the lost version. */
+static void notify_of_loss(struct state *state, const char *node, const char *name)
+{
+    g_autofree char *reason =
+        g_strdup_printf("the store has lost the newest version of '%s', so this node saves its "
+                        "copy again if it still has one",
+                        name);
+    state_node_slot(state, node)->wanted_index = state->index;
+    state_emit(state, &(struct event){.topic = BROOD__EVENT__TOPIC__NODE,
+                                      .type = "version_lost",
+                                      .name = node,
+                                      .node = node,
+                                      .reason = reason,
+                                      .assignment = true,
+                                      .state = -1,
+                                      .previous_state = -1});
+}
+
+void owner_record_loss(struct state *state, const struct files_owner *owner)
+{
+    files_request_sweep(state);
+    if (owner->copy_on != NULL &&
+        files_copy_is_valid(state, owner, owner->copy_on, owner->copy_epoch))
+        notify_of_loss(state, owner->copy_on,
+                       owner->child != NULL ? owner->child->name : owner->key->name);
+    struct saved_files *files = saved_files_lose_newest(owner->files);
+    if (owner->child == NULL) {
+        owner_record_save(state, owner, files, false);
+        return;
+    }
+    struct child_record *next = child_copy(owner->child);
+    saved_files_set(&next->files, files);
+    if (next->node != NULL) next->wanted_index = state->index;
+    child_store(state, next, NULL);
+}

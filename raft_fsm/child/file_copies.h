@@ -29,7 +29,7 @@ void copy_disown(struct state *state, struct child_record *next);
  * when they are read. Cost: O(children). */
 void copies_abandon_node(struct state *state, const char *node);
 
-/* The next two change the owner in the state, so the view is invalid afterwards. */
+/* The next three change the owner in the state, so the view is invalid afterwards. */
 
 /* Records that the valid copy has changes from `epoch` that could not be saved. */
 void owner_record_unsaved(struct state *state, const struct files_owner *owner, uint64_t epoch,
@@ -38,6 +38,8 @@ void owner_record_unsaved(struct state *state, const struct files_owner *owner, 
  * newest version has all of the unsaved files. */
 void owner_record_save(struct state *state, const struct files_owner *owner,
                        struct saved_files *files, bool covers_copy);
+/* Marks the newest version as lost, and tells the node with the valid copy to save that again. */
+void owner_record_loss(struct state *state, const struct files_owner *owner);
 
 /* An agent's text, cut to a length that the state can hold for every key. For g_free. */
 char *copy_bound_text(const char *text);

@@ -74,8 +74,8 @@ Brood__SaveResponse *files_check_save(const struct state *state, const Brood__Co
         !files_copy_is_valid(state, &owner, save->node, save->copy_epoch))
         return save_response_new(SAVE_RESULT(FENCED), NULL);
     Brood__FilesVersion newest = saved_files_newest(owner.files);
-    bool has_base =
-        !save->has_difference_id || (newest.number != 0 && save->base_id == newest.base_id);
+    bool has_base = !save->has_difference_id ||
+                    (newest.number != 0 && !newest.lost && save->base_id == newest.base_id);
     if (save->after == newest.number && has_base) return NULL;
     Brood__SaveResponse *response = save_response_new(SAVE_RESULT(OUT_OF_SEQUENCE), owner.files);
     if (g_strcmp0(owner.unsaved_on, save->node) == 0) MESSAGE_SET(response, unsaved, true);
@@ -343,6 +343,7 @@ static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const c
     if (state_index_is_lost(state, copy->copy_epoch) && owner->copy_epoch < copy->copy_epoch)
         return VERDICT(KEEP);
     /* If the store has lost the newest version, a former copy may be all that is left of it. */
+    if (saved_files_newest(owner->files).lost) return VERDICT(KEEP);
     if (owner_rare(owner) != NULL && owner_rare(owner)->restore_error != NULL) return VERDICT(KEEP);
     return g_strcmp0(owner->unsaved_on, node) == 0 ? VERDICT(KEEP) : VERDICT(STALE);
 }
@@ -463,9 +464,38 @@ static bool review_copy(struct state *state, const char *node, const Brood__File
     return true;
 }
 
+/* ------------------------------------------------------------ lost versions */
+
+bool files_loss_is_news(const struct state *state, const Brood__MissingObjects *lost)
+{
+    struct files_owner owner;
+    if (!state_find_files(state, lost->name, lost->files_id, &owner)) return false;
+    Brood__FilesVersion newest = saved_files_newest(owner.files);
+    if (newest.number == 0 || newest.lost) return false;
+    EACH_IN (const uint64_t, id, lost->ids, lost->n_ids)
+        if (*id == newest.base_id || (newest.has_difference_id && *id == newest.difference_id))
+            return true;
+    return false;
+}
+
+/* The version stays in the list, because its object may be put back, and because the child must not
+ * return to an earlier one unnoticed. */
+static bool record_loss(struct state *state, const Brood__MissingObjects *lost)
+{
+    if (!files_loss_is_news(state, lost)) return false;
+    struct files_owner owner;
+    state_find_files(state, lost->name, lost->files_id, &owner);
+    owner_record_loss(state, &owner);
+    return true;
+}
+
 void apply_review_files(struct state *state, const Brood__ReviewFiles *command,
                         struct apply_result *result)
 {
+    if (command->lost != NULL) {
+        result->changed = record_loss(state, command->lost);
+        return;
+    }
     const struct node_record *node =
         command->node != NULL ? state_node(state, command->node) : NULL;
     if (command->node != NULL && (node == NULL || node->session != command->session)) {

@@ -154,10 +154,18 @@ bool state_object_is_referenced(const struct state *state, const char *name, uin
 bool files_may_read(const struct state *state, const char *node, const char *name,
                     uint64_t files_id, uint64_t object_id)
 {
+    const struct child_record *child = state_child(state, name);
     struct files_owner owner;
-    return state_find_files(state, name, files_id, &owner) &&
-           files_copy_is_valid(state, &owner, node, owner.copy_epoch) &&
-           saved_files_has_object(owner.files, object_id);
+    if (child == NULL || g_strcmp0(child->node, node) != 0) return false;
+    if (!state_find_files(state, name, files_id, &owner) ||
+        !files_copy_is_valid(state, &owner, node, owner.copy_epoch))
+        return false;
+    /* After a recovery, only the node's own word says that it was given the child. */
+    if (state_index_is_lost(state, child->epoch)) {
+        message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+        if (node_unmet_constraint(state_node(state, node), spec) != NULL) return false;
+    }
+    return saved_files_has_object(owner.files, object_id);
 }
 
 /* -------------------------------------------------------------------- pages */
@@ -249,9 +257,9 @@ struct journal_entry {
 };
 
 struct files_journal {
-    GQueue entries;        /* struct journal_entry, oldest first */
-    uint64_t known_after;  /* it has all changes after this index */
-    uint64_t erased_index; /* see state_files_erased_index */
+    GQueue entries;       /* struct journal_entry, oldest first */
+    uint64_t known_after; /* it has all changes after this index */
+    uint64_t sweep_index; /* see state_sweep_index */
 };
 
 struct files_journal *files_journal_new(void)
@@ -269,7 +277,7 @@ void files_journal_restart(struct state *state)
 {
     struct files_journal *journal = state->files_journal;
     g_queue_clear_full(&journal->entries, g_free);
-    journal->known_after = journal->erased_index = state->index;
+    journal->known_after = journal->sweep_index = state->index;
 }
 
 /* Records the objects of `files` that `other` lacks. */
@@ -298,11 +306,16 @@ void files_record_change(struct state *state, const char *name, const struct sav
     record_objects(state, name, old, next);
 }
 
+void files_request_sweep(struct state *state)
+{
+    state->files_journal->sweep_index = state->index;
+}
+
 void files_record_release(struct state *state, const char *name, const struct saved_files *files,
                           uint64_t copy_epoch)
 {
     if (files == NULL && copy_epoch == 0) return;
-    state->files_journal->erased_index = state->index;
+    files_request_sweep(state);
     record_objects(state, name, files, NULL);
 }
 
@@ -344,7 +357,7 @@ GPtrArray *state_object_changes(const struct state *state, uint64_t index)
     return changes;
 }
 
-uint64_t state_files_erased_index(const struct state *state)
+uint64_t state_sweep_index(const struct state *state)
 {
-    return state->files_journal->erased_index;
+    return state->files_journal->sweep_index;
 }

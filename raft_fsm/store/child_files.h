@@ -42,7 +42,8 @@ bool files_copy_is_valid(const struct state *state, const struct files_owner *ow
 /* Whether a version has the object, even one of a removed child that may come back. */
 bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,
                                 uint64_t object_id);
-/* Whether the object is referenced, and the node has the valid copy of those files. */
+/* Whether the object is referenced, and the child is assigned to the node with the valid copy of
+ * those files. A node that has claimed the child in a recovery must also meet its constraints. */
 bool files_may_read(const struct state *state, const char *node, const char *name,
                     uint64_t files_id, uint64_t object_id);
 
@@ -71,8 +72,8 @@ struct object_change {
  * some are no longer known, as after a snapshot was restored or a large service was deleted. The
  * caller must then compare all its objects with the state. Cost: O(changes · log n). */
 GPtrArray *state_object_changes(const struct state *state, uint64_t index);
-/* An index at or after which no files were deleted: see Assignments.sweep_index. */
-uint64_t state_files_erased_index(const struct state *state);
+/* No files were deleted or lost after this index: see Assignments.sweep_index. */
+uint64_t state_sweep_index(const struct state *state);
 
 /* ---- For raft_fsm/ alone. */
 
@@ -80,6 +81,8 @@ struct files_journal *files_journal_new(void);
 void files_journal_free(struct files_journal *journal);
 /* Declares that the changes up to the present index are unknown. */
 void files_journal_restart(struct state *state);
+/* Makes the agents report their copies. */
+void files_request_sweep(struct state *state);
 /* Records that a list, which may be NULL, is replaced by `next`. */
 void files_record_change(struct state *state, const char *name, const struct saved_files *old,
                          const struct saved_files *next);

@@ -171,8 +171,10 @@ void state_put_object_settings(struct state *state, const Brood__ObjectStoreSett
         MESSAGE_SET(stored, since_index,
                     MAX(former->since_index, MIN(stored->since_index, state->index)));
     if (moves) add_event(state, "saved files are being moved to ", stored->bucket);
-    else if (former != NULL && former->migrating && !stored->migrating)
-        add_event(state, "all saved files have been moved to ", stored->bucket);
+    if (moves || former == NULL || !former->migrating || stored->migrating) return;
+    add_event(state, "all saved files have been moved to ", stored->bucket);
+    if (former->previous != NULL && stored->previous == NULL)
+        add_event(state, "the old objects have not been deleted from ", former->previous);
 }
 
 void object_settings_begin_era(struct state *state)

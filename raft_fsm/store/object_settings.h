@@ -19,7 +19,7 @@
 enum store_phase {
     STORE_SETTLED,
     STORE_COPYING,  /* objects may be only in the previous store */
-    STORE_EMPTYING, /* all have been copied, and are being deleted from the previous bucket */
+    STORE_EMPTYING, /* all are on the disks, and are being deleted from the previous bucket */
 };
 enum store_phase object_settings_phase(const Brood__ObjectStoreSettings *settings);
 /* Whether the servers' disks may have the only copies of objects. That includes a move between two

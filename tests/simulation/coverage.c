@@ -130,6 +130,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_COPY_TORN] = "copy torn by a loss of power",
     [COVERED_BACK_AT_UNSAVED_FILES] = "started with unsaved files",
     [COVERED_OBJECT_COLLECTED] = "object collected",
+    [COVERED_LOST_VERSION_SAVED] = "lost version saved again",
 };
 
 const char *coverage_name(enum covered what)

@@ -280,7 +280,7 @@ static void follow_commit(const struct state *state, const char *name, uint64_t 
     header->files_id = files_id;
     header->copy_epoch = copy_epoch;
     header->version = message_copy(&newest.base);
-    /* A replacement that has overlapped a save or the backup is not recognised as the later one. */
+    /* Unlike a real leader, the simulation lets a replacement overlap a save. */
     if (newest.origin == ORIGIN(SAVE)) promise_of(name)->committed = header;
 }
 
@@ -310,6 +310,17 @@ static void check_adopted_versions(const struct state *state)
     }
 }
 
+static void count_save(const struct state *state, const Brood__CommitSave *save)
+{
+    struct files_owner owner;
+    coverage_count(COVERED_SAVE_COMMITTED);
+    if (!state_find_files(state, save->name, save->files_id, &owner)) return;
+    if (!saved_files_find(owner.files, save->after).lost) return;
+    coverage_count(COVERED_LOST_VERSION_SAVED);
+    if (save->has_difference_id)
+        world_fail("%s has saved a difference from a lost base", save->name);
+}
+
 void file_checks_applied(const struct state *state, const Brood__Command *command,
                          const struct apply_result *result)
 {
@@ -332,7 +343,7 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
         abandon(command->replace_files->name);
         break;
     case BROOD__COMMAND__KIND_COMMIT_SAVE:
-        if (result->save->result == SAVE_RESULT(COMMITTED)) coverage_count(COVERED_SAVE_COMMITTED);
+        if (result->save->result == SAVE_RESULT(COMMITTED)) count_save(state, command->commit_save);
         if (result->save->result == SAVE_RESULT(FENCED)) coverage_count(COVERED_SAVE_FENCED);
         break;
     default: break;
@@ -362,6 +373,24 @@ static Brood__Command *replacement_new(const struct named_files *list)
     return command;
 }
 
+/* The object stays readable, as if it had been put back, so every other promise must still hold. */
+static Brood__Command *loss_new(const struct named_files *list)
+{
+    uint64_t id = saved_files_newest(list->files).base_id;
+    Brood__MissingObjects *lost = message_new(&brood__missing_objects__descriptor);
+    lost->name = g_strdup(list->name);
+    lost->files_id = saved_files_id(list->files);
+    lost->ids = g_memdup2(&id, sizeof id);
+    lost->n_ids = 1;
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_REVIEW_FILES;
+    command->review_files = message_new(&brood__review_files__descriptor);
+    command->review_files->lost = lost;
+    command->idempotency_key =
+        g_strdup_printf("lose a version of %s (%u)", list->name, files.objects->len);
+    return command;
+}
+
 static void replace_some(void *data)
 {
     if (world_now() >= files.replacements_until) return;
@@ -372,6 +401,7 @@ static void replace_some(void *data)
     if (lists->len == 0) return;
     workload_submit(replacement_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL,
                     NULL);
+    workload_submit(loss_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL, NULL);
 }
 
 void file_checks_begin_replacements(moment until)

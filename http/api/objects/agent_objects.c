@@ -134,14 +134,6 @@ static bool begin_save(struct request *request, const Brood__CommitSave *commit,
     return true;
 }
 
-/* A difference from a lost base could never be restored. This makes it out of sequence, so that the
- * agent sends a new base. */
-static void refuse_lost_base(struct request *request, Brood__CommitSave *commit)
-{
-    const struct object_name base = object_name_of(commit->name, commit->files_id, commit->base_id);
-    if (object_store_has_lost(request->thread->server->objects, &base)) commit->base_id = 0;
-}
-
 /* The body is not kept, so the request cannot be forwarded. */
 static bool redirect_to_leader(struct request *request, struct fault *fault)
 {
@@ -163,7 +155,6 @@ bool agents_receive_save(struct request *request, struct fault *fault)
     if (size == 0 && !request->dry_run)
         return fault_set(fault, FAULT_INVALID, "", "the request has no body");
     if (!http_thread_status(request->thread)->leads) return redirect_to_leader(request, fault);
-    refuse_lost_base(request, &commit);
 
     const struct state *state = request_read_lock(request);
     message_autofree Brood__SaveResponse *verdict = files_check_save(state, &commit);

@@ -4,7 +4,8 @@
  *  1. The command is tried, so that nothing is transferred in vain.
  *  2. The source is opened. It then stays readable, even if the next save displaces its version.
  *  3. A running child saves, so that the version that is replaced has its latest writes.
- *  4. The source is stored as a new base, in which a recovered cluster can also find it.
+ *  4. The source is stored as a new base, in which a recovered cluster can also find it. From
+ *     here on, the child cannot save.
  *  5. The command is proposed. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
@@ -216,6 +217,8 @@ static void on_stored(struct request *request, struct operation *operation)
         return;
     }
     replacement->command->base_id = object_upload_id(replacement->upload);
+    /* The upload has made the child's later saves fail. Its node sets those changes aside. */
+    MESSAGE_SET(replacement->command, abandon_data, true);
     propose(request);
 }
 
@@ -224,18 +227,15 @@ static Brood__FilesCopy *header_new(const struct state *state, const Brood__Repl
 {
     Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
     Brood__FilesCopy copy = BROOD__FILES_COPY__INIT;
-    version.number = 1;
     version.saved_at = clock_wall_ms();
     version.size_bytes = command->size_bytes;
     version.origin = command->origin;
     copy.name = command->name;
     copy.files_id = command->files_id;
-    copy.copy_epoch = state_index(state) + 1; /* it supersedes every copy that a node has now */
     copy.version = &version;
     MESSAGE_BORROW(&copy, parameters, command);
     g_autoptr(child_scope) child = find_target(state, command->name);
     if (child != NULL) {
-        version.number = saved_files_newest(child->files).number + 1;
         version.revision = child_revision(child);
         MESSAGE_BORROW(&copy, parameters, child->rare);
         if (child->rare->key_number != 0) MESSAGE_SET(&copy, key_number, child->rare->key_number);

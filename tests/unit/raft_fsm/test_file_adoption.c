@@ -227,6 +227,60 @@ START_TEST(a_replacement_in_the_backup_is_not_undone)
 }
 END_TEST
 
+START_TEST(a_replacement_that_began_before_the_backup_beats_the_copy_that_it_replaced)
+{
+    COPY replaced = use_on("n1");
+    uint64_t began = state_index(state);
+    DO(put_settings("{}"));
+    DO(put_settings("{}"));
+    back_up();
+    DO(replace_files(state, KEY, began << OBJECT_INDEX_SHIFT));
+    COPY upload = describe_key();
+    upload->copy_epoch = began + 1;
+    recover_with(upload, replaced, NULL);
+    expect_key(upload, NULL);
+    ck_assert_int_eq(verdict_on("n1", replaced), VERDICT(STALE));
+    g_autoptr(child_scope) child = key();
+    ck_assert(saved_files_find(child->files, replaced->version->number).retained);
+}
+END_TEST
+
+START_TEST(a_node_cannot_read_a_version_by_claiming_a_copy)
+{
+    COPY stored = use_on("n1");
+    back_up();
+    COPY claim = use_on("n2");
+    recover_with(NULL, NULL, claim);
+    ck_assert_int_eq(verdict_on("n2", claim), VERDICT(CURRENT));
+    ck_assert(!files_may_read(state, "n2", KEY, stored->files_id, stored->version->base_id));
+}
+END_TEST
+
+START_TEST(a_node_that_claims_a_process_reads_its_files_only_if_it_could_have_been_given_it)
+{
+    deploy(web_with(2, ON_DEMAND ",'placement':{'require':['node == n1']}"));
+    COPY stored = use_on("n1");
+    DO(worker_request("a", false));
+    back_up();
+    const char *node = _i == 0 ? "n1" : "n2";
+    uint64_t epoch = state_index(state) + 1;
+    state_free(state);
+    state = snapshot_restore(backup->data, backup->len, NULL);
+    begin_era();
+    Brood__Command *command = registering(node, KEY, epoch, LIVES);
+    Brood__FilesAssignment *files = message_new(&brood__files_assignment__descriptor);
+    files->files_id = stored->files_id;
+    files->copy_epoch = epoch;
+    Brood__LiveChild *live = command->register_node->registration->children[0];
+    MESSAGE_SET(live, spec_digest, spec_digest(state_child(state, KEY)->spec));
+    live->files = files;
+    DO(command);
+    ck_assert_pstr_eq(state_child(state, KEY)->node, node);
+    ck_assert_int_eq(files_may_read(state, node, KEY, stored->files_id, stored->version->base_id),
+                     _i == 0);
+}
+END_TEST
+
 START_TEST(an_assignment_in_the_backup_ends_when_a_later_copy_is_reported)
 {
     DO(worker_request("a", false));
@@ -457,6 +511,12 @@ Suite *suite_file_adoption(void)
     tcase_add_test(tests,
                    a_version_in_the_store_beats_an_earlier_copy_but_not_the_copy_that_saved_it);
     tcase_add_test(tests, a_replacement_in_the_backup_is_not_undone);
+    tcase_add_test(tests,
+                   a_replacement_that_began_before_the_backup_beats_the_copy_that_it_replaced);
+    tcase_add_test(tests, a_node_cannot_read_a_version_by_claiming_a_copy);
+    tcase_add_loop_test(
+        tests, a_node_that_claims_a_process_reads_its_files_only_if_it_could_have_been_given_it, 0,
+        2);
     tcase_add_test(tests, an_assignment_in_the_backup_ends_when_a_later_copy_is_reported);
     tcase_add_loop_test(tests, a_key_that_was_created_again_gets_the_files_of_its_last_life, 0, 2);
     tcase_add_test(tests, a_key_that_is_requested_early_waits_for_the_store_and_all_nodes);

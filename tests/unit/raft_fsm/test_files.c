@@ -150,6 +150,46 @@ START_TEST(a_key_starts_elsewhere_with_its_newest_version_and_its_old_copy_is_fe
 }
 END_TEST
 
+static void lose_object(uint64_t files_id, uint64_t id)
+{
+    Brood__MissingObjects lost = BROOD__MISSING_OBJECTS__INIT;
+    Brood__ReviewFiles review = BROOD__REVIEW_FILES__INIT;
+    Brood__Command command = BROOD__COMMAND__INIT;
+    lost.name = (char *)KEY;
+    lost.files_id = files_id;
+    lost.ids = &id;
+    lost.n_ids = 1;
+    review.lost = &lost;
+    command.kind_case = BROOD__COMMAND__KIND_REVIEW_FILES;
+    command.review_files = &review;
+    DO(message_copy(&command.base));
+}
+
+START_TEST(a_lost_version_needs_a_new_base_and_protects_stale_copies)
+{
+    uint64_t older = save(KEY), object = save(KEY);
+    message_autofree Brood__FilesCopy *stale = copy_of(KEY);
+    complete(KEY);
+    wake_on("n2");
+    if (_i == 1) complete(KEY);
+    lose_object(stale->files_id, older);
+    ck_assert(!newest(KEY).lost);
+    ck_assert_int_eq(verdict_on("n1", stale), VERDICT(STALE));
+
+    lose_object(stale->files_id, object);
+    ck_assert_uint_eq(state_sweep_index(state), state_index(state));
+    ck_assert_uint_eq(state_node_wanted_index(state, "n2"), state_index(state));
+    ck_assert(newest(KEY).lost);
+    ck_assert_int_eq(verdict_on("n1", stale), VERDICT(KEEP));
+    message_autofree Brood__Command *difference = commit_save(state, KEY, object);
+    MESSAGE_SET(difference->commit_save, difference_id, ++last_object);
+    ck_assert_int_eq(try_save(difference), SAVE_RESULT(OUT_OF_SEQUENCE));
+    save(KEY);
+    ck_assert(!newest(KEY).lost);
+    ck_assert_int_eq(verdict_on("n1", stale), VERDICT(STALE));
+}
+END_TEST
+
 START_TEST(a_save_must_follow_the_newest_version_and_its_base)
 {
     message_autofree Brood__Command *first = next_save(KEY);
@@ -431,7 +471,7 @@ START_TEST(a_deleted_key_is_erased_and_its_successor_starts_empty)
     message_autofree Brood__FilesCopy *copy = copy_of(KEY);
     message_autofree Brood__Command *late = next_save(KEY);
     DO(worker_request("a", true));
-    ck_assert_uint_gt(state_files_erased_index(state), index);
+    ck_assert_uint_gt(state_sweep_index(state), index);
     DO(worker_request("a", false));
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__STOPPED, true), NULL));
@@ -580,6 +620,7 @@ Suite *suite_files(void)
     tcase_add_test(tests,
                    a_key_starts_elsewhere_with_its_newest_version_and_its_old_copy_is_fenced);
     tcase_add_test(tests, a_save_must_follow_the_newest_version_and_its_base);
+    tcase_add_loop_test(tests, a_lost_version_needs_a_new_base_and_protects_stale_copies, 0, 2);
     tcase_add_test(tests, a_save_wakes_neither_the_agent_nor_watchers);
     tcase_add_test(tests, a_reinstalled_node_has_no_valid_copy);
     tcase_add_test(tests, the_version_from_before_a_release_outlasts_later_saves);

@@ -10,7 +10,7 @@ import uuid
 
 import pytest
 
-from tests.lib.cluster import Cluster, child_path, file_name
+from tests.lib.cluster import STEADY_LEADER, Cluster, child_path, file_name
 from tests.lib.harness import assert_stays, call, isolate_mounts, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import fetch
@@ -409,21 +409,40 @@ def test_a_key_waits_for_a_missing_object(cluster):
     wait_until("it has its files", lambda: run(cluster, "cat notes") == "a")
 
 
-@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
-def test_the_next_save_replaces_a_base_that_the_servers_have_lost(cluster):
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=1, server_flags=STEADY_LEADER)
+@pytest.mark.parametrize("is_asleep", [False, True])
+def test_a_node_saves_a_lost_version_again_without_a_write(cluster, is_asleep):
     deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
     run(cluster, "head -c 300000 /dev/urandom >large; echo a >notes")
-    path = f"{child_path(ANN)}/files"
-    assert cluster.get(path).status == 200
-    for each in objects_on(cluster.server(1)).values():
-        each.unlink(missing_ok=True)
-    assert cluster.get(path).status == 404
+    stop(cluster)
+    if not is_asleep:
+        start(cluster)
+    lost = files(cluster)["versions"][0]["number"]
+    servers = cluster.running()
+    names = wait_until(
+        "all have it", lambda: all(map(objects_on, servers)) and objects_on(servers[0])
+    )
+    for server in servers:
+        wait_until(
+            "it has all objects", lambda server=server: objects_on(server).keys() >= names.keys()
+        )
+    for server in servers:
+        server.freeze()  # or they would repair each other
+    for server in servers:
+        for path in objects_on(server).values():
+            path.unlink()
+    for server in servers:
+        server.thaw()
+    follower = cluster.wait_leader() % 3 + 1
+    assert cluster.get(f"/v1/objects/{max(names)}", server=follower).status == 404
 
-    def is_readable():
-        run(cluster, "echo b >>notes")
-        return cluster.get(path).status == 200
-
-    wait_until("the newest version can be read", is_readable)
+    wait_until("it is saved again", lambda: newest(cluster) > lost, 20 * cluster.slow)
+    assert [each["lost"] for each in files(cluster)["versions"][:2]] == [None, True]
+    assert cluster.child(ANN)["state"] == ("stopped" if is_asleep else "running")
+    stop(cluster)
+    shutil.rmtree(directory(cluster, "n1"))
+    start(cluster)
+    assert run(cluster, "cat notes") == "a"
 
 
 @pytest.mark.timeout(120)

@@ -1,6 +1,8 @@
 """The servers' side of saved files: durability, repair, collection and buckets. Each test plays the
 agent of the node n1 itself."""
 
+import concurrent.futures
+import contextlib
 import os
 import pathlib
 import shutil
@@ -21,6 +23,7 @@ from tests.lib.s3 import (
     wait_migrated,
 )
 from tests.lib.saver import Saver, objects_on
+from tests.system.e2e.files.test_versions import archive
 from tests.system.e2e.security.test_secrets import holders
 from tests.system.e2e.security.test_secrets_keys import KeyedCluster
 
@@ -197,12 +200,18 @@ def test_a_dead_server_is_not_removed_while_it_has_the_only_copy(cluster):
     wait_until("it can be abandoned", lambda: cluster.request("DELETE", path).status == 204)
 
 
-def begin_slow_save(saver, server):
-    """Returns the connection of a save that is waiting for its four bytes."""
+def open_save(saver, server):
+    """Sends the head of a save of four bytes, and returns the connection."""
     query = "&".join(f"{name}={value}" for name, value in saver.query.items())
     head = f"POST {saver.path}?{query}&size_bytes=4 HTTP/1.1\r\nHost: {server.http}\r\n"
     slow = socket.create_connection(("127.0.0.1", server.port), 60)
     slow.sendall(f"{head}Content-Length: 4\r\nExpect: 100-continue\r\n\r\n".encode())
+    return slow
+
+
+def begin_slow_save(saver, server):
+    """Returns the connection of a save that is waiting for its four bytes."""
+    slow = open_save(saver, server)
     assert b" 100 " in slow.recv(1000)
     return slow
 
@@ -255,13 +264,15 @@ def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluste
         wrong = {"files_store": first.settings(secret_access_key="wrong")}
         problem = cluster.api("PATCH", "/v1/cluster", wrong, 409)
         assert "SignatureDoesNotMatch" in problem["detail"], problem
-        wait_bucket(first, move(first.settings(url=f"{first.url}/some/prefix/")))
+        in_first = move(first.settings(url=f"{first.url}/some/prefix/"))
+        wait_bucket(first, in_first)
         wait_objects(cluster.running(), [])
         cluster_id = cluster.api("GET", "/v1/cluster")["cluster_id"]
         assert all(key.startswith(f"some/prefix/{cluster_id}/") for key in first.objects().values())
 
         wait_bucket(second, move(second.settings()))
-        wait_bucket(first, set())
+        assert first.objects().keys() >= in_first, "it might be the new bucket under another URL"
+        assert any("not been deleted" in (event["reason"] or "") for event in cluster.events())
         # Another address of the same bucket, which must not be emptied.
         wait_bucket(second, move(second.settings(url=second.url.replace("127.0.0.1", "localhost"))))
         wait_objects(cluster.running(), move(DISKS))
@@ -306,7 +317,66 @@ def test_a_move_replaces_a_truncated_object_and_a_vanished_one_is_noticed(cluste
         assert s3.curl("DELETE", key).returncode == 0
         wait_problem(cluster, "versions_lost", "notes")
         assert "versions_lost" in cluster.get("/v1/status?about=notes").text
-        assert saver.save(b"change", base_id=base_id).json["result"] == "out_of_sequence"
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
+def test_an_object_that_a_bucket_has_truncated_is_noticed_before_it_is_needed(cluster):
+    saver = new_saver(cluster)
+    with Rclone(cluster) as s3:
+        s3.select()
+        name = saver.object_name(saver.commit(LARGE)["base_id"])
+        cluster.server(1).freeze()
+        half = ["--data-binary", f"@{s3.directory}/half"]
+        key = "/" + s3.objects()[name]
+        (s3.directory / "half").write_bytes(s3.curl("GET", key).stdout[:600000])
+        assert s3.curl("PUT", key, *half).returncode == 0
+        cluster.server(1).thaw()
+        wait_problem(cluster, "versions_lost", "notes")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+@pytest.mark.parametrize("uses_bucket", [False, True])
+def test_a_difference_from_a_base_that_has_vanished_is_not_committed(cluster, uses_bucket):
+    saver = new_saver(cluster)
+    with Rclone(cluster) if uses_bucket else contextlib.nullcontext() as s3:
+        if uses_bucket:
+            s3.select()
+        base_id = saver.commit(LARGE)["base_id"]
+        saver.commit(b"first change", base_id=base_id)
+        name = saver.object_name(base_id)
+        if uses_bucket:
+            assert s3.curl("DELETE", "/" + s3.objects()[name]).returncode == 0
+        else:
+            objects_on(cluster.server(1))[name].unlink()
+        assert saver.save(b"second change", base_id=base_id).status == 503
+        assert "notes" in cluster.problems()["versions_lost"]
+        assert saver.save(b"second change", base_id=base_id).json["result"] == "out_of_sequence"
+        assert saver.read(saver.commit(b"new base")["base_id"]).body == b"new base"
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+def test_a_replacement_waits_for_the_save_in_progress_and_admits_no_other(cluster):
+    """A recovered cluster relies on this: the order of the objects is that of their commits."""
+    saver, server = new_saver(cluster), cluster.server(1)
+    path = "/v1/children/notes/files?replace&abandon_data"
+    with concurrent.futures.ThreadPoolExecutor() as pool, begin_slow_save(saver, server) as slow:
+        replaced = pool.submit(cluster.request, "PUT", path, archive({"page": b"new"}), timeout=60)
+
+        def is_refused():
+            with open_save(saver, server) as other:
+                return b" 503 " in other.recv(1000)
+
+        wait_until("another save is refused", is_refused)
+        assert not replaced.done()
+        slow.sendall(b"slow")
+        assert b" 200 " in slow.recv(1000)
+        assert replaced.result().status in (200, 202), replaced.result()
+    assert [each["origin"] for each in cluster.child("notes")["files"]["versions"]] == [
+        "upload",
+        "save",
+    ]
 
 
 @pytest.mark.timeout(120)

@@ -133,6 +133,10 @@ START_TEST(verdicts_apply_only_to_the_copy_that_they_name)
     Brood__FilesCopy response = copy;
     response.verdict = VERDICT(CURRENT);
     ck_assert_int_eq(copy_follow_verdict(&record, &response), COPY_KEEP);
+    Brood__FilesVersion lost = *copy.version;
+    lost.lost = true;
+    response.version = &lost;
+    ck_assert_int_eq(copy_follow_verdict(&record, &response), COPY_SAVE_AGAIN);
     response.version = NULL;
     ck_assert_int_eq(copy_follow_verdict(&record, &response), COPY_SAVE_AGAIN);
     response.verdict = VERDICT(STALE);
