@@ -113,8 +113,10 @@ bool saves_hold_end(struct saves *saves, const Brood__ChildStatus *status)
     struct copy *copy = status->ended ? find_copy(saves, status->name) : NULL;
     if (copy == NULL) return false;
     bool is_used = find_used_copy(saves, status->name, status->epoch) != NULL;
+    bool owes_save = is_used && (copy_awaits_final_save(copy) ||
+                                 (copy->needs_doubt && saves->stage == SAVES_WORKING));
     /* A start that was cancelled may still be making the copy its own. */
-    bool holds = copy->phase == COPY_PREPARING || (is_used && copy_awaits_final_save(copy));
+    bool holds = copy->phase == COPY_PREPARING || owes_save;
     if (holds && !copy->holds_end) save_soon(copy);
     copy->holds_end = holds;
     return holds;

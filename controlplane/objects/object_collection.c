@@ -3,6 +3,7 @@
 #include "controlplane/objects/object_references.h"
 #include "lib/base/clock.h"
 #include "lib/base/lock_scope.h"
+#include "lib/base/message.h"
 #include "raft_fsm/store/era.h"
 
 #define DELAY_MS 5000 /* in which a reader can open the objects of the version that it has seen */
@@ -138,6 +139,7 @@ static void advance_since_index(struct object_collection *collection)
     next.since_index = oldest_id != 0 ? oldest_id >> OBJECT_INDEX_SHIFT : view->index;
     store->has_uploaded = store->last_id >> OBJECT_INDEX_SHIFT >= next.since_index;
     g_mutex_unlock(&store->mutex);
+    MESSAGE_SET(&next, unread_index, MAX(view->settings->unread_index, store->unread_index));
     collection->has_undecided = false;
     store_propose_settings(store, next);
 }

@@ -24,8 +24,7 @@ struct object_repair {
     uint64_t move_index; /* the settings' since_index, while objects are being moved; or 0 */
     enum walk walk;
     char *cursor;
-    unsigned share;        /* of the files that the current walk verifies */
-    uint64_t unread_index; /* objects from this index on have not been read back from the bucket */
+    unsigned share; /* of the files that the current walk verifies */
     /* A walk over a bucket to which nothing is being moved begins with its listing. */
     struct {
         GArray *ids;                 /* NULL: it has not begun; sorted once it has ended */
@@ -89,8 +88,13 @@ static void list_page(struct object_repair *repair)
         set_walk(repair, WALK_DONE);
         return;
     }
-    EACH_ELEMENT (const struct object_name, name, names)
+    EACH_ELEMENT (const struct object_name, name, names) {
+        uint64_t index = name->id >> OBJECT_INDEX_SHIFT;
         g_array_append_val(repair->listing.ids, name->id);
+        /* An earlier leader's last uploads are read back only once since_index has passed them. */
+        if (index >= repair->listing.since_index && index < repair->listing.index)
+            repair->store->has_uploaded = true;
+    }
     if (repair->listing.cursor == NULL) object_ids_sort(repair->listing.ids);
 }
 
@@ -160,8 +164,8 @@ static bool needs_attention(const struct object_repair *repair, const struct obj
 static bool is_due_for_scrub(const struct object_repair *repair, const struct object_name *name)
 {
     uint64_t index = name->id >> OBJECT_INDEX_SHIFT;
-    if (uses_listing(repair))
-        return index >= repair->unread_index && index < repair->listing.since_index;
+    uint64_t unread_index = MAX(repair->store->unread_index, repair->view->settings->unread_index);
+    if (uses_listing(repair)) return index >= unread_index && index < repair->listing.since_index;
     return repair->duty == DUTY_DISK && repair->walk == WALK_REPEATED &&
            hash_bytes(HASH_INIT, &name->id, sizeof name->id) % SCRUB_SHARES == repair->share;
 }
@@ -193,7 +197,7 @@ static bool repair_objects(struct object_repair *repair, const GArray *names, bo
 /* Only the uploads from before since_index are known to have ended before this walk. */
 static void end_walk(struct object_repair *repair)
 {
-    if (uses_listing(repair)) repair->unread_index = repair->listing.since_index;
+    if (uses_listing(repair)) repair->store->unread_index = repair->listing.since_index;
     set_walk(repair, WALK_DONE);
 }
 
@@ -223,7 +227,6 @@ static void follow_duty(struct object_repair *repair, const struct store_view *v
     else if (view->status.leads) duty = DUTY_BUCKET;
     if (duty != repair->duty || move_index != repair->move_index) set_walk(repair, WALK_FIRST);
     if (duty != DUTY_DISK) repair->store->lacking_ms = 0;
-    if (duty != repair->duty) repair->unread_index = view->settings->since_index;
     if (duty != repair->duty) object_troubles_drop_failing(repair->store->troubles);
     repair->duty = duty;
     repair->move_index = move_index;

@@ -21,10 +21,11 @@ struct object_store {
     struct object_upkeep *upkeep;
     struct job_pool *pushes;
     atomic_bool closed;
-    atomic_bool suspects_bucket;     /* a request to it has failed since its last test */
-    atomic_bool has_uploaded;        /* since since_index was last raised */
-    atomic_bool has_orphans;         /* an upload was stored, but not committed */
-    _Atomic uint64_t lacking_ms;     /* since when this server's disk lacks objects; or 0 */
+    atomic_bool suspects_bucket;   /* a request to it has failed since its last test */
+    atomic_bool has_uploaded;      /* since since_index was last raised */
+    atomic_bool has_orphans;       /* an upload was stored, but not committed */
+    _Atomic uint64_t lacking_ms;   /* since when this server's disk lacks objects; or 0 */
+    _Atomic uint64_t unread_index; /* as in the settings, which get it with the next since_index */
     _Atomic uint64_t complete_index; /* see object_store_is_complete; 0: none */
 
     GMutex mutex; /* protects the members below; never held across I/O */

@@ -307,6 +307,13 @@ static bool has_other_version(const struct key_record *record, const Brood__File
     return number != newest.number || last_object(copy->version) != last_object(&newest);
 }
 
+/* A child may start while its replacement is being stored, so a later epoch proves nothing. */
+static bool was_replaced(const struct key_record *record, const Brood__FilesCopy *copy)
+{
+    Brood__FilesVersion newest = saved_files_newest(record->files);
+    return newest.origin != ORIGIN(SAVE) && last_object(copy->version) < newest.base_id;
+}
+
 /* Binds the child to the node, which then saves the copy again. */
 static void record_unsaved(struct key_record *record, const struct claim *claim)
 {
@@ -334,7 +341,7 @@ static bool merge_copy(const struct state *state, struct holder *holder, const s
         if (upload_index(&newest) >= state->era.index) return false;
         if (claim->epoch <= record->epoch && (!is_unsaved || record->has_files)) return false;
     } else {
-        if (!supersedes(state, holder, claim)) return false;
+        if (!supersedes(state, holder, claim) || was_replaced(record, copy)) return false;
         forget_copy(record);
         record->copy_epoch = copy->copy_epoch;
         shared_string_set(&record->node, claim->node->name);

@@ -325,7 +325,7 @@ static const Brood__ChildRare *owner_rare(const struct files_owner *owner)
     return owner->key != NULL ? owner->key->rare : NULL;
 }
 
-/* Sets `*owner` if the verdict is CURRENT or STALE. */
+/* Sets `*owner` if it finds one, as it always does for CURRENT and STALE. */
 static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const char *node,
                                               const Brood__FilesCopy *copy,
                                               struct files_owner *owner)
@@ -351,7 +351,7 @@ static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const c
 Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
                                    const Brood__FilesCopy *copy)
 {
-    struct files_owner owner;
+    struct files_owner owner = {0};
     Brood__FilesCopy *response = message_new(&brood__files_copy__descriptor);
     response->name = g_strdup(copy->name);
     response->files_id = copy->files_id;
@@ -362,10 +362,8 @@ Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
         response->verdict = VERDICT(STALE);
         MESSAGE_SET(response, unsaved, true);
     }
-    if (response->verdict != VERDICT(CURRENT) && response->verdict != VERDICT(STALE))
-        return response;
     response->version = newest_version_new(owner.files);
-    if (response->verdict == VERDICT(STALE)) return response;
+    if (response->verdict != VERDICT(CURRENT)) return response;
     message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
     if (spec != NULL) MESSAGE_SET(response, max_size_bytes, spec_saves(spec)->max_size_bytes);
     return response;

@@ -170,6 +170,7 @@ void state_put_object_settings(struct state *state, const Brood__ObjectStoreSett
     else
         MESSAGE_SET(stored, since_index,
                     MAX(former->since_index, MIN(stored->since_index, state->index)));
+    if (moves) MESSAGE_SET(stored, unread_index, state->index);
     if (moves) add_event(state, "saved files are being moved to ", stored->bucket);
     if (moves || former == NULL || !former->migrating || stored->migrating) return;
     add_event(state, "all saved files have been moved to ", stored->bucket);

@@ -77,12 +77,12 @@ static void check_losses(const struct state *state, const struct change *change,
     }
 }
 
-/* Its excused step may have been dropped in the same entry. */
-static gboolean is_failed_sleeper(void *name, void *value, void *state)
+/* Whether the key has failed or was deleted. Its step may have been dropped in the same entry. */
+static gboolean has_given_way(void *name, void *value, void *state)
 {
     (void)value;
     const struct key_record *key = state_sleeper(state, name);
-    return key != NULL && key_failure(key) != NULL;
+    return key != NULL ? key_failure(key) != NULL : state_child(state, name) == NULL;
 }
 
 static void check_steps(const struct state *state, const struct change *change,
@@ -92,7 +92,7 @@ static void check_steps(const struct state *state, const struct change *change,
     bool is_new = head->create_index == state_index(state);
     unsigned updates = 0;
     if (change->count == COUNT_ON_DEMAND)
-        g_hash_table_foreach_remove(account->touched, is_failed_sleeper, (void *)state);
+        g_hash_table_foreach_remove(account->touched, has_given_way, (void *)state);
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = &change->rollout->steps[change->first_step + i];
         if (step->action == STEP_ACTION(DELETE)) continue;

@@ -237,9 +237,10 @@ START_TEST(a_replacement_that_began_before_the_backup_beats_the_copy_that_it_rep
     DO(replace_files(state, KEY, began << OBJECT_INDEX_SHIFT));
     COPY upload = describe_key();
     upload->copy_epoch = began + 1;
+    if (_i == 1) replaced->epoch = state_index(state); /* it woke during the upload */
     recover_with(upload, replaced, NULL);
     expect_key(upload, NULL);
-    ck_assert_int_eq(verdict_on("n1", replaced), VERDICT(STALE));
+    ck_assert_int_ne(verdict_on("n1", replaced), VERDICT(CURRENT));
     g_autoptr(child_scope) child = key();
     ck_assert(saved_files_find(child->files, replaced->version->number).retained);
 }
@@ -511,8 +512,8 @@ Suite *suite_file_adoption(void)
     tcase_add_test(tests,
                    a_version_in_the_store_beats_an_earlier_copy_but_not_the_copy_that_saved_it);
     tcase_add_test(tests, a_replacement_in_the_backup_is_not_undone);
-    tcase_add_test(tests,
-                   a_replacement_that_began_before_the_backup_beats_the_copy_that_it_replaced);
+    tcase_add_loop_test(
+        tests, a_replacement_that_began_before_the_backup_beats_the_copy_that_it_replaced, 0, 2);
     tcase_add_test(tests, a_node_cannot_read_a_version_by_claiming_a_copy);
     tcase_add_loop_test(
         tests, a_node_that_claims_a_process_reads_its_files_only_if_it_could_have_been_given_it, 0,

@@ -419,13 +419,8 @@ def test_a_node_saves_a_lost_version_again_without_a_write(cluster, is_asleep):
         start(cluster)
     lost = files(cluster)["versions"][0]["number"]
     servers = cluster.running()
-    names = wait_until(
-        "all have it", lambda: all(map(objects_on, servers)) and objects_on(servers[0])
-    )
-    for server in servers:
-        wait_until(
-            "it has all objects", lambda server=server: objects_on(server).keys() >= names.keys()
-        )
+    names = set().union(*map(objects_on, servers))
+    wait_until("all have them", lambda: all(objects_on(each).keys() == names for each in servers))
     for server in servers:
         server.freeze()  # or they would repair each other
     for server in servers:

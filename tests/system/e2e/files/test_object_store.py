@@ -320,18 +320,19 @@ def test_a_move_replaces_a_truncated_object_and_a_vanished_one_is_noticed(cluste
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
-def test_an_object_that_a_bucket_has_truncated_is_noticed_before_it_is_needed(cluster):
-    saver = new_saver(cluster)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+def test_the_next_leader_notices_that_a_bucket_has_truncated_an_object(cluster):
+    saver, server = new_saver(cluster), cluster.server(1)
     with Rclone(cluster) as s3:
         s3.select()
         name = saver.object_name(saver.commit(LARGE)["base_id"])
-        cluster.server(1).freeze()
+        server.stop()
         half = ["--data-binary", f"@{s3.directory}/half"]
         key = "/" + s3.objects()[name]
         (s3.directory / "half").write_bytes(s3.curl("GET", key).stdout[:600000])
         assert s3.curl("PUT", key, *half).returncode == 0
-        cluster.server(1).thaw()
+        server.flags = list(EAGER)
+        server.start()
         wait_problem(cluster, "versions_lost", "notes")
 
 
