@@ -4,6 +4,7 @@
 #include "cli/output/show.h"
 #include "cli/wait/rollout_wait.h"
 #include "cli/wait/wait.h"
+#include "lib/model/json/json.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -60,8 +61,13 @@ int rollout_body_new(cJSON **body)
 
 bool is_rollout_id(const char *word)
 {
-    return g_str_has_prefix(word, "d-") &&
-           g_ascii_string_to_unsigned(word + 2, 10, 0, G_MAXUINT64, NULL, NULL);
+    const char *mark = strrchr(word, '@') ?: strrchr(word, '-');
+    if (mark == NULL || !g_ascii_string_to_unsigned(mark + 1, 10, 1, G_MAXUINT64, NULL, NULL))
+        return false;
+    g_autofree char *kind = g_strndup(word, (gsize)(mark - word));
+    /* The key of a worker may contain '@'. */
+    if (*mark == '@') return strchr(word, '/') == NULL;
+    return json_enum_value(&brood__rollout__kind__descriptor, kind) >= 0;
 }
 
 void rollout_print_for_scripts(const char *id, const cJSON *json)

@@ -34,7 +34,7 @@ int rollout_follow_rollback(struct api *api, const char *id);
 /* Follows each rollout to its end. */
 int rollout_watch(struct api *api, char **ids);
 
-/* Pure. Does the word have the form of a rollout's id, such as "d-17"? */
+/* Pure. Does the word have the form of a rollout's id, such as "shop@9"? */
 bool is_rollout_id(const char *word);
 /* Prints a rollout for -o json and -o name, and nothing for people. `json` may be NULL. */
 void rollout_print_for_scripts(const char *id, const cJSON *json);

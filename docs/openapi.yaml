@@ -2471,7 +2471,7 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/stable_ms"}
-        - {"name": "revision", "in": "query", "description": "The revision that the write gave the child; any other supersedes it", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
+        - {"name": "release", "in": "query", "description": "The release that the write gave the child; any other supersedes it", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
         - {"name": "run", "in": "query", "description": "With `completed`: the number of the run", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
         - {"name": "after_epoch", "in": "query", "description": "With `run`: also respond once the run has an attempt with a later epoch", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
       responses:
@@ -2742,7 +2742,7 @@ paths:
       summary: "Get a rollout"
       description: "To follow a rollout, repeat the request with `index` while `outcome` is `pending`."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
@@ -2767,7 +2767,7 @@ paths:
       summary: "Get the outcome of a rollout"
       description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
         - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "deployed", "completed", "rolled_back"]}}
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/since"}
@@ -2791,7 +2791,7 @@ paths:
       summary: "Pause a rollout"
       description: "No further child is changed, and the deadline is suspended."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2814,7 +2814,7 @@ paths:
       summary: "Resume a paused rollout"
       description: "Children that have failed are retried. A rollout that awaits promotion cannot be resumed."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2839,7 +2839,7 @@ paths:
       summary: "Abort a rollout"
       description: "Every child keeps the spec that it has now."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2862,7 +2862,7 @@ paths:
       summary: "Promote the canaries of a rollout"
       description: "The remaining replicas get the new revision."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2887,7 +2887,7 @@ paths:
       summary: "Roll back a rollout"
       description: "A running or paused rollout is reversed, and ends as `rolled_back`. A finished rollout is undone by a new one, in every application that it changed."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -4983,12 +4983,11 @@ components:
     Application:
       type: "object"
       description: "The workloads of a supervisor, or one workload of the default supervisor. It includes only what the token may read."
-      required: ["name", "removed", "release", "latest", "rollback_target", "running", "rollout", "workloads", "more_workloads_after", "jobs", "secrets"]
+      required: ["name", "removed", "release", "rollback_target", "running", "rollout", "workloads", "more_workloads_after", "jobs", "secrets"]
       properties:
         name: {"type": "string"}
         removed: {"type": "boolean", "description": "It has no workloads, but its removal can still be rolled back."}
         release: {"$ref": "#/components/schemas/ApplicationReleaseOrNull"}
-        latest: {"$ref": "#/components/schemas/ApplicationReleaseOrNull"}
         rollback_target: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
         running: {"type": "array", "items": {"$ref": "#/components/schemas/ReleaseLabel"}, "description": "The releases of the listed workloads other than jobs without a schedule, newest first."}
         rollout: {"type": "string", "nullable": true, "description": "A running or paused rollout that changes it."}
@@ -5026,7 +5025,7 @@ components:
     ApplicationRelease:
       type: "object"
       description: "A numbered version of an application."
-      required: ["number", "git_sha", "message", "by", "caller", "created_at", "rollout", "kind", "returns_to", "status", "worked", "current", "changes", "change_count", "jobs", "partial"]
+      required: ["number", "git_sha", "message", "by", "caller", "created_at", "rollout", "kind", "returns_to", "status", "worked", "current", "changes", "change_count", "jobs", "automatic", "partial"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each application."}
         git_sha: {"type": "string", "nullable": true, "description": "The commit. A rollback has the commit and the message of the release to which it returns."}
@@ -5062,6 +5061,7 @@ components:
               name: {"type": "string"}
               result: {"type": "string", "enum": ["pending", "ran", "failed", "not_run"]}
               release: {"$ref": "#/components/schemas/ReleaseLabel"}
+        automatic: {"type": "boolean", "description": "A failure has begun this rollback."}
         partial: {"type": "boolean", "description": "It rolled back only some of the workloads."}
     ApplicationReleaseList:
       type: "object"
@@ -5073,7 +5073,7 @@ components:
       type: "object"
       nullable: true
       description: "A numbered version of an application."
-      required: ["number", "git_sha", "message", "by", "caller", "created_at", "rollout", "kind", "returns_to", "status", "worked", "current", "changes", "change_count", "jobs", "partial"]
+      required: ["number", "git_sha", "message", "by", "caller", "created_at", "rollout", "kind", "returns_to", "status", "worked", "current", "changes", "change_count", "jobs", "automatic", "partial"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each application."}
         git_sha: {"type": "string", "nullable": true, "description": "The commit. A rollback has the commit and the message of the release to which it returns."}
@@ -5109,6 +5109,7 @@ components:
               name: {"type": "string"}
               result: {"type": "string", "enum": ["pending", "ran", "failed", "not_run"]}
               release: {"$ref": "#/components/schemas/ReleaseLabel"}
+        automatic: {"type": "boolean", "description": "A failure has begun this rollback."}
         partial: {"type": "boolean", "description": "It rolled back only some of the workloads."}
     ApplicationWorkload:
       type: "object"
@@ -5140,7 +5141,7 @@ components:
       type: "object"
       properties:
         spec: {"$ref": "#/components/schemas/ChildSpec"}
-        revision: {"type": "integer", "format": "int64"}
+        release: {"type": "integer", "format": "int64"}
         epoch: {"type": "integer", "format": "int64"}
         want: {"type": "string", "enum": ["up", "down"]}
         index: {"type": "integer", "format": "int64"}
@@ -5154,7 +5155,7 @@ components:
         ordered: {"type": "boolean", "nullable": true, "description": "The servers restart the child together with its siblings."}
         streak: {"type": "integer", "format": "int64", "nullable": true, "description": "Consecutive crashes before this epoch. The back-off continues from there."}
         failed_exits: {"type": "integer", "format": "int64", "nullable": true}
-        fetch: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}, "description": "The artifacts of the next revision. They are fetched while this one keeps running."}
+        fetch: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}, "description": "The artifacts of the next spec. They are fetched while this one keeps running."}
         fetch_index: {"type": "integer", "format": "int64", "nullable": true}
         keep: {"type": "array", "items": {"type": "string"}, "description": "Artifact directories that the child may return to."}
         stop_cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown", null], "nullable": true, "description": "With DOWN: the process hands off its state first. With UP: the cause of the offered stop."}
@@ -5259,12 +5260,12 @@ components:
         csr: {"type": "string", "description": "A PKCS #10 request in PEM format. Only its public key is used."}
     Child:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
+      required: ["spec", "spec_release", "desired", "running_release", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        revision: {"type": "integer", "format": "int64", "description": "Counts the specs of its workload, up to the child's. It is not a release number."}
+        spec_release: {"type": "integer", "format": "int64", "description": "The number of the release that introduced `spec`."}
         desired: {"type": "string", "enum": ["running", "stopped"]}
-        running_revision: {"type": "integer", "format": "int64", "nullable": true, "description": "An older revision that keeps running until its node has the new artifacts, or until the job has finished."}
+        running_release: {"type": "integer", "format": "int64", "nullable": true, "description": "The same for an older spec that keeps running until its node has the new artifacts, or until the job has finished."}
         schedule:
           type: "object"
           description: "The progress of its schedule; null if it has none."
@@ -5324,7 +5325,6 @@ components:
           nullable: true
         name: {"type": "string", "description": "The same as spec.name."}
         meta: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The same as spec.meta."}
-        deployed: {"type": "boolean", "description": "It is a manifest entry without `count`, so it has an update policy, and its removal can be undone."}
         move_waits: {"type": "boolean", "description": "The replica will move once the availability budget of its service allows it, or a drain is waiting for the job to finish."}
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica's node is silent."}
         binding:
@@ -5854,12 +5854,12 @@ components:
       type: "object"
       nullable: true
       description: "One saved state of a child's BROOD_DATA_DIR."
-      required: ["number", "saved_at", "size_bytes", "revision", "origin", "retained"]
+      required: ["number", "saved_at", "size_bytes", "release", "origin", "retained"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
         saved_at: {"type": "string", "format": "date-time"}
         size_bytes: {"type": "integer", "format": "int64", "description": "The total size of its files."}
-        revision: {"type": "integer", "format": "int64", "description": "The revision of the workload that wrote it."}
+        release: {"type": "integer", "format": "int64", "description": "The release that introduced the spec that wrote it."}
         origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"], "x-default": "save"}
         retained: {"type": "boolean", "x-default": false, "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
         base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}
@@ -6065,12 +6065,12 @@ components:
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
     ListedChild:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
+      required: ["spec", "spec_release", "desired", "running_release", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/ListedSpec"}
-        revision: {"type": "integer", "format": "int64", "description": "Counts the specs of its workload, up to the child's. It is not a release number."}
+        spec_release: {"type": "integer", "format": "int64", "description": "The number of the release that introduced `spec`."}
         desired: {"type": "string", "enum": ["running", "stopped"]}
-        running_revision: {"type": "integer", "format": "int64", "nullable": true, "description": "An older revision that keeps running until its node has the new artifacts, or until the job has finished."}
+        running_release: {"type": "integer", "format": "int64", "nullable": true, "description": "The same for an older spec that keeps running until its node has the new artifacts, or until the job has finished."}
         schedule:
           type: "object"
           description: "The progress of its schedule; null if it has none."
@@ -6130,7 +6130,6 @@ components:
           nullable: true
         name: {"type": "string", "description": "The same as spec.name."}
         meta: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The same as spec.meta."}
-        deployed: {"type": "boolean", "description": "It is a manifest entry without `count`, so it has an update policy, and its removal can be undone."}
         move_waits: {"type": "boolean", "description": "The replica will move once the availability budget of its service allows it, or a drain is waiting for the job to finish."}
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica's node is silent."}
         binding:
@@ -6162,19 +6161,17 @@ components:
     ListedService:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "revision", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
         spec: {"$ref": "#/components/schemas/ListedSpec"}
-        revision: {"type": "integer", "format": "int64", "description": "Counts the specs that the workload has had. It is not a release number."}
         count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match. With `on_demand`, the workers that are ready or cannot run."}
         per_node: {"type": "boolean"}
         on_demand: {"type": "boolean"}
         sleeping: {"type": "integer", "format": "int64", "description": "Workers that sleep. The other numbers do not include them."}
         state_bytes: {"type": "integer", "format": "int64", "description": "The total size of the states that are stored for its workers."}
         update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
-        start_first: {"type": "boolean"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
         ready: {"type": "integer", "format": "int64", "description": "How many of those replicas are ready."}
@@ -6182,7 +6179,7 @@ components:
         surplus: {"type": "integer", "format": "int64", "description": "Replicas in excess of `count`."}
         mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no rollout is changing that."}
         rollout: {"type": "string", "nullable": true, "description": "The running or paused rollout that changes it."}
-        ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it."}
+        ran_well: {"type": "boolean", "description": "Whether `spec` has run well, so that a later rollback may choose it."}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
@@ -6324,7 +6321,6 @@ components:
             count: {"x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node", "on_demand"]}], "description": "Makes the entry a service with the replicas `NAME-0`, `NAME-1` and so on. With `per_node`, each node that meets `placement.require` runs one replica. With `on_demand`, each key gets a worker when it is first called."}
             keep_count: {"type": "boolean", "x-default": false, "description": "Leaves the count to `brood scale`: `count` must be a number, and applies only if the service has no numeric count yet."}
             after: {"type": "object", "maxProperties": 32, "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}, "description": "Dependencies on other children or services in the manifest, such as `{db: ready, migrate: completed}`. Each value is `ready` or `completed`. This child is created or changed only after every dependency has reached the given state."}
-            start_first: {"type": "boolean", "description": "Overrides `update.start_first`."}
             update: {"$ref": "#/components/schemas/UpdatePolicy"}
             initial_state: {"x-one-of": [{"type": "string", "enum": ["stopped", "paused", "completed"]}, {"type": "object", "additionalProperties": {"type": "string"}}], "description": "Creates the workload `stopped`, with its schedule `paused`, or as a job that has already `completed`. For a service, it may also map names of replicas to such values. It has no effect on a workload that exists. `brood export` sets it."}
     Manifests:
@@ -6541,7 +6537,7 @@ components:
       type: "object"
       required: ["rollout", "changed", "plan_id", "cluster_name", "plan", "left_over", "supervisors", "index"]
       properties:
-        rollout: {"type": "string", "nullable": true, "description": "null in a dry run. Applying the same manifest again returns the same id.", "example": "d-17"}
+        rollout: {"type": "string", "nullable": true, "description": "null in a dry run. Applying the same manifest again returns the same id.", "example": "shop@9"}
         changed: {"type": "boolean", "description": "Whether there is something to do."}
         plan_id: {"type": "string", "description": "Pass this as `if_plan`."}
         cluster_name: {"type": "string", "nullable": true, "description": "The cluster that the plan is for; null if it has no name."}
@@ -6554,14 +6550,13 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
       type: "object"
-      required: ["name", "action", "restarts", "reloads", "changes", "revision", "moves", "reason", "warnings", "privileged_field", "service", "count", "previous_count", "returns_to"]
+      required: ["name", "action", "restarts", "reloads", "changes", "moves", "reason", "warnings", "privileged_field", "service", "count", "previous_count", "returns_to"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
         restarts: {"type": "boolean"}
         reloads: {"type": "boolean"}
-        changes: {"type": "array", "items": {"type": "string"}, "description": "The spec fields that change. For a service also count, update, start_first, and replicas if some are missing or outdated."}
-        revision: {"type": "integer", "format": "int64", "nullable": true, "description": "The workload's revision after the change."}
+        changes: {"type": "array", "items": {"type": "string"}, "description": "The spec fields that change. For a service also count, update, and replicas if some are missing or outdated."}
         moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node, or because its new memory limit does not fit there."}
         reason: {"type": "string", "nullable": true, "description": "Why the child moves, or why it stays on a node that its placement excludes."}
         warnings: {"type": "array", "items": {"type": "string"}, "description": "Warnings about what the spec requires and the cluster lacks: a label, a node, enough memory, or the child of same_node_as."}
@@ -6756,7 +6751,7 @@ components:
       type: "object"
       required: ["rollout", "changed", "plan_id", "targets", "plan"]
       properties:
-        rollout: {"type": "string", "nullable": true, "description": "The rollout to follow; null in a dry run that has something to do.", "example": "d-17"}
+        rollout: {"type": "string", "nullable": true, "description": "The rollout to follow; null in a dry run that has something to do.", "example": "shop@9"}
         changed: {"type": "boolean", "description": "Whether there is something to do."}
         plan_id: {"type": "string", "description": "Pass this as `if_plan`."}
         targets: {"type": "array", "items": {"$ref": "#/components/schemas/RollbackTarget"}}
@@ -6790,12 +6785,12 @@ components:
         aborts: {"type": "array", "items": {"type": "string"}, "description": "The rollouts of later releases that are still in progress, and are aborted."}
     Rollout:
       type: "object"
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
+      required: ["id", "state", "reason", "automatic", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
       properties:
-        id: {"type": "string", "example": "d-17"}
+        id: {"type": "string", "description": "APPLICATION@RELEASE, with its first application; or KIND-INDEX, such as \"restart-1148\", if it is not a release.", "example": "shop@9"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
         reason: {"type": "string", "description": "Why the rollout is waiting, is paused, or ended in this state."}
-        rolling_back: {"type": "boolean"}
+        automatic: {"type": "boolean", "description": "It is a rollback that the failure of `rollback_of` has begun."}
         done: {"type": "integer", "format": "int64"}
         total: {"type": "integer", "format": "int64"}
         supervisor: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
@@ -6804,7 +6799,7 @@ components:
         git_sha: {"type": "string", "nullable": true}
         by: {"type": "string", "nullable": true, "description": "Who deployed, according to the manifest."}
         caller: {"type": "string", "nullable": true, "description": "Who deployed, as authenticated by the server."}
-        superseded_by: {"type": "string", "nullable": true, "description": "With `aborted`: a rollout, or `request` for a write to one of its children."}
+        superseded_by: {"type": "string", "nullable": true, "description": "The rollout that has ended it early, such as its rollback; or `request` for a write to one of its children."}
         rollback_of: {"type": "string", "nullable": true}
         pace: {"$ref": "#/components/schemas/StoredPace"}
         created_at: {"type": "string", "format": "date-time"}
@@ -6828,19 +6823,17 @@ components:
           type: "array"
           items:
             type: "object"
-            required: ["name", "action", "state", "reason", "revision", "unplaced", "service", "surge", "canary", "undo"]
+            required: ["name", "action", "state", "reason", "unplaced", "service", "surge", "canary"]
             properties:
               name: {"type": "string"}
               action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart", "reload"]}
               state: {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}
               reason: {"type": "string"}
-              revision: {"type": "integer", "format": "int64", "nullable": true}
               unplaced: {"type": "boolean", "description": "The step has begun, and its child cannot currently be placed."}
               service: {"type": "string", "nullable": true, "description": "For a replica."}
               surge: {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it."}
               canary: {"type": "boolean", "description": "The child was given the new spec ahead of the promotion."}
-              undo: {"type": "boolean", "description": "The step was added when the rollout was rolled back, and undoes a change."}
-          description: "A step for each child that the rollout changes or watches. If it is rolled back before it has ended, these steps keep the state that they had reached, and steps with `undo` are appended."
+          description: "A step for each child that the rollout changes or watches."
         supersedes: {"type": "string", "nullable": true}
         kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove", "reload"], "description": "What caused the rollout."}
         release: {"type": "boolean", "description": "The rollout changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
@@ -6914,7 +6907,7 @@ components:
     Run:
       type: "object"
       description: "One execution of a non-permanent child, or due times that did not start one."
-      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "revision", "node", "epoch", "exit", "failure", "started_at", "ended_at", "withdrawn", "start_by_at"]
+      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "release", "node", "epoch", "exit", "failure", "started_at", "ended_at", "withdrawn", "start_by_at"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each child."}
         state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
@@ -6924,7 +6917,7 @@ components:
         last_due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The last of those due times."}
         create_index: {"type": "integer", "format": "int64"}
         attempts: {"type": "integer", "format": "int64", "description": "How many times the run was assigned to a node."}
-        revision: {"type": "integer", "format": "int64", "nullable": true, "description": "The revision of the last attempt. node, epoch and exit also refer to the last attempt."}
+        release: {"type": "integer", "format": "int64", "nullable": true, "description": "The release that introduced the spec of the last attempt. node, epoch and exit also refer to the last attempt."}
         node: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child's logs."}
         exit:
@@ -6951,7 +6944,7 @@ components:
       type: "object"
       nullable: true
       description: "One execution of a non-permanent child, or due times that did not start one."
-      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "revision", "node", "epoch", "exit", "failure", "started_at", "ended_at", "withdrawn", "start_by_at"]
+      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "release", "node", "epoch", "exit", "failure", "started_at", "ended_at", "withdrawn", "start_by_at"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each child."}
         state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
@@ -6961,7 +6954,7 @@ components:
         last_due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The last of those due times."}
         create_index: {"type": "integer", "format": "int64"}
         attempts: {"type": "integer", "format": "int64", "description": "How many times the run was assigned to a node."}
-        revision: {"type": "integer", "format": "int64", "nullable": true, "description": "The revision of the last attempt. node, epoch and exit also refer to the last attempt."}
+        release: {"type": "integer", "format": "int64", "nullable": true, "description": "The release that introduced the spec of the last attempt. node, epoch and exit also refer to the last attempt."}
         node: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child's logs."}
         exit:
@@ -7051,7 +7044,7 @@ components:
       properties:
         key: {"type": "string", "nullable": true, "description": "The id of a key; null for secrets that are unencrypted."}
         secrets: {"type": "integer", "format": "int64", "description": "Distinct pairs of a variable and a value."}
-        names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any revision or rollout."}
+        names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any release or rollout."}
         name_count: {"type": "integer", "format": "int64", "description": "The total number of those services and children."}
     Selection:
       type: "object"
@@ -7138,19 +7131,17 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "revision", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        revision: {"type": "integer", "format": "int64", "description": "Counts the specs that the workload has had. It is not a release number."}
         count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match. With `on_demand`, the workers that are ready or cannot run."}
         per_node: {"type": "boolean"}
         on_demand: {"type": "boolean"}
         sleeping: {"type": "integer", "format": "int64", "description": "Workers that sleep. The other numbers do not include them."}
         state_bytes: {"type": "integer", "format": "int64", "description": "The total size of the states that are stored for its workers."}
         update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
-        start_first: {"type": "boolean"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
         ready: {"type": "integer", "format": "int64", "description": "How many of those replicas are ready."}
@@ -7158,7 +7149,7 @@ components:
         surplus: {"type": "integer", "format": "int64", "description": "Replicas in excess of `count`."}
         mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no rollout is changing that."}
         rollout: {"type": "string", "nullable": true, "description": "The running or paused rollout that changes it."}
-        ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it."}
+        ran_well: {"type": "boolean", "description": "Whether `spec` has run well, so that a later rollback may choose it."}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
@@ -7329,12 +7320,12 @@ components:
     StoredFilesVersion:
       type: "object"
       description: "One saved state of a child's BROOD_DATA_DIR."
-      required: ["number", "saved_at", "size_bytes", "revision", "origin", "retained", "base_id", "difference_id", "lost"]
+      required: ["number", "saved_at", "size_bytes", "release", "origin", "retained", "base_id", "difference_id", "lost"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
         saved_at: {"type": "string", "format": "date-time"}
         size_bytes: {"type": "integer", "format": "int64", "description": "The total size of its files."}
-        revision: {"type": "integer", "format": "int64", "description": "The revision of the workload that wrote it."}
+        release: {"type": "integer", "format": "int64", "description": "The release that introduced the spec that wrote it."}
         origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"]}
         retained: {"type": "boolean", "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
         base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}

@@ -17,7 +17,7 @@
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 
 #include <string.h>
 
@@ -545,8 +545,8 @@ static bool scrape_next_service(struct request *request)
     message_autofree Brood__Service *service = NULL;
     const struct state *state = request_read_lock_again(request);
     struct record_walk services = walk_services(state, after);
-    const struct service_record *next = services.next(&services);
-    if (next != NULL) service = service_describe(state, next);
+    const struct workload *next = services.next(&services);
+    if (next != NULL) service = workload_describe(state, next);
     request_read_unlock(request);
     if (service == NULL) return false;
     write_service(service, &scrape->services);

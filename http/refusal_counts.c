@@ -35,7 +35,7 @@ static gboolean is_removed(void *name, void *entry, void *state)
 void refusal_counts_add(struct refusal_counts *counts, const struct state *state, const char *name,
                         bool is_write, uint64_t now_ms)
 {
-    const struct service_record *service = state_service(state, name);
+    const struct workload *service = state_service(state, name);
     if (service == NULL) return;
     LOCK_SCOPE(&counts->mutex);
     if (g_hash_table_size(counts->by_service) > 2 * state_service_count(state))
@@ -49,7 +49,7 @@ void refusal_counts_add(struct refusal_counts *counts, const struct state *state
     entry->refusals.count++;
     entry->refusals.last_ms = now_ms;
     entry->refusals.is_write = is_write;
-    entry->refusals.revision = service->revision;
+    entry->refusals.release = service->wanted->release;
 }
 
 struct worker_refusals refusal_counts_get(struct refusal_counts *counts, const char *name,

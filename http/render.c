@@ -268,8 +268,7 @@ static char *encode_child(const struct child_record *child, const struct node_re
     message.release = release;
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
-    MESSAGE_SET(&message, revision, child_revision(child));
-    MESSAGE_SET(&message, deployed, child->deployed);
+    MESSAGE_SET(&message, spec_release, child->release);
     message.desired =
         (char *)(child->desired == BROOD__DESIRED__DESIRED_RUNNING ? "running" : "stopped");
     MESSAGE_SET(&message, state, child->state);
@@ -291,7 +290,7 @@ static char *encode_child(const struct child_record *child, const struct node_re
     message.n_limits_in_force = child->assigned->n_limits_in_force;
     message.has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
     message.failure = child->failure;
-    if (child->prefetch != NULL) MESSAGE_SET(&message, running_revision, child->prefetch->revision);
+    if (child->prefetch != NULL) MESSAGE_SET(&message, running_release, child->prefetch->release);
     if (child->prefetch != NULL && child->prefetch->error != NULL)
         MESSAGE_SET(&message, failure, BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT);
     message.has_unkillable = child->unkillable;

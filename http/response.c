@@ -289,7 +289,7 @@ void response_refusal(struct request *request, const struct apply_result *result
         request->response.etag = result->child->modify_index;
     } else if (result->service != NULL) {
         message_autofree Brood__Service *service =
-            service_describe(request_read_lock(request), result->service);
+            workload_describe(request_read_lock(request), result->service);
         request_read_unlock(request);
         text = json_encode_text(&service->base, NULL);
         problem.service = &object;

@@ -20,7 +20,7 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 #include <string.h>
 
@@ -141,10 +141,10 @@ static struct awaited render_awaited(struct request *request, const struct state
         return (struct awaited){0};
     if (expected->name == NULL || expected->goal == GOAL_MACHINE_REMOVED)
         return (struct awaited){0};
-    struct workload workload;
-    if (state_workload(state, expected->name, &workload) &&
-        (workload.service != NULL || g_str_has_prefix(request->route->pattern, "/v1/services/"))) {
-        message_autofree Brood__Service *service = workload_describe(state, &workload);
+    const struct workload *workload = state_workload(state, expected->name);
+    if (workload != NULL && (workload->wanted->count != COUNT_SINGLE ||
+                             g_str_has_prefix(request->route->pattern, "/v1/services/"))) {
+        message_autofree Brood__Service *service = workload_describe(state, workload);
         request->response.etag = service->modify_index;
         return (struct awaited){"service", .json = json_encode_text(&service->base, NULL)};
     }
@@ -403,7 +403,7 @@ static void expect_child(const struct route *route, const struct child_record *w
     if (run != NULL &&
         (route->goal == GOAL_COMPLETED || (run_is_open(run) && written->prefetch == NULL)))
         expected->run = run->number;
-    if (route->right == RIGHT_DEPLOY) expected->revision = child_revision(written);
+    if (route->right == RIGHT_DEPLOY) expected->release = written->release;
 }
 
 bool wait_begin(struct request *request, const struct apply_result *result, unsigned status,
@@ -484,7 +484,7 @@ static void query(struct request *request, uint64_t rollout)
     expected->since = rollout != 0 ? 0 : request_state_index(request);
     if (request_parameter(request, "wait") == NULL) wait.timeout_ms = 0;
     if (!request_number(request, "since", 0, UINT64_MAX, &expected->since)) return;
-    if (!request_number(request, "revision", 0, UINT64_MAX, &expected->revision)) return;
+    if (!request_number(request, "release", 0, UINT64_MAX, &expected->release)) return;
     if (!request_number(request, "run", 0, UINT64_MAX, &expected->run)) return;
     if (!request_number(request, "after_epoch", 0, UINT64_MAX, &wait.after_epoch)) return;
     if (reading_refuses_lost(request, expected->since, "/since")) return;
@@ -510,10 +510,9 @@ void outcome_of_rebalance(struct request *request)
 
 void outcome_of_rollout(struct request *request)
 {
-    uint64_t number = rollout_number(request->arguments[0]);
-    bool exists = state_rollout(request_read_lock(request), number) != NULL;
+    uint64_t number = rollout_number(request_read_lock(request), request->arguments[0]);
     request_read_unlock(request);
-    if (exists) query(request, number);
+    if (number != 0) query(request, number);
     else
         response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found",
                          request->arguments[0]);

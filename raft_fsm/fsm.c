@@ -81,8 +81,8 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
         apply_result_clear(&now);
     }
     if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
-        const struct service_record *service = state_service(state, command->service_request->name);
-        result->service = service != NULL ? service_ref(service) : NULL;
+        const struct workload *service = state_workload(state, command->service_request->name);
+        result->service = service != NULL ? workload_ref(service) : NULL;
     }
     if (command->kind_case == KIND(REMOVE_WORKLOADS))
         result->removed = removal_names(state, command->remove_workloads);

@@ -80,7 +80,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/rollout.c raft_fsm/rollout/rollout.h \
 	raft_fsm/rollout/rollout_pacer.c raft_fsm/rollout/rollout_pacer.h \
 	raft_fsm/rollout/secret_rotation.c raft_fsm/rollout/secret_rotation.h \
-	raft_fsm/rollout/service_changes.c raft_fsm/rollout/service_changes.h \
+	raft_fsm/rollout/workload_changes.c raft_fsm/rollout/workload_changes.h \
 	raft_fsm/rollout/steps.c \
 	raft_fsm/rollout/suspension.c raft_fsm/rollout/suspension.h \
 	raft_fsm/rollout/canary.c raft_fsm/rollout/canary.h \
@@ -89,6 +89,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/snapshot/application_snapshot.c raft_fsm/snapshot/application_snapshot.h \
 	raft_fsm/snapshot/rollout_snapshot.c raft_fsm/snapshot/rollout_snapshot.h \
 	raft_fsm/snapshot/key_snapshot.c raft_fsm/snapshot/key_snapshot.h \
+	raft_fsm/snapshot/workload_snapshot.c raft_fsm/snapshot/workload_snapshot.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
 	raft_fsm/snapshot/snapshot_restore.c \
@@ -139,8 +140,9 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/secret_store.c raft_fsm/store/secret_store.h \
 	raft_fsm/store/selection.c raft_fsm/store/selection.h \
 	raft_fsm/store/replica_counts.c raft_fsm/store/replica_counts.h \
-	raft_fsm/store/services.c raft_fsm/store/services.h \
-	raft_fsm/store/services_internal.h \
+	raft_fsm/store/revision.c raft_fsm/store/revision.h \
+	raft_fsm/store/workloads.c raft_fsm/store/workloads.h \
+	raft_fsm/store/workloads_internal.h \
 	raft_fsm/store/serving.c raft_fsm/store/serving.h \
 	raft_fsm/store/state.c raft_fsm/store/state.h \
 	raft_fsm/store/state_internal.h \
@@ -155,6 +157,5 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/waiting_moves.c raft_fsm/store/waiting_moves.h \
 	raft_fsm/store/walk.h \
 	raft_fsm/store/worker_health.c raft_fsm/store/worker_health.h \
-	raft_fsm/store/worker_places.c raft_fsm/store/worker_places.h \
-	raft_fsm/store/workload.c raft_fsm/store/workload.h
+	raft_fsm/store/worker_places.c raft_fsm/store/worker_places.h
 RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(RAFT_LIBS) $(GNUTLS_LIBS)

@@ -121,9 +121,8 @@ const confirmations = {
     confirm: 'Remove',
     danger: true,
     text: 'The child is stopped, and its name and spec are deleted. ' +
-        (store.children.get(name)?.deployed
-                ? `For ${formatDuration(store.cluster.retention_ms)}, you can roll this back.`
-                : 'This cannot be undone.')
+        `If a manifest has deployed it, you can roll this back for ${
+            formatDuration(store.cluster.retention_ms)}.`
   }),
 };
 

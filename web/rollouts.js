@@ -36,7 +36,7 @@ const actions = {
   },
   rollback: {
     label: 'Roll back…',
-    fits: (one) => one.releases.length > 0 && one.state !== 'rolled_back' && !one.rolling_back &&
+    fits: (one) => one.releases.length > 0 && one.state !== 'rolled_back' && !one.automatic &&
         !one.superseded_by
   },
 };
@@ -153,7 +153,7 @@ export class RolloutsView {
     Object.assign(card.querySelector('progress'), {max: one.total || 1, value: one.done});
     setText(part('count'), `${formatNumber(one.done)} of ${formatNumber(one.total)}`);
     const inProgress =
-        one.children.filter((child) => child.undo === one.rolling_back)
+        one.children
             .filter((child) => isActive(one) && ['starting', 'watching'].includes(child.state))
             .slice(0, in_progress_max);
     redraw(part('steps'), inProgress, () => inProgress.map(stepItem));
@@ -221,26 +221,21 @@ function titleOf(one, state) {
 const stepItem = (child) =>
     element('li', {}, childLink(child.name), ` ${child.reason || child.state}`);
 
-const hasTurnedBack = (one) =>
-    one.rolling_back || one.state === 'rolled_back' || one.children.some((step) => step.undo);
+const hasTurnedBack = (one) => one.state === 'rolled_back' || one.status_text === 'rolling back';
 
-const forward_labels = {
+const step_labels = {
   done: 'Done',
   failed: 'Failed',
   starting: 'Begun',
   watching: 'Begun',
   skipped: 'Skipped'
 };
-const undo_labels = {
-  done: 'Undone',
-  failed: 'Undo failed'
-};
 
 // One line for each result, such as "Done: migrate, web-0".
 function recordLines(steps) {
   const byLabel = new Map();
   for (const step of steps) {
-    const label = (step.undo ? undo_labels : forward_labels)[step.state];
+    const label = step_labels[step.state];
     if (!label) continue;
     if (!byLabel.has(label)) byLabel.set(label, []);
     byLabel.get(label).push(step.name);

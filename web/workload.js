@@ -107,7 +107,7 @@ class Overview {
     this.#application.href = applicationAddress(application);
     setText(this.#application, `Application ${application}: releases, rollback and secrets`);
     const rollout = this.#rollouts.drawLatest(this.#rollout, service);
-    const hasCanaries = rollout && !rollout.ended_at && !rollout.promoted && !rollout.rolling_back;
+    const hasCanaries = rollout && !rollout.ended_at && !rollout.promoted ;
     const steps = hasCanaries ? rollout.children.filter((step) => step.canary) : [];
     const canaries = new Set(steps.map((step) => step.name));
     const {searches} = this.#store;

@@ -57,7 +57,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "FENCE=%" G_GUINT64_FORMAT, fencing_token);
     add(variables, PREFIX "EPOCH=%" G_GUINT64_FORMAT, facts->epoch);
     add(variables, PREFIX "INCARNATION=%u", facts->incarnation);
-    add(variables, PREFIX "REVISION=%" G_GUINT64_FORMAT, facts->revision);
+    add(variables, PREFIX "RELEASE=%" G_GUINT64_FORMAT, facts->release);
     add(variables, PREFIX "NODE=%s", facts->node);
     if (facts->address != NULL) add(variables, PREFIX "ADDRESS=%s", facts->address);
     add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);

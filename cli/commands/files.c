@@ -57,14 +57,14 @@ static void add_version_row(struct table *table, const void *item)
     cell_age(table, version->saved_at);
     table_add(table, size);
     table_add(table, ENUM_TEXT(version, origin));
-    cell_number(table, version->revision);
+    cell_number(table, version->release);
     cell_yes_no(table, version->retained);
     cell_yes_no(table, version->lost);
 }
 
 static const struct columns version_columns = {
     .type = &brood__files_version__descriptor,
-    .headings = {"VERSION", "SAVED", "AGE", "SIZE", "ORIGIN", "REVISION", "RETAINED", "LOST"},
+    .headings = {"VERSION", "SAVED", "AGE", "SIZE", "ORIGIN", "RELEASE", "RETAINED", "LOST"},
     .add_row = add_version_row,
 };
 

@@ -168,7 +168,7 @@ const struct command rollback_command = {
     .summary = "Return an application to an earlier release",
     .usage = "NAME | ROLLOUT | --owner OWNER [OPTION...]",
     .description =
-        "Returns a whole application to its previous release that worked, or reverses\n"
+        "Returns a whole application to its previous release that worked, or undoes\n"
         "the release that is in progress. NAME is the application or one of its\n"
         "workloads; 'brood history NAME' lists the releases. The command prints its\n"
         "target and plan, and exits with 0 once that plan has been carried out.\n"
@@ -178,7 +178,7 @@ const struct command rollback_command = {
         "  brood rollback shop --only worker\n\n"
         "With ROLLOUT or --owner, undoes one apply in every application that it changed.\n"
         "Repeating such a command never goes further back, which suits pipelines.\n\n"
-        "  brood rollback d-46",
+        "  brood rollback shop@9",
     .arguments = {0, 1},
     .options = {rollback_options, pace_options, rollout_wait_options},
     .run = run_rollback,

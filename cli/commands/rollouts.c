@@ -100,8 +100,7 @@ static const struct columns rollout_columns = {
 
 static void cell_step_action(struct table *table, const Brood__RolloutStep *step)
 {
-    g_autofree char *action =
-        g_strconcat(step->undo ? "undo: " : "", ENUM_TEXT(step, action), NULL);
+    g_autofree char *action = g_strdup(ENUM_TEXT(step, action));
     table_add(table, action);
 }
 

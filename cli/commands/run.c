@@ -166,7 +166,7 @@ static int await_start(struct api *api, const char *name, struct api_response *w
     return wait_await(api, &(struct wait){.goal = GOAL_RUNNING,
                                           .name = name,
                                           .since = written->index,
-                                          .revision = child->revision,
+                                          .release = child->spec_release,
                                           .deadline_ms = wait_deadline(options.timeout_ms)});
 }
 

@@ -119,7 +119,6 @@ static void add_service_changes(GString *text, enum plan_style style, const Broo
     static const struct {
         const char *change, *line;
     } lines[] = {{"update", "    the update policy changes"},
-                 {"start_first", "    start_first changes"},
                  {"keep_count", "    keep_count changes"},
                  {"replicas", "    some replicas are missing or outdated"}};
     EACH_REPEATED (const char, change, step, changes) {
@@ -135,7 +134,6 @@ static Brood__PlanStep shown_part(const Brood__PlanStep *step)
     part.name = NULL;
     part.reason = NULL;
     part.n_warnings = 0;
-    part.has_revision = false;
     part.has_returns_to = false;
     return part;
 }

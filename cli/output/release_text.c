@@ -148,7 +148,6 @@ void show_application(const Brood__Application *application)
 {
     show_field("application", "%s%s", application->name, application->removed ? " (removed)" : "");
     show_release("release", application->release);
-    show_release("last attempt", application->latest);
     EACH_REPEATED (const Brood__ReleaseLabel, release, application, running)
         show_running(application, release);
     if (application->more_workloads_after != NULL)

@@ -522,7 +522,6 @@ void show_service(const Brood__Service *service)
     text_field("rollout", service->rollout);
     text_field("desired", service->desired);
     settings_field("update", service->update);
-    if (service->start_first) show_field("start first", "yes");
     show_spec(service->spec, NULL);
 }
 

@@ -19,11 +19,6 @@
 
 /* ---------------------------------------------------------------- text */
 
-static bool rolls_itself_back(const Brood__Rollout *rollout)
-{
-    return rollout->rolling_back || rollout->state == BROOD__ROLLOUT__STATE__ROLLED_BACK;
-}
-
 const char *rollout_state(const Brood__Rollout *rollout)
 {
     return text_or(rollout->status_text, "");
@@ -31,10 +26,7 @@ const char *rollout_state(const Brood__Rollout *rollout)
 
 char *rollout_progress(const Brood__Rollout *rollout)
 {
-    uint32_t done = rollout->done;
-    /* If another rollout has undone it, `total` also counts the steps that never began. */
-    uint32_t total = rollout->state == BROOD__ROLLOUT__STATE__ROLLED_BACK ? done : rollout->total;
-    return g_strdup_printf("%s%u/%u", rolls_itself_back(rollout) ? "undo " : "", done, total);
+    return g_strdup_printf("%u/%u", rollout->done, rollout->total);
 }
 
 /* "NAME: STATE: REASON", without a part that is empty. */
@@ -99,20 +91,6 @@ static bool is_under_way(const Brood__RolloutStep *child)
            child->state == BROOD__ROLLOUT_STEP__STATE__WATCHING;
 }
 
-/* After a reversal, the forward steps are only a record. */
-static bool is_past(const Brood__RolloutStep *step, bool is_reversed)
-{
-    return is_reversed && !step->undo;
-}
-
-static int count_undo_steps(const Brood__Rollout *rollout)
-{
-    int count = 0;
-    EACH_REPEATED (const Brood__RolloutStep, step, rollout, children)
-        if (step->undo) count += 1;
-    return count;
-}
-
 /* The child that a step's state and reason describe. */
 static const char *step_subject(const Brood__RolloutStep *step)
 {
@@ -124,7 +102,7 @@ static bool has_bar(void)
     return output_is_for_people() && terminal_has_colours();
 }
 
-/* One line that is drawn over and over: "d-17 [#####-----] 1/2 web-1: starting". */
+/* One line that is drawn over and over: "shop@9 [#####-----] 1/2 web-1: starting". */
 static void draw_bar(const char *id, const Brood__Rollout *rollout, const char *current)
 {
     uint32_t done = rollout->done, total = rollout->total;
@@ -166,7 +144,6 @@ static const char *starting_word(const Brood__RolloutStep *step)
 {
     if (step->action == BROOD__ROLLOUT_STEP__ACTION__RELOAD) return "reloading";
     if (step->action == BROOD__ROLLOUT_STEP__ACTION__DELETE) return "removing";
-    if (step->undo) return "restoring";
     if (step->action == BROOD__ROLLOUT_STEP__ACTION__RESTART && step->surge == NULL)
         return "restarting";
     return "starting";
@@ -179,16 +156,14 @@ static const char *step_word(const Brood__RolloutStep *step)
     case BROOD__ROLLOUT_STEP__STATE__WATCHING: return "ready";
     case BROOD__ROLLOUT_STEP__STATE__DONE:
         if (step->action == BROOD__ROLLOUT_STEP__ACTION__DELETE) return "removed";
-        return step->undo ? "restored" : "done";
+        return "done";
     default: return ENUM_TEXT(step, state);
     }
 }
 
 static bool is_summarized(const Brood__Rollout *rollout)
 {
-    int undo = count_undo_steps(rollout);
-    int forward = (int)rollout->n_children - undo;
-    return MAX(forward, undo) > WAIT_LISTED_MAX;
+    return rollout->n_children > WAIT_LISTED_MAX;
 }
 
 /* The reason of a summarized rollout may change with each child, so that causes no new line. */
@@ -206,12 +181,11 @@ static void show_head(struct progress *progress, const char *id, const Brood__Ro
     progress->head_ms = monotonic_ms();
 }
 
-static void show_releases(const Brood__Rollout *rollout, bool is_reversed)
+static void show_releases(const Brood__Rollout *rollout)
 {
     EACH_REPEATED (const Brood__ReleaseLabel, release, rollout, releases) {
         g_autofree char *text = release_text(release);
-        printf("%s: %s %s\n", release->application, is_reversed ? "undoing release" : "release",
-               text);
+        printf("%s: release %s\n", release->application, text);
     }
 }
 
@@ -221,16 +195,16 @@ static void show_progress(struct progress *progress, const char *id, const Brood
 {
     g_autofree char *current = NULL;
     bool lists = !is_summarized(rollout);
-    bool is_reversed = rolls_itself_back(rollout) || count_undo_steps(rollout) > 0;
     bool bar = has_bar(), samples = monotonic_ms() >= progress->sampled_ms + POLL_MS;
     if (bar) fputs("\r\033[K", stdout);
-    if (progress->sampled_ms == 0) show_releases(rollout, is_reversed);
-    if (progress->sampled_ms == 0 && rollout->supersedes != NULL)
+    if (progress->sampled_ms == 0) show_releases(rollout);
+    if (progress->sampled_ms == 0 && rollout->rollback_of != NULL)
+        printf("%s rolls back %s\n", id, rollout->rollback_of);
+    else if (progress->sampled_ms == 0 && rollout->supersedes != NULL)
         printf("%s supersedes %s, which had not finished\n", id, rollout->supersedes);
     if (samples) progress->sampled_ms = monotonic_ms();
     if (goes_on) show_head(progress, id, rollout);
     EACH_REPEATED (const Brood__RolloutStep, child, rollout, children) {
-        if (is_past(child, is_reversed)) continue;
         const char *name = step_subject(child);
         if (child->state == BROOD__ROLLOUT_STEP__STATE__WAITING ||
             child->state == BROOD__ROLLOUT_STEP__STATE__SKIPPED)
@@ -276,7 +250,6 @@ static void show_unfinished(struct api *api, const Brood__Rollout *rollout)
 {
     unsigned shown = 0;
     EACH_REPEATED (const Brood__RolloutStep, child, rollout, children) {
-        if (is_past(child, rolls_itself_back(rollout))) continue;
         if (!is_under_way(child) || shown >= NAMED_MAX) continue;
         shown++;
         g_autofree char *line = describe(step_subject(child), "", child->reason);
@@ -300,11 +273,12 @@ static int conclude(struct api *api, const char *id, const Brood__Rollout *rollo
     bool goes_on = rollout->outcome == OUTCOME(PENDING);
     fflush(stdout);
     fputs(failures, stderr);
-    if (goes_on) show_unfinished(api, rollout);
+    if (goes_on && rollout->superseded_by == NULL) show_unfinished(api, rollout);
     int exit_code = wait_report(verdict);
     if (verdict->failed_child != NULL) show_output(api, verdict->failed_child);
     if (rollout->state == BROOD__ROLLOUT__STATE__PAUSED) fprintf(stderr, "Next: %s\n", next);
-    else if (goes_on && rollout->kind == BROOD__ROLLOUT__KIND__SECRETS)
+    else if (goes_on &&
+             (rollout->kind == BROOD__ROLLOUT__KIND__SECRETS || rollout->superseded_by != NULL))
         fprintf(stderr, "Next: brood rollout watch %s\n", id);
     else if (goes_on)
         fprintf(stderr, "Next: brood rollout watch %s, or brood rollback %s\n", id, id);
@@ -329,11 +303,11 @@ static int fail_to_read(const char *id, const struct api_response *response)
         id, response->error, id, id);
 }
 
-/* Reads the rollout into `response` until it is no longer pending. If the time is up first, it
- * sets the wait's deadline to that time. */
-static void watch(struct api *api, struct wait *wait, struct api_response *response)
+/* Reads a rollout into `response` until it is no longer pending, or has ended. If the time is up
+ * first, it sets the wait's deadline to that time. */
+static void watch(struct api *api, struct wait *wait, const char *id, struct api_response *response)
 {
-    g_autofree char *path = api_path("/v1/rollouts/", wait->rollout, "");
+    g_autofree char *path = api_path("/v1/rollouts/", id, "");
     g_autoptr(GHashTable) states = texts_new(), reasons = texts_new(), sampled = texts_new();
     struct progress progress = {.states = states, .reasons = reasons, .sampled = sampled};
     for (int64_t end_ms = wait->deadline_ms;;) {
@@ -349,8 +323,8 @@ static void watch(struct api *api, struct wait *wait, struct api_response *respo
         message_autofree Brood__Rollout *rollout =
             api_decode(response, &brood__rollout__descriptor);
         if (rollout == NULL) return;
-        bool goes_on = rollout->outcome == OUTCOME(PENDING);
-        if (output_is_for_people()) show_progress(&progress, wait->rollout, rollout, goes_on);
+        bool goes_on = rollout->outcome == OUTCOME(PENDING) && !rollout->has_ended_at;
+        if (output_is_for_people()) show_progress(&progress, id, rollout, goes_on);
         if (!goes_on) return;
         /* The default timeout limits only a pause. */
         if (wait->deadline_ms == INT64_MAX &&
@@ -362,11 +336,23 @@ static void watch(struct api *api, struct wait *wait, struct api_response *respo
     }
 }
 
+/* A rollout that has ended is pending for as long as its rollback is. */
+static void watch_rollback(struct api *api, struct wait *wait, struct api_response *response)
+{
+    message_autofree Brood__Rollout *ended = api_decode(response, &brood__rollout__descriptor);
+    if (ended == NULL || ended->superseded_by == NULL) return;
+    if (ended->outcome != OUTCOME(PENDING) && ended->outcome != OUTCOME(ROLLED_BACK)) return;
+    g_auto(api_response) other = {0};
+    watch(api, wait, ended->superseded_by, &other);
+    api_read(api, "/v1/rollouts/{}", wait->rollout, response);
+}
+
 int rollout_await(struct api *api, struct wait wait, cJSON *report)
 {
     static const char *const members[] = {"outcome", "detail", "notes", "warnings"};
     g_auto(api_response) response = {0};
-    watch(api, &wait, &response);
+    watch(api, &wait, wait.rollout, &response);
+    watch_rollback(api, &wait, &response);
     if (has_bar()) fputs("\r\033[K", stdout);
     message_autofree Brood__Rollout *rollout = api_decode(&response, &brood__rollout__descriptor);
     if (rollout == NULL) return fail_to_read(wait.rollout, &response);

@@ -25,7 +25,7 @@ static uint64_t find_create_index(const struct state *state, const struct child_
 {
     if (child->is_worker || child->removing) return child->create_index;
     if (child->spec->service != NULL) {
-        const struct service_record *service = state_service(state, child->spec->service);
+        const struct workload *service = state_service(state, child->spec->service);
         return service != NULL ? service->create_index : child->create_index;
     }
     if (!child->rare->surge) return child->create_index;
@@ -186,7 +186,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     if (child->is_worker) MESSAGE_SET(assignment->spec, restart, BROOD__RESTART_POLICY__TRANSIENT);
     /* A stopping child may have the spec of its next process, which may run on another node. */
     if (!child->want_down) add_secrets(assignment->spec, child, collected->secrets);
-    MESSAGE_SET(assignment, revision, child_assigned_revision(child));
+    MESSAGE_SET(assignment, release, child_assigned_release(child));
     MESSAGE_SET(assignment, epoch, child->epoch);
     MESSAGE_SET(assignment, want,
                 child->want_down ? BROOD__ASSIGNMENT__WANT__DOWN : BROOD__ASSIGNMENT__WANT__UP);

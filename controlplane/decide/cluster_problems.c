@@ -15,7 +15,7 @@
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/sealed_secrets.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 
 #include <inttypes.h>
 

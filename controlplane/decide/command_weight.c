@@ -4,7 +4,7 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/rollouts.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 
 #define KIND(name) BROOD__COMMAND__KIND_##name
 /* For a command whose effects are known only after it has searched for them. */
@@ -47,8 +47,8 @@ static size_t replicas_for_count(const struct state *state, const char *service,
 
 static size_t present_replicas(const struct state *state, const char *name)
 {
-    const struct service_record *service = state_service(state, name);
-    return service != NULL ? replicas_for_count(state, name, service->count) : 0;
+    const struct workload *service = state_service(state, name);
+    return service != NULL ? replicas_for_count(state, name, service->wanted->count) : 0;
 }
 
 static size_t weigh_manifest(const struct state *state, const Brood__ApplyManifest *command)

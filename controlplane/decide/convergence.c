@@ -114,19 +114,19 @@ static const struct child_record *find_unspread(const struct state *state, const
 }
 
 /* A rollout has its own deadline. Without one, nothing creates or replaces a replica later. */
-enum service_drift convergence_of_service(const struct state *state,
-                                          const struct service_record *service)
+enum service_drift convergence_of_service(const struct state *state, const struct workload *service)
 {
     if (g_atomic_int_get(&service->converged) || state_change(state, service->name) != NULL)
         return SERVICE_CONVERGED;
     struct service_counts counts = state_service_counts(state, service);
     if (counts.outdated + counts.surplus > 0) return SERVICE_MIXED;
-    bool serves = !service->stopped && !spec_is_job(service->spec);
-    bool lacks_replica = counts.replicas < counts.count && service->spec->retain_ms < 0;
-    if (serves && (lacks_replica || (service->count == COUNT_PER_NODE && counts.count == 0)))
+    bool serves = !service->stopped && !spec_is_job(service->wanted->spec);
+    bool lacks_replica = counts.replicas < counts.count && service->wanted->spec->retain_ms < 0;
+    if (serves &&
+        (lacks_replica || (service->wanted->count == COUNT_PER_NODE && counts.count == 0)))
         return SERVICE_INCOMPLETE;
     const struct child_record *replica =
-        serves && service->count > 1 ? find_unspread(state, service->name) : NULL;
+        serves && service->wanted->count > 1 ? find_unspread(state, service->name) : NULL;
     if (replica != NULL) { /* not cached, because it depends on the other nodes */
         g_auto(fit_scope) fit = fit_open(state, replica, replica);
         return fit_find(&fit, replica->node, NULL) != NULL ? SERVICE_ON_ONE_NODE

@@ -6,7 +6,7 @@
 #define BROOD_CONTROLPLANE_DECIDE_CONVERGENCE_H
 
 #include "raft_fsm/store/drift.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 
 /* Added to the limits of a spec, for brood's own work: placing, reporting and elections. */
 #define CONVERGENCE_GRACE_MS 30000
@@ -31,7 +31,7 @@ enum service_drift {
 /* Compares the set of replicas with the service; each replica is evaluated as a child. Cost: O(1)
  * if the service had converged at the last call and has not changed since, or else O(replicas). */
 enum service_drift convergence_of_service(const struct state *state,
-                                          const struct service_record *service);
+                                          const struct workload *service);
 
 /* What the leader knows about a follower's log. Its times are those of the leader's boot clock. */
 struct log_progress {

@@ -136,7 +136,7 @@ static void evaluate_rollout(const struct rollout *rollout, struct problem_searc
 }
 
 /* Only the latest are examined, because a service can have very many. */
-static void evaluate_sleepers(const struct service_record *service, struct problem_search *search)
+static void evaluate_sleepers(const struct workload *service, struct problem_search *search)
 {
     unsigned examined = 0;
     EACH_KEY (key, walk_failing_sleepers(search->state, service->name)) {
@@ -166,10 +166,9 @@ static char *describe_other_failures(const struct problem_search *search,
 }
 
 /* A failing worker is a problem of its own only while it is awake. */
-static void evaluate_failed_keys(const struct service_record *service,
-                                 struct problem_search *search)
+static void evaluate_failed_keys(const struct workload *service, struct problem_search *search)
 {
-    if (service->count != COUNT_ON_DEMAND || service->stopped ||
+    if (service->wanted->count != COUNT_ON_DEMAND || service->stopped ||
         !selection_has_service(search->selection, service) ||
         !access_service(search->token, READ, service, NULL))
         return;
@@ -212,7 +211,7 @@ static void evaluate_files_of_sleeper(struct problem_search *search,
 }
 
 /* Only the latest are examined. A selected key is left to evaluate_selected_sleeper. */
-static void evaluate_files_of_sleepers(const struct service_record *service,
+static void evaluate_files_of_sleepers(const struct workload *service,
                                        struct problem_search *search)
 {
     if (search->selection != NULL && search->selection->kind == SELECTS(CHILD)) return;
@@ -235,10 +234,9 @@ static void add_stranded(struct problem_search *search, const struct child_recor
     problem_raise_child(search->list, code, sleeper, "%s", text);
 }
 
-static void evaluate_stranded_keys(const struct service_record *service,
-                                   struct problem_search *search)
+static void evaluate_stranded_keys(const struct workload *service, struct problem_search *search)
 {
-    if (service->count != COUNT_ON_DEMAND) return;
+    if (service->wanted->count != COUNT_ON_DEMAND) return;
     if (search->selection != NULL && search->selection->kind == SELECTS(CHILD)) return;
     g_autoptr(GPtrArray) stranded = service_stranded_keys(search->state, service);
     EACH_POINTER (const struct stranded_keys, keys, stranded)
@@ -262,7 +260,7 @@ static void evaluate_selected_sleeper(struct problem_search *search)
                             key_failure(key));
 }
 
-static bool evaluate_service(const struct service_record *record, struct problem_search *search)
+static bool evaluate_service(const struct workload *record, struct problem_search *search)
 {
     evaluate_sleepers(record, search);
     evaluate_files_of_sleepers(record, search);
@@ -274,7 +272,7 @@ static bool evaluate_service(const struct service_record *record, struct problem
     if (difference == SERVICE_CONVERGED || !selection_has_service(search->selection, record) ||
         !access_service(search->token, READ, record, NULL))
         return may_continue(search, record->name, cost);
-    message_autofree Brood__Service *service = service_describe(search->state, record);
+    message_autofree Brood__Service *service = workload_describe(search->state, record);
     if (difference == SERVICE_MIXED) {
         g_autofree char *detail = advice_describe_mixed_service(service);
         g_autofree char *advice = advice_for_mixed_service(service);

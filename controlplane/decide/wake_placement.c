@@ -15,13 +15,14 @@ void wake_placement_clear(struct wake_placement *placement)
 static struct child_record *provisional_worker_new(const struct state *state,
                                                    const Brood__WorkerRequest *request)
 {
-    const struct service_record *service = state_service(state, request->service);
-    if (service == NULL || service->count != COUNT_ON_DEMAND) return NULL;
+    const struct workload *service = state_service(state, request->service);
+    if (service == NULL || service->wanted->count != COUNT_ON_DEMAND) return NULL;
     g_autofree char *name = worker_name(request->service, request->key);
     if (state_child(state, name) != NULL) return NULL;
     const struct key_record *sleeper = state_sleeper(state, name);
-    struct child_record *worker = sleeper != NULL ? key_as_child(state, sleeper)
-                                                  : child_record_new(name, spec_ref(service->spec));
+    struct child_record *worker = sleeper != NULL
+                                      ? key_as_child(state, sleeper)
+                                      : child_record_new(name, spec_ref(service->wanted->spec));
     worker->desired = BROOD__DESIRED__DESIRED_RUNNING;
     worker->state = BROOD__CHILD_STATE__PENDING;
     return worker;

@@ -11,7 +11,7 @@
 #define ALARM_OVERDUE_MS 10000
 
 /* Why the worker of this name does not handle its alarm. For g_free. */
-static char *explain_delay(const struct state *state, const struct service_record *service,
+static char *explain_delay(const struct state *state, const struct workload *service,
                            const char *name)
 {
     struct fault fault;
@@ -29,9 +29,9 @@ static char *explain_delay(const struct state *state, const struct service_recor
 }
 
 static void find_overdue_alarm(struct problem_list *list, const struct state *state,
-                               const struct service_record *service, uint64_t now_ms)
+                               const struct workload *service, uint64_t now_ms)
 {
-    if (service->stopped || !service->spec->channel) return;
+    if (service->stopped || !service->wanted->spec->channel) return;
     struct pending_alarm alarm = service_first_alarm(state, service->name);
     if (alarm.worker == NULL || alarm.at_ms + ALARM_OVERDUE_MS > state_date_of(state, now_ms))
         return;
@@ -42,7 +42,7 @@ static void find_overdue_alarm(struct problem_list *list, const struct state *st
 
 /* `near` describes the other limits that are nearly reached, and may be empty. */
 static void report_saturation(struct problem_list *list, const struct state *state,
-                              const struct service_record *service, const char *near)
+                              const struct workload *service, const char *near)
 {
     g_autofree char *cause = service_explain_saturation(state, service->name);
     Brood__ClusterProblem *problem =
@@ -55,14 +55,14 @@ static void report_saturation(struct problem_list *list, const struct state *sta
 }
 
 void worker_problems_find(struct problem_list *list, const struct state *state,
-                          const struct service_record *service, struct worker_refusals refusals,
+                          const struct workload *service, struct worker_refusals refusals,
                           uint64_t now_ms)
 {
     find_overdue_alarm(list, state, service, now_ms);
     Brood__OnDemand limits = worker_limits(service);
     struct key_totals totals = state_key_totals(state, service->name);
-    bool is_recent =
-        refusals.revision == service->revision && now_ms < refusals.last_ms + WORKER_REFUSAL_MS;
+    bool is_recent = refusals.release == service->wanted->release &&
+                     now_ms < refusals.last_ms + WORKER_REFUSAL_MS;
     const struct {
         const char *field, *what;
         uint64_t used, limit;

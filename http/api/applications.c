@@ -144,8 +144,8 @@ static void comparison_free(void *data)
 static struct spec *readable_spec(const struct application_view *view,
                                   const struct release_entry *entry)
 {
-    if (entry == NULL || entry->spec == NULL) return NULL;
-    return entry_is_readable(view->record, entry, view->token) ? spec_ref(entry->spec) : NULL;
+    if (entry == NULL || entry->revision == NULL) return NULL;
+    return entry_is_readable(view->record, entry, view->token) ? spec_ref(entry_spec(entry)) : NULL;
 }
 
 /* Takes ownership of `release`. */

@@ -20,19 +20,16 @@
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 #include <string.h>
 
 /* A workload. It holds references, so that it can be encoded without the lock. */
 struct entry {
-    struct spec *spec;
-    int32_t count; /* if `spec` is the template of a service */
-    bool keep_count, is_stopped_service;
-    Brood__EntryRule *rule; /* for the `after` of an earlier release; or NULL */
+    struct revision *revision;
+    bool is_stopped; /* as a whole, and not only its children */
+    bool with_after; /* only an earlier release is sure to have the workloads that `after` names */
     GPtrArray *children;
-    Brood__UpdatePolicy *update; /* or NULL */
-    bool start_first;
 };
 
 struct section {
@@ -58,10 +55,8 @@ struct export
 static void entry_free(void *data)
 {
     struct entry *entry = data;
-    spec_unref(entry->spec);
-    message_free(entry->rule);
+    revision_unref(entry->revision);
     g_ptr_array_unref(entry->children);
-    message_free(entry->update);
     g_free(entry);
 }
 
@@ -100,20 +95,16 @@ static int compare_entries(const void *a, const void *b, void *data)
 }
 
 static void add_entry(const struct export *export, struct section *section,
-                      const struct workload *workload, const struct spec *spec)
+                      const struct workload *workload)
 {
     /* Workers come and go without a request, and must not change the order of the entries. */
-    GPtrArray *children = workload->count == COUNT_ON_DEMAND
+    GPtrArray *children = workload->wanted->count == COUNT_ON_DEMAND
                               ? g_ptr_array_new()
                               : workload_children(export->state, workload->name);
-    struct entry entry = {.spec = spec_ref(spec),
-                          .count = workload->count,
-                          .keep_count = workload->service != NULL && workload->service->keep_count,
-                          .is_stopped_service = workload->service != NULL && workload->stopped,
-                          .children = children,
-                          .update = workload->update != NULL ? message_copy(&workload->update->base)
-                                                             : NULL,
-                          .start_first = workload->start_first};
+    bool has_own_state = workload->wanted->count != COUNT_SINGLE || children->len == 0;
+    struct entry entry = {.revision = revision_ref(canary_accepted(export->state, workload)),
+                          .is_stopped = workload->stopped && has_own_state,
+                          .children = children};
     for (guint i = 0; i < entry.children->len; i++)
         child_ref(entry.children->pdata[i]);
     g_ptr_array_set_free_func(entry.children, (GDestroyNotify)child_unref);
@@ -139,80 +130,61 @@ static struct section *section_of(struct export *export, const char *name)
 /* A job that was started directly and deletes itself is not part of the configuration. */
 static bool is_one_off(const struct workload *workload)
 {
-    const struct spec *spec = workload->newest.spec;
+    const struct spec *spec = workload->wanted->spec;
     if (workload->deployed || spec->scheduled || !spec_is_job(spec)) return false;
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
     return message->has_retain_ms;
 }
 
-static void visit_name(struct export *export, const char *name)
+static void visit_workload(struct export *export, const struct workload *workload)
 {
-    struct workload workload;
-    if (!state_workload(export->state, name, &workload) || is_one_off(&workload)) return;
-    g_autoptr(spec_scope) spec = canary_accepted_spec(export->state, &workload, NULL);
-    struct section *section = section_of(export, spec->supervisor);
+    if (is_one_off(workload)) return;
+    struct section *section =
+        section_of(export, canary_accepted(export->state, workload)->spec->supervisor);
     if (section != NULL &&
-        access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, name, NULL))
-        add_entry(export, section, &workload, spec);
+        access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, workload->name, NULL))
+        add_entry(export, section, workload);
 }
 
-/* Services and children are merged by name, so that a workload that gains or loses its count
- * between two steps is still visited exactly once. */
 static bool collect_next(struct request *request)
 {
     struct export *export = request->data;
     export->state = request_read_lock_again(request);
-    g_autofree char *after = g_steal_pointer(&export->after);
-    struct record_walk services = walk_services(export->state, after);
-    struct record_walk children = walk_children(export->state, after);
-    const struct service_record *service = services.next(&services);
-    const struct child_record *child = children.next(&children);
-    const char *name = NULL;
-    for (unsigned i = 0; i < SLICES_STEP_RECORDS && (service != NULL || child != NULL); i++) {
-        if (service != NULL && (child == NULL || strcmp(service->name, child->name) <= 0)) {
-            name = service->name;
-            service = services.next(&services);
-        } else {
-            name = child->name;
-        }
-        if (child != NULL && strcmp(child->name, name) == 0) child = children.next(&children);
-        visit_name(export, name);
+    const struct workload *last = NULL;
+    unsigned count = 0;
+    EACH_WORKLOAD (workload, walk_workloads(export->state, export->after)) {
+        visit_workload(export, workload);
+        last = workload;
+        if (++count == SLICES_STEP_RECORDS) break;
     }
-    export->after = g_strdup(name);
+    g_free(export->after);
+    export->after = last != NULL ? g_strdup(last->name) : NULL;
     request_read_unlock(request);
-    return service != NULL || child != NULL;
+    return count == SLICES_STEP_RECORDS;
 }
 
 static bool collect_one(struct export *export, const char *name, struct fault *fault)
 {
-    struct workload workload;
+    const struct workload *workload = state_workload(export->state, name);
     g_autoptr(child_scope) child = state_child_or_sleeper(export->state, name);
     if (!access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, name, fault))
         return false;
     if (child != NULL && child->spec->service != NULL)
         return fault_set(fault, FAULT_CONFLICT, "/name",
                          "'%s' is a replica; export its service '%s'", name, child->spec->service);
-    if (!state_workload(export->state, name, &workload))
-        return state_no_child(export->state, name, "/name", fault);
-    g_autoptr(spec_scope) spec = canary_accepted_spec(export->state, &workload, NULL);
-    add_entry(export, add_section(export, ""), &workload, spec);
+    if (workload == NULL) return state_no_child(export->state, name, "/name", fault);
+    add_entry(export, add_section(export, ""), workload);
     return true;
 }
 
 static void add_released_entry(struct section *section, const struct release_entry *released,
                                bool with_after)
 {
-    const Brood__EntryRule *rule = released->rule;
     struct entry *entry = g_new0(struct entry, 1);
-    entry->spec = spec_ref(released->spec);
-    entry->count = released->count;
+    entry->revision = revision_ref(released->revision);
+    entry->with_after = with_after;
     entry->children = g_ptr_array_new();
     g_sequence_append(section->entries, entry);
-    if (rule == NULL) return;
-    entry->keep_count = rule->keep_count;
-    entry->start_first = rule->start_first;
-    if (rule->update != NULL) entry->update = message_copy(&rule->update->base);
-    if (with_after) entry->rule = message_copy(&rule->base);
 }
 
 /* An application without a record still has the content of its first release. */
@@ -248,7 +220,7 @@ static bool collect_release(struct export *export, const char *name, uint64_t nu
     g_autoptr(GPtrArray) content = application_content(view.record, number);
     EACH_POINTER (const struct release_entry, entry, content) {
         bool is_selected = is_whole || strcmp(entry->name, name) == 0;
-        if (is_selected && entry->spec != NULL &&
+        if (is_selected && entry->revision != NULL &&
             entry_is_readable(view.record, entry, export->token))
             add_released_entry(section, entry, is_whole);
     }
@@ -273,7 +245,7 @@ static Brood__InitialState__Kind initial_state_of(const struct child_record *chi
 
 static void add_initial_state(cJSON *object, const struct entry *entry)
 {
-    if (entry->is_stopped_service) {
+    if (entry->is_stopped) {
         cJSON_AddStringToObject(object, "initial_state", "stopped");
         return;
     }
@@ -282,11 +254,13 @@ static void add_initial_state(cJSON *object, const struct entry *entry)
         Brood__InitialState__Kind kind = initial_state_of(child);
         /* Only a stop carries over to another release. */
         if (kind == INITIALLY(RUNNING) ||
-            (kind != INITIALLY(STOPPED) && !spec_equal(child->spec, entry->spec)))
+            (kind != INITIALLY(STOPPED) && !spec_equal(child->spec, entry->revision->spec)))
             continue;
         const char *text = json_enum_name(&brood__initial_state__kind__descriptor, (int)kind);
-        if (entry->spec->service == NULL) cJSON_AddStringToObject(object, "initial_state", text);
-        else if (replica_is_within(entry->spec->service, entry->count, child->name))
+        if (entry->revision->spec->service == NULL)
+            cJSON_AddStringToObject(object, "initial_state", text);
+        else if (replica_is_within(entry->revision->spec->service, entry->revision->count,
+                                   child->name))
             cJSON_AddStringToObject(replicas, child->name, text);
     }
     if (replicas->child != NULL) json_put(object, "initial_state", g_steal_pointer(&replicas));
@@ -294,7 +268,7 @@ static void add_initial_state(cJSON *object, const struct entry *entry)
 
 static void add_after(cJSON *object, const Brood__EntryRule *rule)
 {
-    if (rule == NULL || rule->n_after == 0) return;
+    if (rule->n_after == 0) return;
     cJSON *conditions = cJSON_AddObjectToObject(object, "after");
     EACH_REPEATED (const Brood__EntryRule__After, after, rule, after)
         cJSON_AddStringToObject(conditions, after->name, after->completed ? "completed" : "ready");
@@ -302,22 +276,21 @@ static void add_after(cJSON *object, const Brood__EntryRule *rule)
 
 static cJSON *encode_entry(const struct entry *entry, const struct section *section)
 {
-    message_autofree Brood__ChildSpec *spec = spec_unpack(entry->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(entry->revision->spec);
     g_clear_pointer(&spec->service, g_free);
     cJSON *object = json_encode_set_fields(&spec->base);
     if (section->supervisor != NULL) cJSON_DeleteItemFromObject(object, "supervisor");
     if (spec->schedule != NULL) cJSON_DeleteItemFromObject(object, "restart");
-    if (entry->spec->service != NULL && entry->count == COUNT_PER_NODE)
-        cJSON_AddStringToObject(object, "count", COUNT_PER_NODE_TEXT);
-    else if (entry->spec->service != NULL && entry->count == COUNT_ON_DEMAND)
+    int32_t count = entry->revision->count;
+    const Brood__EntryRule *rule = entry->revision->rule;
+    if (count == COUNT_PER_NODE) cJSON_AddStringToObject(object, "count", COUNT_PER_NODE_TEXT);
+    else if (count == COUNT_ON_DEMAND)
         cJSON_AddStringToObject(object, "count", COUNT_ON_DEMAND_TEXT);
-    else if (entry->spec->service != NULL) cJSON_AddNumberToObject(object, "count", entry->count);
-    if (entry->keep_count) cJSON_AddTrueToObject(object, "keep_count");
-    if (entry->update != NULL)
-        json_put(object, "update", json_encode_set_fields(&entry->update->base));
-    if (entry->start_first != (entry->update != NULL && entry->update->start_first))
-        cJSON_AddBoolToObject(object, "start_first", entry->start_first);
-    add_after(object, entry->rule);
+    else if (count != COUNT_SINGLE) cJSON_AddNumberToObject(object, "count", count);
+    if (rule->keep_count) cJSON_AddTrueToObject(object, "keep_count");
+    if (rule->update != NULL)
+        json_put(object, "update", json_encode_set_fields(&rule->update->base));
+    if (entry->with_after) add_after(object, rule);
     add_initial_state(object, entry);
     return object;
 }
@@ -385,7 +358,7 @@ static void write_entry(struct export *export, struct section *section, GString 
 {
     GSequenceIter *first = g_sequence_get_begin_iter(section->entries);
     const struct entry *entry = g_sequence_get(first);
-    int32_t size = entry->spec->service != NULL ? MAX(entry->count, 1) : 1;
+    int32_t size = MAX(entry->revision->count, 1);
     if (export->manifest_size > 0 && export->manifest_size + size > LIMIT_MANIFEST_CHILDREN)
         end_manifest(export, out);
     cJSON *object = encode_entry(entry, section);

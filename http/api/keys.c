@@ -5,7 +5,7 @@
 #include "http/response.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/keys.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 /* The scope is checked again, because the service may have been created since auth_enter checked
  * it. */
@@ -13,13 +13,13 @@ static bool check_service(const struct request *request, const struct state *sta
                           struct fault *fault)
 {
     const char *name = request->arguments[0];
-    struct workload workload;
-    if (!state_workload(state, name, &workload)) return state_no_workload(state, name, fault);
-    if (workload.count != COUNT_ON_DEMAND)
+    const struct workload *workload = state_workload(state, name);
+    if (workload == NULL) return state_no_workload(state, name, fault);
+    if (workload->wanted->count != COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' has no workers: its count is not 'on_demand'", name);
     return access_service(request->caller.rules, (Brood__Rule__Right)request->route->right,
-                          workload.service, fault);
+                          workload, fault);
 }
 
 struct child_record *keys_find(const struct request *request, const struct state *state,

@@ -84,7 +84,7 @@ enum log_next log_place_next(const struct state *state, const char *name, uint64
 
 uint64_t log_last_epoch_of(const struct rollout *rollout)
 {
-    return rollout->forward_end_index != 0 ? rollout->forward_end_index : UINT64_MAX;
+    return rollout->end_index != 0 ? rollout->end_index : UINT64_MAX;
 }
 
 static bool is_during(const struct rollout *rollout, uint64_t epoch)
@@ -99,13 +99,13 @@ static void keep_latest(GHashTable *places, const char *name, struct log_place p
         g_hash_table_insert(places, (char *)name, g_memdup2(&place, sizeof place));
 }
 
-/* The set of children and surge replicas that the forward steps may have started. */
+/* The set of children and surge replicas that the steps may have started. */
 static GHashTable *started_names(const struct state *state, const struct rollout *rollout)
 {
     GHashTable *names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_autoptr(GPtrArray) steps = rollout_describe_steps(state, rollout);
     EACH_POINTER (const Brood__RolloutStep, step, steps) {
-        if (step->undo || step->action == STEP_ACTION(DELETE)) continue;
+        if (step->action == STEP_ACTION(DELETE)) continue;
         g_hash_table_add(names, g_strconcat(step->name, SURGE_SUFFIX, NULL));
         if (step->state != STEP(WAITING) && step->state != STEP(SKIPPED))
             g_hash_table_add(names, g_strdup(step->name));

@@ -14,7 +14,7 @@
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/keys.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 #include <string.h>
 
@@ -202,7 +202,7 @@ static void add_rollout_inputs(struct log_stream *log, const struct state *state
     struct log_query *query = &log->query;
     const struct selection *about = query->request->about;
     if (about->kind != SELECTS(ROLLOUT) || query->previous || query->epoch > 0) return;
-    const struct rollout *rollout = state_rollout(state, rollout_number(about->name));
+    const struct rollout *rollout = state_rollout(state, rollout_number(state, about->name));
     if (rollout == NULL) return;
     if (rollout->head->kind == ROLLOUT_KIND(RELOAD)) { /* it starts no process */
         query->since_ms = MAX(query->since_ms, rollout->head->created_at);
@@ -534,7 +534,7 @@ void logs_get_merged(struct request *request)
     if (log == NULL) return;
     if (name == NULL && !name_filter_read(request, ABOUT_REQUIRED)) return;
     const struct state *state = request_read_lock(request);
-    if (name != NULL && state_workload(state, name, &(struct workload){0}))
+    if (name != NULL && state_workload(state, name) != NULL)
         request->about = selection_new(state, name);
     bool known = request->about != NULL && request->caller.denial == NULL;
     if (known) add_rollout_inputs(log, state);

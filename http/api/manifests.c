@@ -1,6 +1,7 @@
 /* manifests.c — POST /v1/apply and PUT of a service: a release as one command, all or nothing. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
+#include "http/api/rollouts.h"
 #include "http/auth/auth.h"
 #include "http/render.h"
 #include "http/request_input.h"
@@ -17,10 +18,10 @@
 #include <string.h>
 
 /* For message_free. */
-static Brood__ApplyResponse *response_of(const struct apply_result *result)
+static Brood__ApplyResponse *response_of(struct request *request, const struct apply_result *result)
 {
     Brood__ApplyResponse *response = message_new(&brood__apply_response__descriptor);
-    if (result->rollout != 0) response->rollout = rollout_id(result->rollout);
+    if (result->rollout != 0) response->rollout = request_rollout_id(request, result->rollout);
     response->changed = result->changed;
     response->plan_id = g_strdup_printf("%016" G_GINT64_MODIFIER "x", result->plan_id);
     response->n_plan = result->plan != NULL ? result->plan->len : 0;
@@ -87,7 +88,7 @@ static void apply_done(struct request *request, struct apply_result *result)
     char *cluster_name = g_strdup(state_settings(request_read_lock(request)).name);
     request_read_unlock(request);
     request->response.shown_index = result->index;
-    message_autofree Brood__ApplyResponse *response = response_of(result);
+    message_autofree Brood__ApplyResponse *response = response_of(request, result);
     response->cluster_name = cluster_name;
     if (request->dry_run) warn_of_uncompared(response, request->data);
     if (!wait_begin(request, result, MHD_HTTP_OK, &response->base))

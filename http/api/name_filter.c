@@ -6,7 +6,7 @@
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 bool name_filter_read(struct request *request, enum about_need need)
 {
@@ -73,14 +73,13 @@ static bool write_next_workload(struct request *request, const struct state *sta
         const struct child_record *child = workloads->children->pdata[workloads->next_child];
         workloads->next_child++;
         if (child->spec->service != NULL) return true;
-        struct workload workload;
-        if (state_workload(state, child->name, &workload) && workload.child != NULL)
+        if (child_is_single(child) && state_service(state, child->name) == NULL)
             write_workload(out, workloads, state, child->name, child->spec);
         return true;
     }
     EACH_SERVICE (service, state, workloads->last_service) {
         if (!selection_has_service(request->about, service)) continue;
-        write_workload(out, workloads, state, service->name, service->spec);
+        write_workload(out, workloads, state, service->name, service->wanted->spec);
         g_free(workloads->last_service);
         workloads->last_service = g_strdup(service->name);
         return true;

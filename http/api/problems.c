@@ -156,7 +156,7 @@ static char *add_worker_limits(struct problem_list *list, struct http_thread *th
                                const char *after)
 {
     EACH_SERVICE (service, state, after) {
-        if (service->count != COUNT_ON_DEMAND ||
+        if (service->wanted->count != COUNT_ON_DEMAND ||
             !selection_has_service(problem_list_selection(list), service) ||
             !access_service(viewer, BROOD__RULE__RIGHT__READ, service, NULL))
             continue;

@@ -1,5 +1,6 @@
 /* removals.c — removes an application, or several workloads, as a whole. */
 #include "http/api/handlers.h"
+#include "http/api/rollouts.h"
 #include "http/request_input.h"
 #include "http/request_write.h"
 #include "http/response.h"
@@ -12,7 +13,8 @@
 
 static void removal_done(struct request *request, struct apply_result *result)
 {
-    g_autofree char *id = result->rollout != 0 ? rollout_id(result->rollout) : NULL;
+    g_autofree char *id =
+        result->rollout != 0 ? request_rollout_id(request, result->rollout) : NULL;
     Brood__Removal response = BROOD__REMOVAL__INIT;
     response.workloads = (char **)result->removed->pdata;
     response.n_workloads = result->removed->len;

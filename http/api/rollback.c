@@ -1,5 +1,6 @@
 /* rollback.c — rolls back an application, a rollout, or the latest rollout of an owner. */
 #include "http/api/handlers.h"
+#include "http/api/rollouts.h"
 #include "http/render.h"
 #include "http/request_input.h"
 #include "http/request_write.h"
@@ -14,7 +15,8 @@ static void rollback_done(struct request *request, struct apply_result *result)
 {
     message_autofree Brood__RollbackResponse *response =
         message_new(&brood__rollback_response__descriptor);
-    if (!request->dry_run || !result->changed) response->rollout = rollout_id(result->rollout);
+    if (!request->dry_run || !result->changed)
+        response->rollout = request_rollout_id(request, result->rollout);
     response->changed = result->changed;
     response->plan_id = g_strdup_printf("%016" G_GINT64_MODIFIER "x", result->plan_id);
     /* The result of a resent request has no plan. */
@@ -65,7 +67,7 @@ void rollback_rollout(struct request *request)
 {
     const char *id = request->arguments[0];
     Brood__RolloutRequest command = BROOD__ROLLOUT_REQUEST__INIT;
-    command.rollout = rollout_number(id);
+    command.rollout = request_rollout_number(request, id);
     if (command.rollout != 0) submit(request, &command, &brood__restart_request__descriptor);
     else response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found", id);
 }

@@ -27,6 +27,20 @@
 
 /* ------------------------------------------------------------------ rendering */
 
+char *request_rollout_id(struct request *request, uint64_t number)
+{
+    char *id = rollout_id(request_read_lock_again(request), number);
+    request_read_unlock(request);
+    return id;
+}
+
+uint64_t request_rollout_number(struct request *request, const char *id)
+{
+    uint64_t number = rollout_number(request_read_lock_again(request), id);
+    request_read_unlock(request);
+    return number;
+}
+
 static Brood__Rollout *summary_of(const struct state *state, const struct rollout *rollout)
 {
     Brood__Rollout *message = message_copy(&rollout->head->base);
@@ -120,7 +134,7 @@ void rollout_show(struct request *request, uint64_t number, rollout_shown shown)
     Brood__Rollout *message = rollout != NULL ? message_of(state, rollout) : NULL;
     request_read_unlock(request);
     if (message == NULL) {
-        g_autofree char *id = rollout_id(number);
+        g_autofree char *id = request_rollout_id(request, number);
         respond_not_found(request, id);
         return;
     }
@@ -143,7 +157,7 @@ static void respond(struct request *request, Brood__Rollout *rollout, void *data
 
 static bool read_number(struct request *request, uint64_t *number)
 {
-    *number = rollout_number(request->arguments[0]);
+    *number = request_rollout_number(request, request->arguments[0]);
     if (*number != 0) return true;
     return respond_not_found(request, request->arguments[0]);
 }
@@ -185,16 +199,18 @@ static bool is_listed(const struct request *request, const struct state *state,
 static bool list_next(struct request *request)
 {
     struct list *list = request->data;
-    uint64_t below = list->after != NULL ? rollout_number(list->after) : UINT64_MAX;
+    uint64_t below = list->after != NULL ? g_ascii_strtoull(list->after, NULL, 10) : UINT64_MAX;
     size_t examined = 0;
     const struct state *state = request_read_lock_again(request);
     EACH_ROLLOUT (rollout, state, below) {
+        g_autofree char *number =
+            g_strdup_printf("%" G_GUINT64_FORMAT, rollout->head->create_index);
         if (is_listed(request, state, rollout)) {
             if (!list_has_capacity(list)) break;
             message_autofree Brood__Rollout *message = summary_of(state, rollout);
-            list_add_message(list, message->id, &message->base);
+            list_add_message(list, number, &message->base);
         }
-        list_advance(list, rollout->head->id);
+        list_advance(list, number);
         examined += 1 + rollout->change_count + rollout->step_count;
         if (examined >= SLICES_STEP_RECORDS) break;
     }

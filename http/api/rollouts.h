@@ -11,4 +11,8 @@ typedef void (*rollout_shown)(struct request *request, Brood__Rollout *rollout, 
  * calls `shown`; or responds with 404. */
 void rollout_show(struct request *request, uint64_t number, rollout_shown shown);
 
+/* rollout_id (for g_free) and rollout_number. The caller must not hold the read lock. */
+char *request_rollout_id(struct request *request, uint64_t number);
+uint64_t request_rollout_number(struct request *request, const char *id);
+
 #endif

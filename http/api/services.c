@@ -4,6 +4,7 @@
 #include "http/api/services.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
+#include "http/api/rollouts.h"
 #include "http/list.h"
 #include "http/render.h"
 #include "http/request_input.h"
@@ -15,7 +16,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/rollouts.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 #include <string.h>
 
@@ -51,11 +52,9 @@ static void respond_service(struct request *request, const Brood__Service *servi
 void services_get(struct request *request)
 {
     const struct state *state = request_read_lock(request);
-    struct workload workload;
+    const struct workload *workload = state_workload(state, request->arguments[0]);
     message_autofree Brood__Service *service =
-        state_workload(state, request->arguments[0], &workload)
-            ? workload_describe(state, &workload)
-            : NULL;
+        workload != NULL ? workload_describe(state, workload) : NULL;
     request_read_unlock(request);
     respond_service(request, service);
 }
@@ -79,10 +78,10 @@ static Brood__Service *describe_next(struct request *request, const char *after)
     Brood__Service *found = NULL;
     const struct state *state = request_read_lock_again(request);
     EACH_SERVICE (service, state, after) {
-        if ((supervisor == NULL || strcmp(supervisor, service->spec->supervisor) == 0) &&
-            (owner == NULL || g_strcmp0(owner, service->spec->owner) == 0) &&
+        if ((supervisor == NULL || strcmp(supervisor, service->wanted->spec->supervisor) == 0) &&
+            (owner == NULL || g_strcmp0(owner, service->wanted->spec->owner) == 0) &&
             access_service(request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL)) {
-            found = service_describe(state, service);
+            found = workload_describe(state, service);
             break;
         }
     }
@@ -129,11 +128,10 @@ static void action_done(struct request *request, struct apply_result *result)
 {
     if (wait_begin(request, result, MHD_HTTP_OK, NULL)) return;
     const struct state *state = request_read_lock(request);
-    struct workload workload = {0};
-    if (result->service != NULL) workload = service_workload(result->service);
-    else if (result->child != NULL) workload = child_workload(result->child);
+    const struct workload *workload =
+        result->service ?: state_workload(state, request->arguments[0]);
     message_autofree Brood__Service *service =
-        workload.name != NULL ? workload_describe(state, &workload) : NULL;
+        workload != NULL ? workload_describe(state, workload) : NULL;
     request_read_unlock(request);
     request->response.shown_index = result->index;
     respond_service(request, service);
@@ -164,8 +162,9 @@ void services_delete(struct request *request)
 
 static void rollout_made(struct request *request, struct apply_result *result)
 {
-    g_autofree char *id =
-        result->rollout != 0 && !request->dry_run ? rollout_id(result->rollout) : NULL;
+    g_autofree char *id = result->rollout != 0 && !request->dry_run
+                              ? request_rollout_id(request, result->rollout)
+                              : NULL;
     Brood__ActionResponse response = BROOD__ACTION_RESPONSE__INIT;
     response.name = (char *)request->arguments[0];
     response.action = (char *)(result->changed || id != NULL ? "update" : "none");

@@ -331,8 +331,9 @@ static bool check_callee(const struct state *state, const char *service, const c
 {
     if (!name_check(service, "/name", fault)) return false;
     if (!worker_key_check(key, fault)) return false;
-    const struct service_record *record = state_service(state, service);
-    if (record == NULL || record->spec->channel || state_child(state, name) != NULL) return true;
+    const struct workload *record = state_service(state, service);
+    if (record == NULL || record->wanted->spec->channel || state_child(state, name) != NULL)
+        return true;
     return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' has no channel", service);
 }
 

@@ -246,7 +246,7 @@ static bool check_scope(const struct request *request, const struct state *state
         if (!access_group(state, token, right, name, fault)) return false;
         break;
     case SCOPE_ROLLOUT:
-        if (!access_rollout(state, token, right, rollout_number(name), fault)) return false;
+        if (!access_rollout(state, token, right, rollout_number(state, name), fault)) return false;
         break;
     case SCOPE_CHILD:
         if (!access_name(state, token, right, name, fault)) return false;

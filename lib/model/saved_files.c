@@ -6,7 +6,7 @@
 #define IS_RETAINED 0x04
 #define HAS_DIFFERENCE 0x08
 #define HAS_NEW_BASE 0x10
-#define HAS_NEW_REVISION 0x20
+#define HAS_NEW_RELEASE 0x20
 #define IS_LOST 0x40
 #define FLAGS_MASK 0x7f
 
@@ -65,12 +65,12 @@ static void put_version(struct writer *writer, const Brood__FilesVersion *newer,
     if (version->lost) flags |= IS_LOST;
     if (version->has_difference_id) flags |= HAS_DIFFERENCE;
     if (version->base_id != newer->base_id) flags |= HAS_NEW_BASE;
-    if (version->revision != newer->revision) flags |= HAS_NEW_REVISION;
+    if (version->release != newer->release) flags |= HAS_NEW_RELEASE;
     put_number(writer, flags);
     put_step(writer, newer->number, version->number);
     put_step(writer, newer->saved_at, version->saved_at);
     put_step(writer, newer->size_bytes, version->size_bytes);
-    if (flags & HAS_NEW_REVISION) put_number(writer, version->revision);
+    if (flags & HAS_NEW_RELEASE) put_number(writer, version->release);
     if (flags & HAS_NEW_BASE) put_object(writer, newer->base_id, version->base_id);
     if (flags & HAS_DIFFERENCE)
         put_object(writer, neighbouring_object(newer, version), version->difference_id);
@@ -154,7 +154,7 @@ static bool read_version(struct reader *reader)
     version->number = get_step(reader, newer.number);
     version->saved_at = get_step(reader, newer.saved_at);
     version->size_bytes = get_step(reader, newer.size_bytes);
-    if (flags & HAS_NEW_REVISION) version->revision = get_number(reader);
+    if (flags & HAS_NEW_RELEASE) version->release = get_number(reader);
     if (flags & HAS_NEW_BASE) version->base_id = get_object(reader, newer.base_id);
     version->has_base_id = true;
     version->has_difference_id = (flags & HAS_DIFFERENCE) != 0;

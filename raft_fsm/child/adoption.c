@@ -9,9 +9,9 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
+#include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
 #define POLICY(name) BROOD__PARTITION_POLICY__##name
@@ -155,9 +155,9 @@ void adoption_record_idle(struct state *state, const Brood__LiveChild *idle)
 bool adoption_doubts_spec(const struct state *state, const char *name, const struct spec *spec,
                           const struct child_record *except)
 {
-    const struct service_record *service = state_service(state, name);
-    bool is_recovered = service != NULL && service->lineage.rollout < state->era.index;
-    if (service != NULL && !is_recovered && spec_equal(service->spec, spec)) return false;
+    const struct workload *service = state_service(state, name);
+    bool is_recovered = service != NULL && service->spec_index < state->era.index;
+    if (service != NULL && !is_recovered && spec_equal(service->wanted->spec, spec)) return false;
     g_autoptr(GPtrArray) peers = workload_children(state, name);
     EACH_POINTER (const struct child_record, peer, peers) {
         if (peer == except || !spec_equal(peer->spec, spec)) continue;
@@ -169,12 +169,13 @@ bool adoption_doubts_spec(const struct state *state, const char *name, const str
 
 void adoption_confirm_service(struct state *state, const char *name)
 {
-    const struct service_record *service = state_service(state, name);
+    const struct workload *service = state_service(state, name);
     if (state->era.number == 1 || service == NULL) return;
-    if (service->spec->bound && service->lineage.rollout < state->era.index) {
-        struct service_record *next = service_copy(service);
-        next->lineage.rollout = state->index;
-        state_store_service(state, next, "updated");
+    if (service->wanted->spec->bound && service->spec_index < state->era.index) {
+        struct workload *next = workload_copy(service);
+        next->spec_index = state->index;
+        revision_set(&next->last_good, NULL);
+        state_store_workload(state, next, "updated");
     }
     sleepers_confirm(state, name); /* the other replicas have steps */
 }

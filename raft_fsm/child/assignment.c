@@ -20,6 +20,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
@@ -344,14 +345,15 @@ static void unassign_removed(struct state *state, const struct child_record *chi
                              const Brood__ChildStatus *status)
 {
     if (child->rare->data != NULL || child_owes_handoff(child) ||
-        child->assigned->saves_revision != 0) {
+        child->assigned->saves_release != 0) {
         struct child_record *next = child_copy(child);
         handoff_apply_end(state, next, status);
         data_apply_end(next, status);
-        if (child->assigned->saves_revision != 0) copy_end_assignment(state, next, status);
+        if (child->assigned->saves_release != 0) copy_end_assignment(state, next, status);
         child_store(state, next, NULL);
         child = next;
     }
+    releases_record_job(state, child, NULL);
     state_remove_child(state, child->name);
 }
 

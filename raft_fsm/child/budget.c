@@ -29,7 +29,7 @@ void budget_close(struct budget *budget)
 
 static bool is_surplus(const struct state *state, const struct child_record *child)
 {
-    const struct service_record *service = state_service_of(state, child);
+    const struct workload *service = state_service_of(state, child);
     return service != NULL && !child->rare->surge && replica_is_surplus(state, service, child);
 }
 
@@ -145,9 +145,9 @@ bool budget_is_spent(struct budget *budget, const char *service, uint32_t max_un
 
 uint32_t budget_limit(const struct state *state, const struct child_record *child)
 {
-    const struct service_record *service = state_service_of(state, child);
+    const struct workload *service = state_service_of(state, child);
     if (service == NULL || child->is_worker) return 0;
-    return service->update != NULL ? service->update->max_parallel : 1;
+    return service->wanted->rule->update != NULL ? service->wanted->rule->update->max_parallel : 1;
 }
 
 static enum absence count_others(const struct child_record *peer, void *child)

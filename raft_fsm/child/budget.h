@@ -6,7 +6,7 @@
 #define BROOD_RAFT_FSM_CHILD_BUDGET_H
 
 #include "lib/model/fault.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 
 /* How the caller treats a peer that should be serving but is not. */
 enum absence {

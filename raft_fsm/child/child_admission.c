@@ -3,7 +3,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 bool check_supervisor_stays(const struct supervisor_record *supervisor, const char *field,
@@ -62,10 +62,9 @@ bool check_child_capacity(const struct state *state, const char *name, const str
     struct capacity_request room = {.supervisor = spec->supervisor, .field = ""};
     if (!check_supervisor_capacity(state, &room, fault)) return false;
     if (state_child(state, name) != NULL) return true;
-    /* The service of that name is the one that this child replaces. */
-    bool replaces_service = state_change(state, name) != NULL && state_service(state, name) != NULL;
+    bool is_own = spec->service == NULL && state_workload(state, name) != NULL;
     return check_cluster_capacity(state, 1, "", fault) &&
-           (replaces_service || check_name_free(state, name, "", fault));
+           (is_own || check_name_free(state, name, "", fault));
 }
 
 bool check_name_free(const struct state *state, const char *name, const char *field,
@@ -73,6 +72,8 @@ bool check_name_free(const struct state *state, const char *name, const char *fi
 {
     if (state_service(state, name) != NULL)
         return fault_set(fault, FAULT_EXISTS, field, "a service named '%s' already exists", name);
+    if (state_workload(state, name) != NULL)
+        return fault_set(fault, FAULT_EXISTS, field, "a workload named '%s' already exists", name);
     if (worker_name_key(name) != NULL)
         return fault_set(fault, FAULT_EXISTS, field, "the name '%s' is reserved for a worker",
                          name);
@@ -86,13 +87,13 @@ bool check_name_free(const struct state *state, const char *name, const char *fi
 /* Whether the default supervisor has a workload of this name, or a rollout may give it one. */
 static bool is_single_workload(const struct state *state, const char *name)
 {
-    struct workload workload;
+    const struct workload *workload = state_workload(state, name);
     const struct change *change = state_change(state, name);
-    const struct spec *specs[] = {
-        state_workload(state, name, &workload) ? workload.newest.spec : NULL,
-        change != NULL ? change->target : NULL,
-        change != NULL && change->rollout->head->kind != ROLLOUT_KIND(REMOVE) ? change->before
-                                                                              : NULL};
+    const struct spec *specs[] = {workload != NULL ? workload->wanted->spec : NULL,
+                                  change != NULL &&
+                                          change->rollout->head->kind != ROLLOUT_KIND(REMOVE)
+                                      ? revision_spec(change->from)
+                                      : NULL};
     for (size_t i = 0; i < G_N_ELEMENTS(specs); i++)
         if (specs[i] != NULL && strcmp(specs[i]->supervisor, "default") == 0) return true;
     return false;
@@ -138,11 +139,9 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
 bool check_owner(const struct state *state, const char *name, const char *owner,
                  const char *supervisor, const char *field, struct fault *fault)
 {
-    struct workload workload;
-    const struct change *pending = state_change(state, name);
-    const struct spec *old = pending != NULL ? pending->target : NULL;
-    if (old == NULL && state_workload(state, name, &workload)) old = workload.newest.spec;
-    if (old == NULL) return true;
+    const struct workload *workload = state_workload(state, name);
+    if (workload == NULL) return true;
+    const struct spec *old = workload->wanted->spec;
     const char *what = old->service != NULL ? "service" : "child";
     if (old->owner != NULL) {
         if (g_strcmp0(old->owner, owner) == 0) return true;

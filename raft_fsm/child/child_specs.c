@@ -20,25 +20,16 @@
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/stop_settings.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
-/* `next` has its new spec. A spec that is written directly is assumed to be good, unless it
- * replaces a deployed daemon, whose next release may roll back to it. */
-static void begin_generation(const struct state *state, struct child_record *next)
+static void begin_generation(const struct state *state, struct child_record *next,
+                             const struct revision *revision)
 {
-    uint64_t rollout = state->rollouts->acting;
-    const struct service_record *service = state_service_of(state, next);
-    const struct service_record *replaced = state_service(state, next->name);
-    if (replaced != NULL && service == NULL)
-        next->generation = MAX(next->generation, replaced->revision);
     next->generation += 1;
-    bool needs_proof = next->deployed && !next->spec->scheduled && !spec_is_job(next->spec);
-    next->lineage = (struct lineage){.at_ms = state->stamp_ms,
-                                     .steady_ms = state->steady_ms,
-                                     .rollout = rollout,
-                                     .ran_well = rollout == 0 && service == NULL && !needs_proof};
-    if (service != NULL) child_set_revision(next, service->revision);
+    next->release = revision->release;
+    next->spec_ms = state->steady_ms;
+    next->paced = state->rollouts->acting != 0;
 }
 
 /* Takes ownership of `spec`. */
@@ -69,9 +60,7 @@ static struct child_record *successor_of(struct state *state, const struct child
     message_autofree Brood__ChildSpec *running = spec_unpack(child_assigned_spec(removed));
     stop_settings_keep(next, running);
     replace_spec(state, next, spec);
-    next->removing = next->has_run = next->deployed = false;
-    next->rare->start_first = false;
-    g_clear_pointer(&next->rare->update, message_free);
+    next->removing = next->has_run = false;
     next->restarts = 0;
     next->wanted_index = state->index;
     next->rare->order_index = 0;
@@ -85,7 +74,7 @@ static struct child_record *successor_of(struct state *state, const struct child
         g_clear_pointer(&next->rare->data, message_free);
         string_set(&next->rare->files_on, NULL);
         string_set(&next->rare->worker_failure, NULL);
-        next->rare->worked_revision = next->rare->worker_retries = 0;
+        next->rare->worked_release = next->rare->worker_retries = 0;
         next->rare->exits_at_once = next->rare->woken_for_trial = false;
     }
     if (next->rare->data != NULL) next->rare->data->rebind = false;
@@ -112,9 +101,10 @@ static void set_initial_state(const struct state *state, struct child_record *ne
     }
 }
 
-void child_create(struct state *state, const char *name, struct spec *spec,
+void child_create(struct state *state, const char *name, const struct revision *revision,
                   const struct child_origin *origin)
 {
+    struct spec *spec = spec_ref(revision->spec);
     const struct child_record *removed = state_child(state, name), *live = origin->stands_in_for;
     g_assert(removed == NULL || removed->removing);
     struct child_record *next =
@@ -125,7 +115,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
         next->assigned->state_replaced = true;
         handoff_skip(state, next);
     }
-    begin_generation(state, next);
+    begin_generation(state, next, revision);
     next->create_index = state->index;
     child_set_stored(next, stored_state_ref(origin->stored));
     next->place = state->made++;
@@ -137,17 +127,11 @@ void child_create(struct state *state, const char *name, struct spec *spec,
                                         : NULL;
     if (own != NULL && state_memory_fits(state, own, next)) next->memory_bytes = spec->memory_bytes;
     next->rare->surge = live != NULL;
-    if (origin->deployed) child_set_policy(next, origin->update, origin->start_first);
     schedule_reset(state, next);
     if (origin->paused && spec->scheduled) schedule_pause(next);
     data_inherit(state, next);
     removed_files_inherit(state, next);
     found_files_inherit(state, next);
-    if (origin->revision != 0) child_set_revision(next, origin->revision);
-    if (live != NULL && spec_equal(live->spec, spec))
-        child_set_revision(next, child_revision(live));
-    else if (live != NULL && spec->service == NULL)
-        child_set_revision(next, child_revision(live) + 1);
     next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
     if (!next->ordered) next->rare->turn = TURN(NONE);
     if (live != NULL) STRINGS_SET(next->rare, joined, live->rare->joined, live->rare->n_joined);
@@ -211,10 +195,14 @@ static void request_health_check(const struct state *state, struct child_record 
     next->assigned->check_index = is_probed ? state->index : 0;
 }
 
-void child_update(struct state *state, const struct child_record *old,
-                  const Brood__ChildSpec *message, struct spec *spec)
+void child_update(struct state *state, const struct child_record *child,
+                  const struct revision *revision, const Brood__ChildSpec *message)
 {
+    if (spec_equal(child->spec, revision->spec)) return;
+    g_autoptr(child_scope) old = child_ref(child); /* the unpacked specs borrow its name */
+    struct spec *spec = spec_ref(revision->spec);
     ARENA_SCOPE(arena);
+    if (message == NULL) message = child_unpack_spec(old, spec, &arena.allocator);
     const Brood__ChildSpec *stored = child_unpack_spec(old, old->spec, &arena.allocator);
     /* The stored spec says nothing about a process with a lost one: adoption_confirm decides. */
     bool keeps_process = child_lost_spec_is(old, spec) ||
@@ -233,7 +221,7 @@ void child_update(struct state *state, const struct child_record *old,
     else if (!old->want_down) g_clear_pointer(&next->assigned->stop_settings, message_free);
     if (old->assigned->stop_settings != NULL && !spec_needs_restart(stored, message))
         stop_settings_update(next, stored, message);
-    begin_generation(state, next);
+    begin_generation(state, next, revision);
     if (restarts) worker_keep_awake(state, next); /* the rollout counts on it to try the spec */
     if (restarts) child_keep_folder(next, before);
     prefetch_review(state, next, old, before, message);
@@ -251,10 +239,7 @@ void child_update(struct state *state, const struct child_record *old,
 }
 
 void child_change_spec(struct state *state, const struct child_record *child,
-                       const struct spec *spec)
+                       const struct revision *revision)
 {
-    if (spec_equal(child->spec, spec)) return;
-    ARENA_SCOPE(arena);
-    g_autoptr(child_scope) old = child_ref(child); /* the unpacked spec borrows its name */
-    child_update(state, old, child_unpack_spec(old, spec, &arena.allocator), spec_ref(spec));
+    child_update(state, child, revision, NULL);
 }

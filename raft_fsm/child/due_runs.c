@@ -151,8 +151,7 @@ void schedule_advance(struct state *state, const struct child_record *child,
     string_set(&record->error, item->error);
     record->retry_at = item->error != NULL ? state->stamp_ms + ERROR_RETRY_MS : 0;
     /* If the due times span more time than the job has had, the clock has jumped over them. */
-    uint64_t had_ms =
-        state->steady_ms - MAX(next->rare->succeeded_steady_ms, next->lineage.steady_ms);
+    uint64_t had_ms = state->steady_ms - MAX(next->rare->succeeded_steady_ms, next->spec_ms);
     uint64_t older = item->older_last_at - item->older_first_at <= had_ms ? item->older_count : 0;
     if (expects_success(next)) record->unmet += older + (item->due_at != 0);
     child_store(state, next, item->older_count > 0 || item->due_at != 0 ? "due" : "schedule");

@@ -58,7 +58,7 @@ static void assign_copy(struct child_record *next)
     files->files_id = child_files_id(next);
     files->copy_epoch = next->copy_epoch;
     next->assigned->files = files;
-    next->assigned->saves_revision = next->spec->saved ? child_revision(next) : 0;
+    next->assigned->saves_release = next->spec->saved ? next->release : 0;
 }
 
 static bool has_valid_copy(const struct state *state, const struct child_record *next)
@@ -72,7 +72,7 @@ static bool has_valid_copy(const struct state *state, const struct child_record 
 static void retain_before_release(struct child_record *next)
 {
     Brood__FilesVersion newest = saved_files_newest(next->files);
-    if (newest.number == 0 || newest.retained || newest.revision == child_revision(next)) return;
+    if (newest.number == 0 || newest.retained || newest.release == next->release) return;
     saved_files_set(&next->files, saved_files_retain_newest(next->files));
 }
 
@@ -102,7 +102,7 @@ void copy_adopt_assignment(struct state *state, struct child_record *next,
                            const Brood__LiveChild *live)
 {
     g_clear_pointer(&next->assigned->files, message_free);
-    next->assigned->saves_revision = 0;
+    next->assigned->saves_release = 0;
     const Brood__FilesAssignment *files = live->files;
     /* The child was created in the lost history, perhaps in place of one that the copy has. */
     if (files != NULL && files->files_id != child_files_id(next) &&
@@ -149,7 +149,7 @@ static bool has_newly_set_aside(const struct child_record *child, const Brood__C
 
 static bool saves_valid_copy(const struct child_record *child)
 {
-    return child->assigned->saves_revision != 0 && uses_valid_copy(child);
+    return child->assigned->saves_release != 0 && uses_valid_copy(child);
 }
 
 bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
@@ -239,7 +239,7 @@ static void end_for_other_owner(struct state *state, const struct child_record *
 void copy_end_assignment(struct state *state, struct child_record *next,
                          const Brood__ChildStatus *status)
 {
-    if (next->assigned->saves_revision == 0) {
+    if (next->assigned->saves_release == 0) {
         if (next->spec->saved) data_follow_spec(state, next); /* its files must now be adopted */
     } else if (!uses_valid_copy(next)) {
         end_for_other_owner(state, next, status);
@@ -299,8 +299,8 @@ void owner_record_unsaved(struct state *state, const struct files_owner *owner, 
 /* A service whose files have become local needs the location that the key has. */
 static bool key_is_local(const struct state *state, const struct files_owner *owner)
 {
-    const struct service_record *service = state_sleeper_service(state, owner->key->name);
-    return service != NULL && service->spec->bound;
+    const struct workload *service = state_sleeper_service(state, owner->key->name);
+    return service != NULL && service->wanted->spec->bound;
 }
 
 void owner_record_save(struct state *state, const struct files_owner *owner,

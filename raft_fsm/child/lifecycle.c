@@ -11,12 +11,40 @@
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/releases.h"
+#include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/worker_health.h"
+#include "raft_fsm/store/workloads_internal.h"
 
 #define REASON_REMOVED "it is being removed"
+
+/* A single workload is stopped with its child, and ends with it. `old` or `next` may be NULL. */
+static void update_workload(struct state *state, const struct child_record *old,
+                            const struct child_record *next)
+{
+    bool was_single = child_is_single(old), is_single = child_is_single(next);
+    if (was_single == is_single && (!is_single || old->desired == next->desired)) return;
+    const struct workload *workload = state_workload(state, (next ?: old)->name);
+    if (workload == NULL || workload->wanted->count != COUNT_SINGLE) return;
+    if (is_single) {
+        if (workload->stopped == (next->desired == BROOD__DESIRED__DESIRED_STOPPED)) return;
+        struct workload *copy = workload_copy(workload);
+        copy->stopped = !workload->stopped;
+        state_store_workload(state, copy, NULL);
+    } else if (!workload_has_replicas(state, workload->name)) {
+        bool becomes_replica = next != NULL && !next->removing;
+        /* Its retain_ms has passed. Unlike a job, a rollback would create and run it again. */
+        bool has_expired = old->rare->ended_at_ms != 0 && !spec_is_job(old->spec) &&
+                           old->spec->retain_ms >= 0 && state->rollouts->acting == 0;
+        state_remove_workload(state, workload->name);
+        removed_states_drop(state, workload->name, KEPT_BY_SERVICE);
+        releases_record_departure(state, workload,
+                                  !workload->deployed || becomes_replica || has_expired);
+    }
+}
 
 void child_store(struct state *state, struct child_record *next, const char *type)
 {
@@ -25,10 +53,13 @@ void child_store(struct state *state, struct child_record *next, const char *typ
     bool stays = next->node != NULL && !child_stop_has_begun(next);
     if (stays || !child_wants_to_run(next)) string_set(&next->rare->booked_node, NULL);
     if (next->is_worker) worker_update_record(state, next);
-    const struct child_record *old = state_child(state, next->name);
+    const struct child_record *stored = state_child(state, next->name);
+    g_autoptr(child_scope) old = stored != NULL ? child_ref(stored) : NULL;
     stop_plan_record_child(state, old, next);
     serving_record_child(state, old, next);
     state_store_child(state, next, type);
+    if (old != NULL) releases_record_job(state, old, next);
+    update_workload(state, old, next);
 }
 
 void child_book_node(struct child_record *next, const struct node_record *node)
@@ -134,6 +165,7 @@ void child_remove(struct state *state, const struct child_record *child)
     if (child->removing && child->node != NULL) return;
     removed_files_keep_replica(state, child);
     if (child->node == NULL) {
+        update_workload(state, child, NULL);
         state_remove_child(state, child->name);
         return;
     }

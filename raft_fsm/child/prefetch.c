@@ -22,7 +22,7 @@ void prefetch_review(struct state *state, struct child_record *next, const struc
 {
     struct prefetch prefetch = {.outgoing = child_assigned_spec(old),
                                 .index = state->index,
-                                .revision = child_assigned_revision(old)};
+                                .release = child_assigned_release(old)};
     if (child_is_left_to_finish(old)) {
         child_set_prefetch(next, spec_needs_restart(before, after) ? &prefetch : NULL);
         child_settle(state, next);
@@ -51,7 +51,7 @@ bool prefetch_has_changes(const struct child_record *child, const Brood__ChildSt
  * meanwhile, so all replicas would restart at once when the source becomes available again. */
 static bool waits_for_rollout(const struct state *state, const struct child_record *child)
 {
-    return state_step(state, child->name) != NULL || child->lineage.rollout != 0;
+    return state_step(state, child->name) != NULL || child->paced;
 }
 
 void prefetch_apply_status(struct state *state, struct child_record *next,

@@ -329,7 +329,7 @@ static void begin_attempt(const struct child_record *next, Brood__Run *run)
     set_reason(run, "");
     string_set(&run->node, next->node);
     MESSAGE_SET(run, epoch, next->epoch);
-    MESSAGE_SET(run, revision, child_assigned_revision(next));
+    MESSAGE_SET(run, release, child_assigned_release(next));
     g_clear_pointer(&run->exit, message_free);
     run->has_failure = false;
 }

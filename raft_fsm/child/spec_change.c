@@ -262,25 +262,17 @@ void plan_update(const struct state *state, const struct child_record *old,
 static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
 {
     const struct child_record *old = put->old;
-    if (old == NULL || old->removing) {
-        Brood__PlanStep *step = plan_step_new(put->spec->name, "create");
-        MESSAGE_SET(step, revision, old != NULL ? old->generation + 1 : 1);
-        return step;
-    }
+    if (old == NULL || old->removing) return plan_step_new(put->spec->name, "create");
     size_t size;
     g_autofree uint8_t *packed = message_pack(&put->spec->base, &size);
-    if (size == old->spec->size && memcmp(packed, old->spec->packed, size) == 0) {
-        Brood__PlanStep *step = plan_step_new(put->spec->name, "none");
-        MESSAGE_SET(step, revision, old->generation);
-        return step;
-    }
+    if (size == old->spec->size && memcmp(packed, old->spec->packed, size) == 0)
+        return plan_step_new(put->spec->name, "none");
     ARENA_SCOPE(arena);
     const Brood__ChildSpec *before = spec_unpack_in(old->spec, &arena.allocator);
     char **changes = spec_changes(before, put->spec);
     Brood__PlanStep *step = plan_step_new(put->spec->name, changes[0] != NULL ? "update" : "none");
     step->n_changes = g_strv_length(changes);
     step->changes = changes; /* freed with the step, string by string */
-    MESSAGE_SET(step, revision, step->n_changes > 0 ? old->generation + 1 : old->generation);
     if (step->n_changes > 0) {
         MESSAGE_SET(step, before, copy_bytes(old->spec));
         MESSAGE_SET(step, after, ((ProtobufCBinaryData){size, g_steal_pointer(&packed)}));

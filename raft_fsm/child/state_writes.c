@@ -38,8 +38,8 @@ static bool exceeds_limit(const struct state *state, const struct spec *spec,
                           const struct stored_state *old, const struct stored_state *stored)
 {
     if (spec->service == NULL || stored_state_size(stored) <= stored_state_size(old)) return false;
-    const struct service_record *service = state_service(state, spec->service);
-    if (service == NULL || service->count != COUNT_ON_DEMAND) return false;
+    const struct workload *service = state_service(state, spec->service);
+    if (service == NULL || service->wanted->count != COUNT_ON_DEMAND) return false;
     uint64_t growth = stored_state_size(stored) - stored_state_size(old);
     return state_key_totals(state, service->name).state_bytes + growth >
            worker_limits(service).max_state_bytes;

@@ -6,8 +6,8 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/workloads.h"
 
 static void order_stop(struct state *state, struct child_record *next,
                        Brood__PendingStop__Phase phase, Brood__PlannedStop__Cause cause,

@@ -3,8 +3,10 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/sibling_restart.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/workloads.h"
+#include "raft_fsm/store/workloads_internal.h"
 
 bool supervisor_has_spec(const struct supervisor_record *record, const Brood__SupervisorSpec *spec)
 {
@@ -14,18 +16,12 @@ bool supervisor_has_spec(const struct supervisor_record *record, const Brood__Su
 
 const struct supervisor_record *supervisor_to_empty(const struct state *state)
 {
-    g_autoptr(GHashTable) deleted = g_hash_table_new(g_str_hash, g_str_equal);
     EACH_TREE_VALUE (const struct supervisor_slot, slot, state->supervisors) {
         if (!slot->record->removing) continue;
         size_t children = name_set_count(slot->children);
-        if (children == 0 || slot->removing < children) return slot->record;
-        g_hash_table_insert(deleted, slot->record->name, slot->record);
-    }
-    if (g_hash_table_size(deleted) == 0) return NULL;
-    EACH_SERVICE (service, state, NULL) {
-        const struct supervisor_record *found =
-            g_hash_table_lookup(deleted, service->spec->supervisor);
-        if (found != NULL) return found;
+        if (children == 0 || slot->removing < children ||
+            g_hash_table_contains(state->workloads->by_supervisor, slot->record->name))
+            return slot->record;
     }
     return NULL;
 }
@@ -70,5 +66,6 @@ void supervisor_put(struct state *state, const Brood__SupervisorSpec *spec, bool
     set_spec(next, spec);
     bool now_ordered = supervisor_is_ordered(next);
     state_store_supervisor(state, next, slot == NULL ? "created" : "updated");
+    releases_record_supervisor(state, next);
     if (was_ordered != now_ordered) set_order(state, spec->name, now_ordered);
 }

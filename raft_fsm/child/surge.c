@@ -34,8 +34,8 @@ const struct child_record *surge_counterpart(const struct state *state,
 bool child_starts_first(const struct state *state, const struct child_record *child)
 {
     if (child->is_worker || child->rare->surge) return false;
-    const struct service_record *service = state_service_of(state, child);
-    return service != NULL ? service->start_first : child->rare->start_first;
+    const struct workload *workload = state_workload_of(state, child);
+    return workload != NULL && revision_starts_first(workload->wanted);
 }
 
 bool surge_is_possible(const struct child_record *child, const struct spec *spec)
@@ -54,13 +54,15 @@ bool surge_name_is_taken(const struct state *state, const struct child_record *c
     return (other != NULL && !other->rare->surge) || state_step(state, name) != NULL;
 }
 
-void surge_create(struct state *state, const struct child_record *child, const struct spec *spec)
+void surge_create(struct state *state, const struct child_record *child,
+                  const struct revision *revision)
 {
+    const struct revision own = {.spec = child->spec, .release = child->release};
     g_autofree char *name = surge_name(child->name);
     const struct child_record *earlier = surge_counterpart(state, child);
     if (earlier != NULL) child_remove(state, earlier);
     struct child_origin origin = {.stands_in_for = child, .pinned_node = child->rare->pinned_node};
-    child_create(state, name, spec_ref(spec), &origin);
+    child_create(state, name, revision ?: &own, &origin);
 }
 
 /* --------------------------------------------------------------------- room */
@@ -133,7 +135,7 @@ void surge_start(struct state *state, const struct child_record *child, enum sur
 {
     const struct node_record *node = find_capacity(state, child, child->spec, purpose);
     g_assert(node != NULL);
-    surge_create(state, child, child->spec);
+    surge_create(state, child, NULL);
     if (child->spec->memory_bytes == 0 && !child->spec->apart) return;
     struct child_record *next = child_copy(surge_counterpart(state, child));
     child_book_node(next, node);

@@ -8,6 +8,7 @@
 #define BROOD_RAFT_FSM_CHILD_SURGE_H
 
 #include "lib/model/fault.h"
+#include "raft_fsm/store/revision.h"
 #include "raft_fsm/store/state.h"
 
 /* Whether a surge replica with `spec` may run beside the child's present process. */
@@ -16,7 +17,9 @@ bool surge_is_possible(const struct child_record *child, const struct spec *spec
 bool surge_name_is_taken(const struct state *state, const struct child_record *child);
 /* Creates the child's surge replica, whose name must not be taken. It replaces an earlier one, and
  * then starts only after that has stopped. `spec` is borrowed. */
-void surge_create(struct state *state, const struct child_record *child, const struct spec *spec);
+/* With a NULL `revision`, it gets the child's own spec. */
+void surge_create(struct state *state, const struct child_record *child,
+                  const struct revision *revision);
 /* Whether there is room for a surge replica as well, if `spec` makes the child leave its node. */
 bool surge_fits_move(const struct state *state, const struct child_record *child,
                      const struct spec *spec);

@@ -11,7 +11,7 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 #define CHILD(state) BROOD__CHILD_STATE__##state
 
@@ -121,7 +121,7 @@ void worker_record_request(struct state *state, struct child_record *next)
 
 static void record_success(const struct child_record *old, struct child_record *next)
 {
-    next->rare->worked_revision = (uint32_t)child_assigned_revision(old);
+    next->rare->worked_release = (uint32_t)child_assigned_release(old);
     next->rare->worker_retries = 0;
     string_set(&next->rare->worker_failure, NULL);
 }
@@ -157,9 +157,9 @@ static bool is_assumed_wanted(const struct child_record *old, const struct child
 static bool is_rescued(const struct state *state, const struct child_record *worker)
 {
     const struct change *change = state_change(state, worker->spec->service);
-    uint32_t worked = worker->rare->worked_revision;
+    uint32_t worked = worker->rare->worked_release;
     return change != NULL && rollout_is_rollback(change->rollout) &&
-           worker->rare->worker_failure == NULL && worked != 0 && worked != child_revision(worker);
+           worker->rare->worker_failure == NULL && worked != 0 && worked != worker->release;
 }
 
 /* Whether this change shows that waiting for the worker is futile. A crash or two may be bad luck,
@@ -184,7 +184,7 @@ void worker_track(const struct state *state, const struct child_record *old,
             !worker_has_served_for(old, WORKER_SETTLE_MS, state->steady_ms);
     }
     /* That the previous build has worked says nothing about the one in the new parameters. */
-    if (next->epoch < next->rare->parameters_index) next->rare->worked_revision = 0;
+    if (next->epoch < next->rare->parameters_index) next->rare->worked_release = 0;
     if (old != NULL && fails_to_start(old, next, state->steady_ms))
         next->rare->start_failed_index = state->index;
     /* A new spec clears the failures of a child, but the key is not known to work until it serves.
@@ -226,7 +226,7 @@ void worker_apply_exit(struct state *state, const struct child_record *old,
     const struct step *step = state_step(state, old->name);
     bool is_usual = usually_exits_at_once(state, old);
     bool has_untried_parameters =
-        old->rare->parameters_index != 0 && old->rare->worked_revision == 0;
+        old->rare->parameters_index != 0 && old->rare->worked_release == 0;
     bool is_tried = (is_watched(step) && step->disrupts) || has_untried_parameters;
     if (is_early && is_tried && !is_usual) {
         child_give_up(state, next, "it exited successfully, but is expected to keep running");
@@ -238,7 +238,7 @@ void worker_apply_exit(struct state *state, const struct child_record *old,
     record_success(old, next);
     /* A revision on trial must not set the standard by which it is evaluated. */
     const struct change *change = state_change(state, old->spec->service);
-    bool is_on_trial = change != NULL && spec_equal(change->target, old->spec);
+    bool is_on_trial = change != NULL && spec_equal(revision_spec(change->to), old->spec);
     if (is_usual || !is_on_trial)
         next->rare->exits_at_once = was_never_ready || status->ran_ms < WORKER_SETTLE_MS;
     worker_fall_asleep(next);

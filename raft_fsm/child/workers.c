@@ -13,9 +13,9 @@
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
 
-Brood__OnDemand worker_limits(const struct service_record *service)
+Brood__OnDemand worker_limits(const struct workload *service)
 {
-    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     Brood__OnDemand limits = BROOD__ON_DEMAND__INIT;
     if (spec->on_demand != NULL) limits = *spec->on_demand;
     limits.key_pattern = NULL; /* these are freed with the spec */
@@ -78,10 +78,11 @@ void worker_put_to_sleep(struct state *state, const struct child_record *worker,
     child_store(state, next, "stop");
 }
 
-static void set_spec(struct state *state, struct child_record *next, const struct spec *spec,
-                     uint64_t revision)
+static void set_spec(struct state *state, struct child_record *next,
+                     const struct revision *revision)
 {
-    child_set_revision(next, revision);
+    const struct spec *spec = revision->spec;
+    next->release = revision->release;
     if (spec_equal(next->spec, spec)) return;
     spec_unref(next->spec);
     next->spec = spec_ref(spec);
@@ -89,7 +90,7 @@ static void set_spec(struct state *state, struct child_record *next, const struc
     data_follow_spec(state, next);
 }
 
-void worker_start(struct state *state, const char *name, const struct spec *spec, uint64_t revision)
+void worker_start(struct state *state, const char *name, const struct revision *revision)
 {
     const struct child_record *worker = sleeper_load(state, name);
     g_assert(worker != NULL && worker->is_worker && !worker->removing);
@@ -97,7 +98,7 @@ void worker_start(struct state *state, const char *name, const struct spec *spec
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     worker_keep_awake(state, next);
     if (child_is_asleep(worker)) {
-        set_spec(state, next, spec, revision);
+        set_spec(state, next, revision);
         child_make_pending(state, next);
         worker_delay_retry(state, next, worker->since_ms);
     }
@@ -113,7 +114,8 @@ bool worker_parameters_differ(const struct state *state, const char *name, struc
     if (given.count == 0) return false;
     g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
     if (worker == NULL || !worker->is_worker || worker->removing) return false;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(state_service_of(state, worker)->spec);
+    message_autofree Brood__ChildSpec *spec =
+        spec_unpack(state_service_of(state, worker)->wanted->spec);
     return parameters_differ(spec, PARAMETERS_OF(worker->rare), given);
 }
 

@@ -6,10 +6,10 @@
 #define BROOD_RAFT_FSM_CHILD_WORKERS_H
 
 #include "lib/model/spec/parameters.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 
 /* The numeric `on_demand` settings of the service's newest revision, or their defaults. */
-Brood__OnDemand worker_limits(const struct service_record *service);
+Brood__OnDemand worker_limits(const struct workload *service);
 /* If the child is falling asleep, withdraws that stop, or lets a new process follow it. */
 void worker_keep_awake(struct state *state, struct child_record *next);
 /* After each command: tells the agents which workers a rollout has begun or ceased to watch. A
@@ -25,8 +25,7 @@ void worker_put_to_sleep(struct state *state, const struct child_record *worker,
  * service. One that is still stopping keeps its spec, and starts again afterwards. For one that is
  * awake, this only records the request. Borrows `spec`.
  */
-void worker_start(struct state *state, const char *name, const struct spec *spec,
-                  uint64_t revision);
+void worker_start(struct state *state, const char *name, const struct revision *revision);
 /* Whether the key exists, and one of the given values is not its own. */
 bool worker_parameters_differ(const struct state *state, const char *name, struct parameters given);
 /* Gives a worker that has just been requested new values for some of the parameters that `spec`

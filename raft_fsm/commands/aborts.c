@@ -95,8 +95,8 @@ void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManife
 
 static void add_removed(const struct state *state, const char *name, GPtrArray *names)
 {
-    struct workload workload;
-    if (state_workload(state, name, &workload)) g_ptr_array_add(names, g_strdup(name));
+    const struct workload *workload = state_workload(state, name);
+    if (workload != NULL) g_ptr_array_add(names, g_strdup(name));
     if (removal_only_tidies(state, names)) g_ptr_array_set_size(names, 0);
 }
 

@@ -22,12 +22,14 @@
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
+#include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
 /* ------------------------------------------------------------------- specs */
@@ -51,10 +53,11 @@ static bool check_no_run(const struct child_record *old, const Brood__ChildSpec 
 }
 
 /* Only a release follows the update policy, so it alone changes a deployed workload. */
-static bool check_spec_change(const struct child_record *old, const Brood__PutChild *command,
-                              bool changes_secrets, struct fault *fault)
+static bool check_spec_change(const struct state *state, const struct child_record *old,
+                              const Brood__PutChild *command, bool changes_secrets,
+                              struct fault *fault)
 {
-    bool needs_release = old->deployed && !command->adopt;
+    bool needs_release = state_workload(state, old->name)->deployed && !command->adopt;
     if (!needs_release && !command->keeps_spec) return true;
     g_autoptr(spec_scope) spec = spec_new(command->spec);
     bool is_same = spec_equal(old->spec, spec) && !changes_secrets;
@@ -74,8 +77,8 @@ static bool check_spec_change(const struct child_record *old, const Brood__PutCh
 Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutChild *command,
                                     struct fault *fault)
 {
-    struct workload source;
-    if (!state_workload(state, command->like, &source)) {
+    const struct workload *source = state_workload(state, command->like);
+    if (source == NULL) {
         const struct child_record *child = state_child(state, command->like);
         fault_set(fault, FAULT_NOT_FOUND, "/like", "workload '%s' not found%s", command->like,
                   child != NULL && child->spec->service != NULL
@@ -83,9 +86,9 @@ Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutC
                       : "");
         return NULL;
     }
-    g_autoptr(spec_scope) accepted = canary_accepted_spec(state, &source, NULL);
-    if (adoption_doubts_spec(state, source.name, accepted, NULL)) {
-        fault_set(fault, FAULT_CONFLICT, "/like", "'%s': " REASON_DOWNGRADE, source.name);
+    const struct spec *accepted = canary_accepted(state, source)->spec;
+    if (adoption_doubts_spec(state, source->name, accepted, NULL)) {
+        fault_set(fault, FAULT_CONFLICT, "/like", "'%s': " REASON_DOWNGRADE, source->name);
         return NULL;
     }
     message_autofree Brood__ChildSpec *spec = spec_unpack(accepted);
@@ -105,6 +108,8 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
     if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, fault))
         return false;
     if (!check_not_managed(old, "", fault)) return false;
+    if (state_service(state, spec->name) != NULL)
+        return check_name_free(state, spec->name, "/name", fault);
     if (command->begins_run && spec->restart == BROOD__RESTART_POLICY__PERMANENT)
         return fault_set(fault, FAULT_INVALID, "/restart",
                          "cannot start a run of a permanent child: set 'restart' to 'temporary'");
@@ -134,7 +139,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
     if (!command->adopt &&
         !check_owner(state, spec->name, spec->owner, spec->supervisor, "", fault))
         return false;
-    if (!creates && !check_spec_change(old, command, changes_secrets, fault)) return false;
+    if (!creates && !check_spec_change(state, old, command, changes_secrets, fault)) return false;
     if (!check_cluster_capacity(state, old == NULL, "", fault)) return false;
     result->created = creates;
     return true;
@@ -151,17 +156,27 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     return true;
 }
 
-/* Takes ownership of `spec`, the stored form of `message`. */
-static void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct spec *spec,
+static void child_put_spec(struct state *state, const Brood__ChildSpec *message,
                            struct apply_result *result)
 {
-    const struct child_record *old = state_child(state, message->name);
-    result->created = old == NULL || old->removing;
+    const char *name = message->name;
+    const struct child_record *old = state_single_child(state, name);
+    g_autoptr(spec_scope) spec = spec_new(message);
+    result->created = old == NULL;
     result->changed = result->created || !spec_equal(old->spec, spec);
-    if (result->changed && !result->created) releases_record_put(state, old, spec);
-    if (result->created) child_create(state, message->name, spec, &(struct child_origin){0});
-    else if (result->changed) child_update(state, old, message, spec);
-    else spec_unref(spec);
+    if (result->changed) {
+        const struct workload *workload = state_workload(state, name);
+        g_autoptr(revision_scope) revision = workload_revise(
+            workload, spec, COUNT_SINGLE, workload != NULL ? workload->wanted->rule : NULL, NULL);
+        if (workload == NULL || !spec_equal(workload->wanted->spec, spec)) {
+            rollouts_record_write(state, name);
+            releases_record_put(state, name, revision);
+            workload_set_wanted(state, name, revision, (struct workload_origin){0});
+        }
+        if (result->created) child_create(state, name, revision, &(struct child_origin){0});
+        else child_update(state, old, revision, message);
+    }
+
     if (adoption_confirm(state, state_child(state, message->name))) result->changed = true;
 }
 
@@ -198,7 +213,7 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
 {
     if (!may_put(state, command, result)) return;
     g_autoptr(GTree) users = secrets_store(state, result->secrets, &command->spec, 1);
-    child_put_spec(state, command->spec, spec_new(command->spec), result);
+    child_put_spec(state, command->spec, result);
     if (result->secrets != NULL) deliver_secrets(state, command->spec->name, users, result);
     if (command->begins_run) {
         bool has_started = start_again(state, state_child(state, command->spec->name));
@@ -326,12 +341,12 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
     if (!check_child_request(state, command, result)) return;
     if (command->kind == BROOD__CHILD_REQUEST__KIND__STOP)
         rollouts_record_stop(state, command->name);
-    struct workload workload;
     message_autofree Brood__WorkerRequest *for_key = request_for_key(command);
     if (for_key != NULL) {
         apply_key_request(state, command, for_key, result);
     } else if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&
-               state_workload(state, command->name, &workload) && workload.child != NULL) {
+               state_single_child(state, command->name) != NULL &&
+               state_service(state, command->name) == NULL) {
         result->rollout = workload_remove(state, command->name);
         result->changed = true;
     } else {

@@ -2,7 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
 #include "raft_fsm/store/rollouts.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 #include <sys/stat.h>
 
@@ -10,12 +10,10 @@
 static GPtrArray *stored_specs(const struct state *state, const char *name)
 {
     GPtrArray *specs = g_ptr_array_new_with_free_func(message_free);
-    const struct change *change = state_change(state, name);
-    if (change != NULL && change->target != NULL)
-        g_ptr_array_add(specs, spec_unpack(change->target));
-    struct workload workload;
-    if (state_workload(state, name, &workload))
-        g_ptr_array_add(specs, spec_unpack(workload.newest.spec));
+    const struct child_record *child = state_single_child(state, name);
+    if (child != NULL) g_ptr_array_add(specs, spec_unpack(child->spec));
+    const struct workload *workload = state_workload(state, name);
+    if (workload != NULL) g_ptr_array_add(specs, spec_unpack(workload->wanted->spec));
     return specs;
 }
 

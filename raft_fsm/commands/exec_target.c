@@ -31,10 +31,10 @@ static bool check_process(const struct child_record *child, struct fault *fault)
 }
 
 /* Returns the name of one of the service's children, for g_free, or NULL with a fault. */
-static char *choose_child(const struct state *state, const struct service_record *service,
+static char *choose_child(const struct state *state, const struct workload *service,
                           struct fault *fault)
 {
-    if (service->count == COUNT_ON_DEMAND) {
+    if (service->wanted->count == COUNT_ON_DEMAND) {
         fault_set(fault, FAULT_INVALID, "/name",
                   "'%s' is an on-demand service: name one of its workers, as in '%s/KEY'",
                   service->name, service->name);
@@ -56,7 +56,7 @@ const struct child_record *exec_target_find(const struct state *state, const Bro
                                             const char *name, struct fault *fault)
 {
     if (!access_name(state, token, BROOD__RULE__RIGHT__DEPLOY, name, fault)) return NULL;
-    const struct service_record *service = state_service(state, name);
+    const struct workload *service = state_service(state, name);
     g_autofree char *chosen = NULL;
     if (service != NULL) chosen = choose_child(state, service, fault);
     else chosen = g_strdup(name);

@@ -19,8 +19,8 @@
 static Brood__ChildSpec *unpack_spec(const struct state *state, const struct files_owner *owner)
 {
     if (owner->child != NULL) return spec_unpack(owner->child->spec);
-    const struct service_record *service = state_service(state, owner->table->head->workload);
-    return service != NULL ? spec_unpack(service->spec) : NULL;
+    const struct workload *service = state_service(state, owner->table->head->workload);
+    return service != NULL ? spec_unpack(service->wanted->spec) : NULL;
 }
 
 /* Returns a new list, in which `version` has the next number and the present time. */
@@ -90,7 +90,7 @@ static bool covers_unsaved_files(const struct files_owner *owner, const Brood__C
         return save->epoch > unsaved_epoch(owner);
     if (save->is_final) return owner->save_error != NULL;
     return !save->has_epoch && is_assigned_to(owner, save->node) &&
-           owner->child->assigned->saves_revision != 0;
+           owner->child->assigned->saves_release != 0;
 }
 
 /* The child may already have the spec of its next process. */
@@ -98,12 +98,12 @@ static uint64_t writing_revision(const struct state *state, const struct files_o
                                  const Brood__CommitSave *save)
 {
     const struct child_record *process = state_child(state, save->name);
-    if (process != NULL && process->assigned->saves_revision != 0 &&
+    if (process != NULL && process->assigned->saves_release != 0 &&
         process->assigned->files->copy_epoch == save->copy_epoch)
-        return process->assigned->saves_revision;
-    if (owner->key != NULL) return owner->key->revision;
+        return process->assigned->saves_release;
+    if (owner->key != NULL) return owner->key->release;
     Brood__FilesVersion newest = saved_files_newest(owner->files);
-    return newest.number != 0 ? newest.revision : child_revision(owner->child);
+    return newest.number != 0 ? newest.release : owner->child->release;
 }
 
 void apply_commit_save(struct state *state, const Brood__CommitSave *command,
@@ -117,7 +117,7 @@ void apply_commit_save(struct state *state, const Brood__CommitSave *command,
     state_find_files(state, command->name, command->files_id, &owner);
     Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
     version.size_bytes = command->size_bytes;
-    version.revision = writing_revision(state, &owner, command);
+    version.release = writing_revision(state, &owner, command);
     MESSAGE_SET(&version, base_id, command->base_id);
     if (command->has_difference_id) MESSAGE_SET(&version, difference_id, command->difference_id);
     message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
@@ -155,7 +155,7 @@ static struct child_record *find_replaced(const struct state *state, const char 
 static const struct spec *spec_of_new_key(const struct state *state, const char *name)
 {
     g_autofree char *service = worker_name_service(name);
-    return state_service(state, service)->spec;
+    return state_service(state, service)->wanted->spec;
 }
 
 static bool check_source(const Brood__ReplaceFiles *command, const struct spec *spec,
@@ -246,7 +246,7 @@ static void replace_versions(struct state *state, struct child_record *next,
 {
     Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
     version.size_bytes = command->size_bytes;
-    version.revision = child_revision(next);
+    version.release = next->release;
     MESSAGE_SET(&version, base_id, command->base_id);
     version.origin = command->origin;
     if (saved_files_has_versions(next->files))
@@ -273,8 +273,9 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
                          struct apply_result *result)
 {
     if (!check_replace_files(state, command, result)) return;
+    g_autofree char *service = worker_name_service(command->name);
     if (result->created)
-        child_create(state, command->name, spec_ref(spec_of_new_key(state, command->name)),
+        child_create(state, command->name, state_workload(state, service)->wanted,
                      &(struct child_origin){.parameters = PARAMETERS_OF(command), .stopped = true});
     struct child_record *next = child_copy(sleeper_load(state, command->name));
     replace_versions(state, next, command);

@@ -13,8 +13,8 @@ static const struct key_record *due_alarm(const struct state *state, const struc
 {
     const struct key_record *key = key_table_first(table, KEYS_WITH_ALARM);
     if (key == NULL || key->wake_at_ms > date_ms) return NULL;
-    const struct service_record *service = state_service(state, table->head->workload);
-    bool must_wait = service->stopped || !service->spec->channel ||
+    const struct workload *service = state_service(state, table->head->workload);
+    bool must_wait = service->stopped || !service->wanted->spec->channel ||
                      !worker_queue_takes_alarm(state, service->name);
     return must_wait ? NULL : key;
 }

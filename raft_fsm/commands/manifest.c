@@ -16,8 +16,9 @@
 #include "raft_fsm/commands/secrets.h"
 #include "raft_fsm/rollout/engines.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/worker_places.h"
+#include "raft_fsm/store/workloads_internal.h"
 #include <gnutls/crypto.h>
 #include <string.h>
 
@@ -38,8 +39,7 @@ struct checking {
 
 static int32_t count_of(const struct checking *checking, const char *name)
 {
-    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, name);
-    return rule != NULL ? entry_count(checking->state, rule) : 0;
+    return entry_count(checking->state, g_hash_table_lookup(checking->rules, name));
 }
 
 static bool may_adopt(const struct checking *checking, const char *entry)
@@ -72,9 +72,7 @@ static bool check_policy(const struct checking *checking, const struct workload 
         return false;
     if (old == NULL || update == NULL || update->canary == 0) return true;
     /* A canary takes the place of one instance, which is impossible if all get new names. */
-    if ((spec->service != NULL) == (old->service != NULL) &&
-        (count_of(checking, spec->name) == COUNT_PER_NODE) == (old->count == COUNT_PER_NODE))
-        return true;
+    if (!count_renames_children(old->wanted->count, count_of(checking, spec->name))) return true;
     g_autoptr(GPtrArray) children = workload_children(checking->state, spec->name);
     EACH_POINTER (const struct child_record, child, children) {
         if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) continue;
@@ -90,11 +88,11 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
 {
     const struct state *state = checking->state;
     struct fault *fault = &checking->result->fault;
-    struct workload old;
+    const struct workload *old = state_workload(state, spec->name);
     if (!g_hash_table_add(checking->named, spec->name))
         return fault_set(fault, FAULT_INVALID, "/children", "duplicate name");
-    bool exists = state_workload(state, spec->name, &old);
-    if (!check_condition(checking->command->condition, exists ? old.modify_index : 0, fault))
+    bool exists = old != NULL;
+    if (!check_condition(checking->command->condition, exists ? old->modify_index : 0, fault))
         return false;
     if (!check_not_managed(state_child(state, spec->name), "/children", fault)) return false;
     if (!may_take(checking, spec->name, spec)) return false;
@@ -103,9 +101,9 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
     if (!exists)
         return check_name_free(state, spec->name, "/children", fault) &&
                check_policy(checking, NULL, spec);
-    return workload_check_keeps_data(state, spec->name, spec->service != NULL,
-                                     count_of(checking, spec->name), "/children", fault) &&
-           check_policy(checking, &old, spec);
+    return workload_check_keeps_data(state, spec->name, count_of(checking, spec->name), "/children",
+                                     fault) &&
+           check_policy(checking, old, spec);
 }
 
 static void add_joining(struct checking *checking, char *supervisor, size_t count)
@@ -141,104 +139,99 @@ static void add_change(Brood__PlanStep *step, const char *field)
     MESSAGE_APPEND(step, changes, g_strdup(field));
 }
 
-/* Adding or removing `count` updates the workload, and replaces all of its instances. */
-static void describe_replacement(Brood__PlanStep *step)
+static void describe_spec(const struct workload *old, const struct spec *spec,
+                          Brood__PlanStep *step)
 {
-    add_change(step, "count");
-    string_set(&step->action, "update");
-    step->restarts = step->previous_count > 0;
+    if (spec_equal(old->wanted->spec, spec)) return;
+    message_autofree Brood__ChildSpec *before = spec_unpack(old->wanted->spec);
+    message_autofree Brood__ChildSpec *after = spec_unpack(spec);
+    const char *field;
+    for (unsigned at = 0; (field = spec_next_change(before, after, &at)) != NULL;)
+        add_change(step, field);
+    plan_step_set_specs(step, old->wanted->spec, spec);
+    if (!step->service) return; /* its child has this spec already */
+    step->restarts = !old->stopped && spec_needs_restart(before, after);
+    if (!step->restarts && spec_needs_reload(before, after)) MESSAGE_SET(step, reloads, true);
 }
 
-static void describe_revision(const struct state *state, const struct spec *spec,
-                              Brood__PlanStep *step)
-{
-    MESSAGE_SET(step, revision, workload_revision_for(state, step->name, spec));
-}
-
-static void describe_policy(const struct checking *checking, struct workload old,
-                            Brood__PlanStep *step)
-{
-    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, old.name);
-    if (!workload_has_policy(&old, rule != NULL ? rule->update : NULL, old.start_first))
-        add_change(step, "update");
-    if (old.start_first != (rule != NULL && rule->start_first)) add_change(step, "start_first");
-    if (old.keep_count != (rule != NULL && rule->keep_count)) add_change(step, "keep_count");
-}
-
-/* What differs between an existing service and its entry. */
-static void describe_update(const struct checking *checking, const struct service_record *old,
+/* Adds what differs between a workload and its entry. */
+static void describe_update(const struct checking *checking, const struct workload *old,
                             const struct spec *spec, Brood__PlanStep *step)
 {
-    if (!spec_equal(old->spec, spec)) {
-        message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
-        message_autofree Brood__ChildSpec *after = spec_unpack(spec);
-        const char *field;
-        for (unsigned at = 0; (field = spec_next_change(before, after, &at)) != NULL;)
-            add_change(step, field);
-        plan_step_set_specs(step, old->spec, spec);
-        step->restarts = !old->stopped && spec_needs_restart(before, after);
-        if (!step->restarts && spec_needs_reload(before, after)) MESSAGE_SET(step, reloads, true);
+    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, old->name);
+    int32_t count = entry_count(checking->state, rule);
+    bool renames = (count == COUNT_SINGLE) != (old->wanted->count == COUNT_SINGLE);
+    if (renames) { /* all of its instances are replaced */
+        g_autoptr(GPtrArray) present = workload_children(checking->state, old->name);
+        MESSAGE_SET(step, previous_count, present->len);
+        step->restarts = present->len > 0;
+        string_set(&step->action, "update");
+    } else if (spec != NULL) {
+        describe_spec(old, spec, step);
     }
-    if (old->count != count_of(checking, old->name)) add_change(step, "count");
-    describe_policy(checking, service_workload(old), step);
+    if (old->wanted->count != count) add_change(step, "count");
+    if (!revision_has_update(old->wanted, rule != NULL ? rule->update : NULL))
+        add_change(step, "update");
+    if (!old->wanted->rule->keep_count != !(rule != NULL && rule->keep_count))
+        add_change(step, "keep_count");
 }
 
-static Brood__PlanStep *service_step(struct checking *checking, const struct spec *spec,
-                                     const struct replica_plan *replicas)
+/* Checks the names of a service's replicas, and counts them. */
+static bool plan_service(struct checking *checking, const Brood__ChildSpec *message,
+                         const struct spec *spec, struct replica_plan *replicas)
 {
-    const struct service_record *old = state_service(checking->state, spec->service);
-    g_autoptr(GPtrArray) present = workload_children(checking->state, spec->service);
-    Brood__PlanStep *step = plan_step_new(spec->service, "create");
-    MESSAGE_SET(step, service, true);
-    MESSAGE_SET(step, count, replicas->wanted);
-    MESSAGE_SET(step, previous_count, present->len);
-    describe_revision(checking->state, spec, step);
-    checking->new_services += old == NULL;
-    if (old == NULL && present->len > 0) describe_replacement(step);
-    if (old == NULL) return step;
-    add_leaving(checking, old->spec, present->len - replicas->kept);
-    describe_update(checking, old, spec, step);
-    bool is_uneven = replicas->outdated > 0 || replicas->kept != replicas->wanted ||
-                     replicas->kept != present->len;
-    if (step->n_changes == 0 && is_uneven) add_change(step, "replicas");
-    step->restarts = replicas->outdated > 0 && (step->restarts || spec_equal(old->spec, spec));
-    string_set(&step->action, step->n_changes > 0 ? "update" : "none");
-    return step;
-}
-
-/* NULL with a fault. */
-static Brood__PlanStep *plan_service(struct checking *checking, const Brood__ChildSpec *message)
-{
-    g_autoptr(spec_scope) spec = spec_new(message);
     int32_t count = count_of(checking, message->name);
     g_autoptr(GPtrArray) adopted = g_ptr_array_new();
-    struct replica_plan replicas = {.field = "/children",
-                                    .adopted = count != COUNT_PER_NODE ? adopted : NULL};
-    bool fits = plan_replicas(checking->state, spec, count, &replicas, &checking->result->fault);
+    replicas->adopted = count != COUNT_PER_NODE ? adopted : NULL;
+    bool fits = plan_replicas(checking->state, spec, count, replicas, &checking->result->fault);
     for (guint i = 0; fits && i < adopted->len; i++)
         fits = check_adoption(checking, adopted->pdata[i], message);
-    add_joining(checking, message->supervisor, replicas.joining);
-    checking->new_children += replicas.missing;
-    return fits ? service_step(checking, spec, &replicas) : NULL;
+    replicas->adopted = NULL;
+    checking->new_services += state_service(checking->state, message->name) == NULL;
+    return fits;
 }
 
-static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
-                        Brood__PlanStep *step)
+/* Completes the step of an entry. That of a single workload has the effects on its child already.
+ */
+static bool plan_entry(struct checking *checking, const Brood__ChildSpec *message,
+                       Brood__PlanStep *step)
 {
-    const struct child_record *old = state_child(checking->state, spec->name);
-    const struct service_record *replaced = state_service(checking->state, spec->name);
-    checking->new_children += old == NULL;
-    add_joining(checking, spec->supervisor,
-                old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0);
-    if (old != NULL && !old->removing) describe_policy(checking, child_workload(old), step);
-    if (replaced != NULL) {
-        g_autoptr(spec_scope) target = spec_new(spec);
-        describe_revision(checking->state, target, step);
-        MESSAGE_SET(step, previous_count, state_service_counts(checking->state, replaced).replicas);
-        describe_replacement(step);
+    const struct state *state = checking->state;
+    const struct workload *old = state_workload(state, message->name);
+    struct replica_plan replicas = {.field = "/children"};
+    g_autoptr(spec_scope) spec = NULL;
+    if (step->service) {
+        spec = spec_new(message);
+        if (!plan_service(checking, message, spec, &replicas)) return false;
+    } else {
+        const struct child_record *child = state_child(state, message->name);
+        replicas.missing = child == NULL;
+        replicas.joining =
+            child == NULL || strcmp(child->spec->supervisor, message->supervisor) != 0;
+        if (strcmp(step->action, "none") == 0) spec = spec_ref(child->spec);
+    }
+    add_joining(checking, message->supervisor, replicas.joining);
+    checking->new_children += replicas.missing;
+    if (old == NULL) string_set(&step->action, "create");
+    else describe_update(checking, old, spec, step);
+    if (step->service || workload_has_replicas(state, message->name)) {
+        g_autoptr(GPtrArray) present = workload_children(state, message->name);
+        if (step->service) MESSAGE_SET(step, count, replicas.wanted);
+        MESSAGE_SET(step, previous_count, present->len);
+        if (old == NULL) return true;
+        bool was_service = old->wanted->count != COUNT_SINGLE;
+        if (step->service && was_service) {
+            add_leaving(checking, old->wanted->spec, present->len - replicas.kept);
+            step->restarts =
+                replicas.outdated > 0 && (step->restarts || spec_equal(old->wanted->spec, spec));
+        }
+        bool is_uneven = replicas.outdated > 0 || replicas.kept != replicas.wanted ||
+                         replicas.kept != present->len;
+        if (step->n_changes == 0 && is_uneven) add_change(step, "replicas");
     }
     if (step->n_changes > 0 && strcmp(step->action, "none") == 0)
         string_set(&step->action, "update");
+    return true;
 }
 
 /* One step for each entry, in their order. The children are planned together. */
@@ -259,14 +252,14 @@ static bool plan_entries(struct checking *checking)
         const Brood__ChildSpec *spec = command->children[i];
         Brood__PlanStep *step;
         if (spec->service != NULL) {
-            step = plan_service(checking, spec);
+            step = plan_step_new(spec->name, "none");
+            MESSAGE_SET(step, service, true);
         } else {
             step = g_steal_pointer(&steps->pdata[child]);
             child += 1;
         }
-        if (step == NULL) return false;
-        if (spec->service == NULL) count_child(checking, spec, step);
         g_ptr_array_add(checking->result->plan, step);
+        if (!plan_entry(checking, spec, step)) return false;
     }
     plan_add_warnings(checking->state, command->children, command->n_children, checking->named,
                       checking->result->plan);
@@ -318,8 +311,10 @@ static bool prunes_too_much(const struct checking *checking)
 }
 
 /* An omitted object is deleted with `prune`, and otherwise reported. Returns false at the limit. */
-static bool record_omitted(struct checking *checking, const char *name, const struct spec *spec)
+static bool record_omitted(struct checking *checking, const struct workload *service)
 {
+    const char *name = service->name;
+    const struct spec *spec = service->wanted->spec;
     struct apply_result *result = checking->result;
     if (!may_prune(checking->part, spec)) return true;
     if (!g_hash_table_add(checking->named, (char *)name)) return true;
@@ -332,12 +327,12 @@ static bool record_omitted(struct checking *checking, const char *name, const st
     Brood__PlanStep *step = plan_step_new(name, "delete");
     size_t leaving = 1;
     if (spec->service != NULL) {
-        const struct service_record *service = state_service(checking->state, name);
         MESSAGE_SET(step, service, true);
         MESSAGE_SET(step, count, 0);
         MESSAGE_SET(step, previous_count, state_service_counts(checking->state, service).replicas);
         leaving = step->previous_count;
-        if (service->count != COUNT_ON_DEMAND) checking->pruned_replicas += step->previous_count;
+        if (service->wanted->count != COUNT_ON_DEMAND)
+            checking->pruned_replicas += step->previous_count;
         else leaving -= MIN(leaving, worker_places_waiting(service_places(checking->state, name)));
     }
     add_leaving(checking, spec, leaving);
@@ -345,64 +340,21 @@ static bool record_omitted(struct checking *checking, const char *name, const st
     return !prunes_too_much(checking);
 }
 
-/* A manifest covers the workloads of its owner, or else those of its supervisor that have none.
- * Both tables map a name to a GPtrArray of its services. */
-struct coverage {
-    GHashTable *owners, *supervisors;
-};
-
-static GHashTable *coverage_table(const struct coverage *coverage, const char *owner)
-{
-    return owner != NULL ? coverage->owners : coverage->supervisors;
-}
-
-/* Returns false at the limit. */
-static bool search_part(struct checking *checking, const GPtrArray *services)
-{
-    const struct state *state = checking->state;
-    const Brood__ApplyManifest__Part *part = checking->part;
-    EACH_POINTER (const struct service_record, service, services)
-        if (!record_omitted(checking, service->name, service->spec)) return false;
-    EACH_CHILD (child, part->owner != NULL ? walk_owned(state, part->owner)
-                                           : walk_unowned(state, part->supervisor)) {
-        if (!may_prune(part, child->spec) || child->rare->surge || child->removing ||
-            state_service(state, child->name) != NULL)
-            continue;
-        if (!record_omitted(checking, child->name, child->spec)) return false;
-    }
-    return true;
-}
-
 /* Searches for the manifests that prune, or for the others: each owner and each supervisor once. A
  * manifest with neither omits nothing. */
 static void find_omitted(struct checking *checking, bool prune)
 {
-    GDestroyNotify release = (GDestroyNotify)g_ptr_array_unref;
-    g_autoptr(GHashTable) owners = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, release);
-    g_autoptr(GHashTable) supervisors =
-        g_hash_table_new_full(g_str_hash, g_str_equal, NULL, release);
-    const struct coverage coverage = {owners, supervisors};
-    g_autoptr(GPtrArray) parts = g_ptr_array_new();
-    EACH_REPEATED (Brood__ApplyManifest__Part, part, checking->command, parts) {
-        GHashTable *table = coverage_table(&coverage, part->owner);
+    const struct state *state = checking->state;
+    g_autoptr(GHashTable) owners = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) supervisors = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_REPEATED (const Brood__ApplyManifest__Part, part, checking->command, parts) {
         char *name = part->owner ?: part->supervisor;
-        if ((part->prune != 0) != prune || name == NULL || g_hash_table_contains(table, name))
-            continue;
-        g_hash_table_insert(table, name, g_ptr_array_new());
-        g_ptr_array_add(parts, part);
-    }
-    if (parts->len == 0) return;
-    EACH_SERVICE (service, checking->state, NULL) {
-        const struct spec *spec = service->spec;
-        GHashTable *table = coverage_table(&coverage, spec->owner);
-        GPtrArray *services = g_hash_table_lookup(table, spec->owner ?: spec->supervisor);
-        if (services != NULL) g_ptr_array_add(services, (void *)service);
-    }
-    EACH_POINTER (const Brood__ApplyManifest__Part, part, parts) {
-        GHashTable *table = coverage_table(&coverage, part->owner);
+        if ((part->prune != 0) != prune || name == NULL) continue;
+        if (!g_hash_table_add(part->owner != NULL ? owners : supervisors, name)) continue;
         checking->part = part;
-        if (!search_part(checking, g_hash_table_lookup(table, part->owner ?: part->supervisor)))
-            return;
+        EACH_WORKLOAD (workload, part->owner != NULL ? walk_owned(state, name)
+                                                     : walk_workloads_of(state, name, NULL))
+            if (!record_omitted(checking, workload)) return;
     }
 }
 
@@ -432,9 +384,9 @@ static GHashTable *pruned_state_directories(const struct checking *checking)
     const GPtrArray *plan = checking->result->plan;
     for (size_t i = checking->command->n_children; i < plan->len; i++) {
         const Brood__PlanStep *step = plan->pdata[i];
-        struct workload old;
-        if (!state_workload(checking->state, step->name, &old) || !old.newest.spec->bound) continue;
-        message_autofree Brood__ChildSpec *spec = spec_unpack(old.newest.spec);
+        const struct workload *old = state_workload(checking->state, step->name);
+        if (old == NULL || !old->wanted->spec->bound) continue;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(old->wanted->spec);
         for (size_t j = 0; j < spec->n_directories; j++)
             if (directory_is_local_state(spec->directories[j]))
                 g_hash_table_insert(pruned, g_strdup(spec->directories[j]->path), step->name);
@@ -607,9 +559,7 @@ static char **ordered_children(const struct state *state, const Brood__ApplyMani
         }
         const Brood__EntryRule *rule = g_hash_table_lookup(rules, spec->name);
         if (!is_ordered) continue;
-        int32_t count = 0;
-        if (spec->service == NULL) count = 1;
-        else if (rule != NULL) count = entry_count(state, rule);
+        int32_t count = spec->service == NULL ? 1 : entry_count(state, rule);
         for (int32_t j = 0; j < count; j++) {
             char *name = spec->service != NULL ? replica_name(spec->name, (uint32_t)j)
                                                : g_strdup(spec->name);
@@ -700,7 +650,7 @@ static void sum_message(gnutls_hash_hd_t sum, const ProtobufCMessage *message)
 /* Adds the existing object that the step would change. */
 static void sum_step(gnutls_hash_hd_t sum, const struct state *state, const Brood__PlanStep *step)
 {
-    struct workload old;
+    const struct workload *old = state_workload(state, step->name);
     const struct step *pending = state_step(state, step->name);
     bool waits = pending != NULL && pending->state == STEP(WAITING);
     sum_text(sum, step->name);
@@ -708,10 +658,10 @@ static void sum_step(gnutls_hash_hd_t sum, const struct state *state, const Broo
     for (size_t i = 0; i < step->n_changes; i++)
         sum_text(sum, step->changes[i]);
     sum_number(sum, waits ? pending->change->rollout->head->create_index : 0);
-    if (!state_workload(state, step->name, &old)) return;
-    sum_number(sum, old.create_index);
-    sum_number(sum, old.newest.number);
-    sum_number(sum, old.service != NULL ? (uint64_t)old.service->count : 0);
+    if (old == NULL) return;
+    sum_number(sum, old->create_index);
+    sum_number(sum, old->spec_index);
+    sum_number(sum, (uint64_t)old->wanted->count);
 }
 
 /* The id covers what the manifest requests and what it would replace. It covers nothing else, so

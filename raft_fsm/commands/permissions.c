@@ -85,7 +85,7 @@ static bool may_share_name(struct auth_context *auth, const char *name)
     const struct change *pending = pending_change(auth->state, name);
     if (!access_group(auth->state, auth->token, DEPLOY, name, auth->fault)) return false;
     if (!access_name(auth->state, auth->token, DEPLOY, name, auth->fault)) return false;
-    return pending == NULL || pending->target == NULL ||
+    return pending == NULL || pending->to == NULL ||
            access_change(auth->state, auth->token, DEPLOY, pending, auth->fault);
 }
 
@@ -125,6 +125,7 @@ static bool may_claim_replicas(struct auth_context *auth, const char *service, i
                                bool start_first)
 {
     if (token_allows_all(auth->token, DEPLOY)) return true;
+    if (count == COUNT_SINGLE) return may_claim_child(auth, service, start_first);
     for (int64_t i = 0; i < MIN(count, LIMIT_MANIFEST_CHILDREN); i++) {
         g_autofree char *name = replica_name(service, (uint32_t)i);
         if (!may_claim_child(auth, name, start_first)) return false;
@@ -152,9 +153,8 @@ static bool may_change_supervisor(struct auth_context *auth, const char *name)
     if (!access_supervisor(auth->token, DEPLOY, name, auth->fault)) return false;
     if (token_allows(auth->token, DEPLOY, &(struct subject){.supervisor = name})) return true;
     if (!access_supervised(auth->state, auth->token, DEPLOY, name, auth->fault)) return false;
-    EACH_SERVICE (service, auth->state, NULL)
-        if (strcmp(service->spec->supervisor, name) == 0 &&
-            !access_service(auth->token, DEPLOY, service, auth->fault))
+    EACH_WORKLOAD (workload, walk_workloads_of(auth->state, name, NULL))
+        if (!access_name(auth->state, auth->token, DEPLOY, workload->name, auth->fault))
             return false;
     return true;
 }
@@ -206,21 +206,22 @@ static bool may_share_user(struct auth_context *auth, const Brood__ChildSpec *sp
 {
     const char *name = spec->dynamic_user_of;
     if (name == NULL) return true;
-    struct workload owner;
-    bool exists = state_workload(auth->state, name, &owner);
-    if (!exists || strcmp(owner.newest.spec->supervisor, spec->supervisor) != 0) {
+    const struct workload *owner = state_workload(auth->state, name);
+    bool exists = owner != NULL;
+    if (!exists || strcmp(owner->wanted->spec->supervisor, spec->supervisor) != 0) {
         struct subject absent = {.name = name, .supervisor = spec->supervisor};
         if (token_allows_user(auth->token, &absent, NULL)) return true;
         return token_lacks(auth->token, DEPLOY, "the workload", name, auth->fault);
     }
-    const struct spec *checked = owner.newest.spec;
-    if (!may_run_beside(auth, name, checked, owner.child)) return false;
+    const struct spec *checked = owner->wanted->spec;
+    if (!may_run_beside(auth, name, checked, state_single_child(auth->state, name))) return false;
     /* During a release, processes of an earlier spec have the same user. */
     g_autoptr(GPtrArray) children = workload_children(auth->state, name);
     EACH_POINTER (const struct child_record, child, children) {
         const struct spec *running = child_assigned_spec(child);
         if (spec_equal(running, checked)) continue;
-        if (!may_run_beside(auth, name, running, owner.child)) return false;
+        if (!may_run_beside(auth, name, running, state_single_child(auth->state, name)))
+            return false;
         checked = running;
     }
     return true;
@@ -249,23 +250,26 @@ static bool may_replace(struct auth_context *auth, const char *name, const struc
 static bool may_preempt(struct auth_context *auth, const char *name)
 {
     const struct change *pending = pending_change(auth->state, name);
-    return pending == NULL || pending->target == NULL ||
+    return pending == NULL || pending->to == NULL ||
            (access_change(auth->state, auth->token, DEPLOY, pending, auth->fault) &&
-            may_replace(auth, name, pending->target, state_child(auth->state, name)));
+            may_replace(auth, name, revision_spec(pending->to), state_child(auth->state, name)));
 }
 
 /* The service or child of that name, and replicas that still have an earlier spec. */
 static bool may_replace_all(struct auth_context *auth, const char *name)
 {
-    const struct service_record *service = state_service(auth->state, name);
+    const struct workload *service = state_workload(auth->state, name);
     g_autoptr(child_scope) child = state_child_or_sleeper(auth->state, name);
     if (child != NULL && !may_replace(auth, name, child->spec, child)) return false;
-    if (service != NULL && !may_replace(auth, name, service->spec, NULL)) return false;
     if (service == NULL) return true;
+    const struct spec *wanted = service->wanted->spec;
+    if ((child == NULL || !spec_equal(child->spec, wanted)) &&
+        !may_replace(auth, name, wanted, wanted->service == NULL ? child : NULL))
+        return false;
     g_autoptr(GPtrArray) replicas = workload_children(auth->state, name);
-    const struct spec *checked = service->spec;
+    const struct spec *checked = service->wanted->spec;
     EACH_POINTER (const struct child_record, replica, replicas) {
-        if (spec_equal(replica->spec, checked) || spec_equal(replica->spec, service->spec))
+        if (spec_equal(replica->spec, checked) || spec_equal(replica->spec, service->wanted->spec))
             continue;
         checked = replica->spec;
         if (!may_replace(auth, replica->name, checked, replica)) return false;
@@ -331,9 +335,10 @@ static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
 {
     if (!access_name(auth->state, auth->token, DEPLOY, spec->name, auth->fault)) return false;
     if (!may_preempt(auth, spec->name)) return false;
-    struct workload old;
-    bool exists = state_workload(auth->state, spec->name, &old);
-    const struct child_record *member = spec->service == NULL ? old.child : NULL;
+    const struct workload *old = state_workload(auth->state, spec->name);
+    bool exists = old != NULL;
+    const struct child_record *member =
+        spec->service == NULL ? state_single_child(auth->state, spec->name) : NULL;
     struct subject subject = {spec->name,
                               spec->supervisor,
                               spec->groups,
@@ -341,7 +346,7 @@ static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
                               member != NULL ? member->rare->joined : NULL,
                               member != NULL ? member->rare->n_joined : 0};
     /* A child that crashes can have its siblings restarted or stopped. */
-    bool enters = !exists || strcmp(old.newest.spec->supervisor, spec->supervisor) != 0;
+    bool enters = !exists || strcmp(old->wanted->spec->supervisor, spec->supervisor) != 0;
     if (enters && strcmp(spec->supervisor, "default") != 0 &&
         !access_supervisor(auth->token, DEPLOY, spec->supervisor, auth->fault))
         return refuse_field(auth, "/supervisor");
@@ -352,11 +357,12 @@ static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
         return token_lacks(auth->token, DEPLOY, what, spec->supervisor, auth->fault);
     }
     for (size_t i = 0; i < spec->n_groups; i++) {
-        bool is_member = member != NULL ? child_in_group(member, spec->groups[i])
-                                        : exists && spec_in_group(old.newest.spec, spec->groups[i]);
+        bool is_member = member != NULL
+                             ? child_in_group(member, spec->groups[i])
+                             : exists && spec_in_group(old->wanted->spec, spec->groups[i]);
         if (!is_member && !may_enter(auth, spec->groups[i])) return refuse_field(auth, "/groups");
     }
-    if (!may_follow(auth, spec, exists ? old.newest.spec : NULL))
+    if (!may_follow(auth, spec, exists ? old->wanted->spec : NULL))
         return refuse_field(auth, "/placement/same_node_as");
     if (!may_delegate_calls(auth, spec)) return refuse_field(auth, "/may_call");
     if (!may_delegate_api(auth, spec->name, spec->api)) return refuse_field(auth, "/api");
@@ -406,12 +412,9 @@ static bool may_adopt(struct auth_context *auth, const Brood__EntryRule *rule)
 static bool may_follow_rule(struct auth_context *auth, const Brood__EntryRule *rule)
 {
     if (!may_adopt(auth, rule)) return false;
-    bool allowed;
-    if (rule->has_count)
-        allowed =
-            may_claim_replicas(auth, rule->name, entry_count(auth->state, rule), rule->start_first);
-    else allowed = may_claim_child(auth, rule->name, rule->start_first);
-    if (allowed) return true;
+    bool start_first = rule->update != NULL && rule->update->start_first;
+    if (may_claim_replicas(auth, rule->name, entry_count(auth->state, rule), start_first))
+        return true;
     return refuse_field(auth, "/name");
 }
 
@@ -430,14 +433,10 @@ static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
 /* The author of a release can make it fail, and so effectively writes the fallback spec too. */
 static bool may_fall_back(struct auth_context *auth, const char *name)
 {
-    struct workload now;
-    if (!state_workload(auth->state, name, &now)) return true;
-    struct change fallback = {.name = (char *)name};
-    change_set_fallback(auth->state, &fallback);
-    bool allowed =
-        spec_equal(fallback.before, now.newest.spec) || may_write(auth, name, fallback.before);
-    spec_unref(fallback.before);
-    if (allowed) return true;
+    const struct spec *fallback = revision_spec(workload_fallback(auth->state, name));
+    if (fallback == NULL || spec_equal(fallback, state_workload(auth->state, name)->wanted->spec) ||
+        may_write(auth, name, fallback))
+        return true;
     if (auth->fault != NULL)
         g_strlcat(auth->fault->detail, " (needed to restore the previous spec in a rollback)",
                   sizeof auth->fault->detail);
@@ -503,18 +502,16 @@ static bool may_restore_supervisors(struct auth_context *auth, const struct roll
     return true;
 }
 
-/* Running a rollout, forwards or as a rollback, counts as writing the resulting specs. */
-static bool may_carry_out(struct auth_context *auth, const struct rollout *rollout, bool returns)
+/* Running a rollout counts as writing the resulting specs. */
+static bool may_carry_out(struct auth_context *auth, const struct rollout *rollout)
 {
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        const struct spec *spec = returns ? change->before : change->target;
-        if (!may_write(auth, change->name, spec)) return false;
-        if (spec != NULL && spec->service != NULL &&
-            !may_claim_replicas(auth, change->name, returns ? change->count_before : change->count,
-                                change->rule != NULL && change->rule->start_first))
+        if (!may_write(auth, change->name, revision_spec(change->to))) return false;
+        if (change->to != NULL &&
+            !may_claim_replicas(auth, change->name, change->to->count, change_starts_first(change)))
             return false;
     }
-    return !returns || may_restore_supervisors(auth, rollout);
+    return true;
 }
 
 static bool may_halt(struct auth_context *auth, const struct rollout *rollout)
@@ -539,9 +536,9 @@ static bool may_know_releases(struct auth_context *auth, const char *name)
     for (GTreeNode *at = g_tree_node_first(application->entries); at != NULL;
          at = g_tree_node_next(at)) {
         const struct release_entry *entry = g_tree_node_key(at);
-        if (entry->spec == NULL || (names_workload && strcmp(entry->name, name) != 0)) continue;
+        if (entry->revision == NULL || (names_workload && strcmp(entry->name, name) != 0)) continue;
         struct subject subject =
-            access_subject(entry->name, entry->spec, state_child(auth->state, entry->name));
+            access_subject(entry->name, entry_spec(entry), state_child(auth->state, entry->name));
         if (token_allows(auth->token, DEPLOY, &subject)) return true;
     }
     return token_lacks(auth->token, DEPLOY, "the releases of", name, auth->fault);
@@ -561,14 +558,14 @@ static bool may_roll_back(struct auth_context *auth, const Brood__RolloutRequest
         return true; /* the command is refused anyway */
     if (plan.draft == NULL) {
         if (!may_control(auth, plan.existing->head->create_index)) return false;
-        return may_carry_out(auth, plan.existing, plan.reverses);
+        return may_carry_out(auth, plan.existing);
     }
     /* These rollouts are aborted, and the runs of their jobs are withdrawn. */
     EACH_ELEMENT (const uint64_t, undone, plan.undone) {
         if (!may_control(auth, *undone)) return false;
         if (!may_halt(auth, state_rollout(auth->state, *undone))) return false;
     }
-    return may_carry_out(auth, plan.draft, false) && may_restore_supervisors(auth, plan.draft);
+    return may_carry_out(auth, plan.draft) && may_restore_supervisors(auth, plan.draft);
 }
 
 static bool may_steer(struct auth_context *auth, const Brood__Command *command)
@@ -581,7 +578,7 @@ static bool may_steer(struct auth_context *auth, const Brood__Command *command)
     if (rollout == NULL) return true;
     switch (request->kind) {
     case BROOD__ROLLOUT_REQUEST__KIND__RESUME:
-    case BROOD__ROLLOUT_REQUEST__KIND__PROMOTE: return may_carry_out(auth, rollout, false);
+    case BROOD__ROLLOUT_REQUEST__KIND__PROMOTE: return may_carry_out(auth, rollout);
     default: return may_halt(auth, rollout);
     }
 }
@@ -594,11 +591,11 @@ static bool may_erase_history(struct auth_context *auth, const char *name)
     EACH_POINTER (const struct application, application, applications) {
         g_autoptr(GPtrArray) entries = workload_entries(application, name);
         EACH_POINTER (const struct release_entry, entry, entries) {
-            if (entry->spec == NULL) continue;
-            struct subject former = access_subject(name, entry->spec, member);
+            if (entry->revision == NULL) continue;
+            struct subject former = access_subject(name, entry_spec(entry), member);
             if (!token_allows(auth->token, DEPLOY, &former))
                 return token_lacks(auth->token, DEPLOY, "the releases of", name, auth->fault);
-            if (!may_replace(auth, name, entry->spec, member)) return false;
+            if (!may_replace(auth, name, entry_spec(entry), member)) return false;
         }
     }
     return true;
@@ -609,7 +606,7 @@ static bool may_purge(struct auth_context *auth, const char *name)
 {
     g_autoptr(GPtrArray) changes = workload_stored_changes(auth->state, name);
     EACH_POINTER (const struct change, change, changes) {
-        const struct spec *spec = change->target != NULL ? change->target : change->before;
+        const struct spec *spec = change_spec(change);
         if (!access_change(auth->state, auth->token, DEPLOY, change, auth->fault)) return false;
         if (spec != NULL && !may_replace(auth, name, spec, state_child(auth->state, name)))
             return false;
@@ -619,14 +616,10 @@ static bool may_purge(struct auth_context *auth, const char *name)
 
 static bool may_patch_secrets(struct auth_context *auth, const Brood__ServiceRequest *request)
 {
-    struct workload workload;
-    if (!state_workload(auth->state, request->name, &workload))
-        return may_alter(auth, request->name);
-    if (!may_write(auth, workload.name, workload.newest.spec)) return false;
-    /* The names go into a spec that the child may not have been given yet. */
-    const struct change *change = state_change(auth->state, workload.name);
-    if (change != NULL && !may_write(auth, workload.name, change->target)) return false;
-    return may_use_secrets(auth, workload.newest.spec->supervisor, workload.name, request->spec);
+    const struct workload *workload = state_workload(auth->state, request->name);
+    if (workload == NULL) return may_alter(auth, request->name);
+    if (!may_write(auth, workload->name, workload->wanted->spec)) return false;
+    return may_use_secrets(auth, workload->wanted->spec->supervisor, workload->name, request->spec);
 }
 
 static bool may_put_secrets(struct auth_context *auth, const Brood__Command *command)
@@ -649,15 +642,16 @@ static bool may_request(struct auth_context *auth, const Brood__Command *command
 {
     const Brood__ServiceRequest *request = command->service_request;
     const struct state *state = auth->state;
-    const struct service_record *service = state_service(state, request->name);
+    const struct workload *service = state_service(state, request->name);
     switch (request->kind) {
     case BROOD__SERVICE_REQUEST__KIND__REMOVE:
         return may_alter(auth, request->name) &&
                (!request->purge || may_purge(auth, request->name));
     case BROOD__SERVICE_REQUEST__KIND__SCALE:
         if (service == NULL) return may_alter(auth, request->name);
-        return may_write(auth, request->name, service->spec) &&
-               may_claim_replicas(auth, request->name, request->count, service->start_first);
+        return may_write(auth, request->name, service->wanted->spec) &&
+               may_claim_replicas(auth, request->name, request->count,
+                                  revision_starts_first(service->wanted));
     case BROOD__SERVICE_REQUEST__KIND__SECRETS: return may_patch_secrets(auth, request);
     default: return access_name(state, auth->token, OPERATE, request->name, auth->fault);
     }
@@ -687,12 +681,13 @@ static bool may_remove_supervisor(struct auth_context *auth, const Brood__Comman
         if (child->spec == allowed) continue;
         if (!may_replace(auth, child->name, child->spec, child)) return false;
         /* As in may_replace_all, the check of the service below covers its current replicas. */
-        const struct service_record *service = state_service_of(auth->state, child);
-        if (service != NULL && spec_equal(service->spec, child->spec)) allowed = child->spec;
+        const struct workload *service = state_service_of(auth->state, child);
+        if (service != NULL && spec_equal(service->wanted->spec, child->spec))
+            allowed = child->spec;
     }
-    EACH_SERVICE (service, auth->state, NULL)
-        if (strcmp(service->spec->supervisor, name) == 0 &&
-            !may_replace(auth, service->name, service->spec, NULL))
+    EACH_WORKLOAD (workload, walk_workloads_of(auth->state, name, NULL))
+        if (!may_replace(auth, workload->name, workload->wanted->spec,
+                         state_single_child(auth->state, workload->name)))
             return false;
     return true;
 }
@@ -766,10 +761,10 @@ static bool drains_or_cordons(const Brood__NodeChange *change)
 static bool may_inherit_secrets(struct auth_context *auth, const Brood__ChildSpec *job,
                                 const char *like)
 {
-    struct workload source;
+    const struct workload *source = state_workload(auth->state, like);
     if (strcmp(job->supervisor, "default") == 0) return true; /* the values are copied */
-    if (!state_workload(auth->state, like, &source)) return true;
-    g_autoptr(spec_scope) accepted = canary_accepted_spec(auth->state, &source, NULL);
+    if (source == NULL) return true;
+    const struct spec *accepted = canary_accepted(auth->state, source)->spec;
     message_autofree Brood__ChildSpec *inherited = spec_unpack(accepted);
     return may_use_secrets(auth, job->supervisor, job->name, inherited);
 }
@@ -787,11 +782,12 @@ static bool may_put_child(struct auth_context *auth, const Brood__Command *comma
 }
 
 /* During a rollout, a worker may still start with the spec from before it. */
-static bool may_name_blob(const struct state *state, const struct service_record *service,
+static bool may_name_blob(const struct state *state, const struct workload *service,
                           const char *parameter)
 {
     const struct change *change = state_change(state, service->name);
-    const struct spec *specs[] = {service->spec, change != NULL ? change->before : NULL};
+    const struct spec *specs[] = {service->wanted->spec,
+                                  change != NULL ? revision_spec(change->from) : NULL};
     for (size_t i = 0; i < G_N_ELEMENTS(specs) && specs[i] != NULL; i++) {
         message_autofree Brood__ChildSpec *spec = spec_unpack(specs[i]);
         if (parameter_names_blob(spec, parameter)) return true;
@@ -806,8 +802,7 @@ static bool may_give_parameters(struct auth_context *auth, const char *name,
 {
     if (given.count == 0) return true;
     g_autofree char *service = worker_name_service(name);
-    const struct service_record *record =
-        service != NULL ? state_service(auth->state, service) : NULL;
+    const struct workload *record = service != NULL ? state_service(auth->state, service) : NULL;
     if (record == NULL) return true; /* the command will fail */
     bool exists = worker_exists(auth->state, name);
     for (size_t i = 0; i < given.count; i++) {

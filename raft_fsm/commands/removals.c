@@ -2,21 +2,14 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/removal.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 static void add_supervised(const struct state *state, const char *supervisor, GPtrArray *names)
 {
-    EACH_SERVICE (service, state, NULL)
-        if (strcmp(service->spec->supervisor, supervisor) == 0)
-            g_ptr_array_add(names, g_strdup(service->name));
-    EACH_CHILD (child, walk_supervised(state, supervisor)) {
+    EACH_WORKLOAD (workload, walk_workloads_of(state, supervisor, NULL)) {
         if (names->len > LIMIT_RELEASE_ENTRIES) return;
-        if (child->spec->service != NULL) continue;
-        struct workload workload;
-        if (!state_workload(state, child->name, &workload)) continue;
-        if (state_service(state, child->name) == NULL)
-            g_ptr_array_add(names, g_strdup(child->name));
+        g_ptr_array_add(names, g_strdup(workload->name));
     }
 }
 
@@ -24,7 +17,8 @@ GPtrArray *removal_names(const struct state *state, const Brood__RemoveWorkloads
 {
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
     const char *application = command->application;
-    struct workload workload;
+    const struct workload *workload =
+        application != NULL ? state_workload(state, application) : NULL;
     if (application == NULL) {
         g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
         for (size_t i = 0; i < command->n_names && names->len <= LIMIT_RELEASE_ENTRIES; i++)
@@ -33,8 +27,8 @@ GPtrArray *removal_names(const struct state *state, const Brood__RemoveWorkloads
     } else if (strcmp(application, "default") != 0 &&
                state_supervisor(state, application) != NULL) {
         add_supervised(state, application, names);
-    } else if (state_workload(state, application, &workload)) {
-        if (strcmp(workload.newest.spec->supervisor, "default") == 0)
+    } else if (workload != NULL) {
+        if (strcmp(workload->wanted->spec->supervisor, "default") == 0)
             g_ptr_array_add(names, g_strdup(application));
     }
     return names;
@@ -54,8 +48,8 @@ bool check_remove_workloads(const struct state *state, const Brood__RemoveWorklo
     size_t children = 0;
     bool is_full = removal_count(state) >= LIMIT_KEPT_ROLLOUTS;
     EACH_POINTER (const char, name, names) {
-        struct workload workload;
-        if (!state_workload(state, name, &workload)) return state_no_workload(state, name, fault);
+        const struct workload *workload = state_workload(state, name);
+        if (workload == NULL) return state_no_workload(state, name, fault);
         if (is_full && !check_removal_capacity(state, name, fault)) return false;
         g_autoptr(GPtrArray) instances = workload_children(state, name);
         children += instances->len;

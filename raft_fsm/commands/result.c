@@ -1,6 +1,6 @@
 #include "raft_fsm/commands/result.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 void apply_result_clear(struct apply_result *result)
@@ -14,7 +14,7 @@ void apply_result_clear(struct apply_result *result)
     node_unref(result->node);
     token_unref(result->token);
     supervisor_unref(result->supervisor);
-    service_unref(result->service);
+    workload_unref(result->service);
     name_unref(result->name);
     message_free(result->registered);
     message_free(result->grant);

@@ -14,8 +14,8 @@ struct apply_result {
     struct node_record *node;
     struct token_record *token;
     struct supervisor_record *supervisor;
-    struct service_record *service; /* after a ServiceRequest, unless it has been removed */
-    struct name_record *name;       /* of something that brood does not run */
+    struct workload *service; /* after a ServiceRequest, unless it has been removed */
+    struct name_record *name; /* of something that brood does not run */
     /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
     GPtrArray *states;         /* Report: Brood__StateResponse *; freed with the result */

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/store/workloads_internal.h"
 
 /* Takes a name that is still in use out of the expired ones. Accepts NULL. */
 static void keep(GTree *expired, const char *name)
@@ -57,16 +58,16 @@ static void remove_empty_supervisors(struct state *state)
             g_tree_insert(expired, g_strdup(slot->record->name), NULL);
     }
     keep(expired, "default");
-    EACH_SERVICE (service, state, NULL)
-        keep(expired, service->spec->supervisor);
+    EACH_HASH_KEY (const char, supervisor, state->workloads->by_supervisor)
+        keep(expired, supervisor);
     EACH_ROLLOUT (rollout, state, UINT64_MAX) {
         /* An ended one may still be rolled back. */
         if (!rollout_is_active(rollout) &&
             rollout->ended_steady_ms + (uint64_t)state->retention_ms <= state->steady_ms)
             continue;
         EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-            if (change->target != NULL) keep(expired, change->target->supervisor);
-            if (change->before != NULL) keep(expired, change->before->supervisor);
+            if (change->to != NULL) keep(expired, change->to->spec->supervisor);
+            if (change->from != NULL) keep(expired, change->from->spec->supervisor);
         }
     }
     EACH_TREE_KEY (const char, name, expired)

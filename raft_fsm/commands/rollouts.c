@@ -6,6 +6,7 @@
 #include "lib/model/manifest/manifest.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/commands/rollback_request.h"
+#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/tokens.h"
 
@@ -54,6 +55,18 @@ static struct token_record *token_of(const struct state *state, const Brood__Cal
     return state_caller_token(state, caller->token);
 }
 
+static void name_targets(const struct state *state, struct apply_result *result)
+{
+    EACH_POINTER (const Brood__RollbackTarget, target, result->targets) {
+        const struct application *application = state_application(state, target->application);
+        EACH_POINTER (Brood__PlanStep, step, result->plan) {
+            if (entry_spec(application_entry(application, step->name, target->release)) != NULL &&
+                target->release != 0)
+                MESSAGE_SET(step, returns_to, target->release);
+        }
+    }
+}
+
 /* Fills in `*rollback` and the plan of the result. */
 static bool check_rollback(const struct state *state, const Brood__RolloutRequest *command,
                            struct apply_result *result, struct rollback *rollback)
@@ -71,16 +84,17 @@ static bool check_rollback(const struct state *state, const Brood__RolloutReques
     result->targets = g_ptr_array_ref(rollback->targets);
     result->plan = g_ptr_array_new_with_free_func(message_free);
     if (rollback->draft != NULL) {
-        rollout_preview(state, rollback->draft, false, result->plan);
+        rollout_preview(state, rollback->draft, result->plan);
+        name_targets(state, result);
         result->changed = true;
         return true;
     }
     const struct rollout *existing = rollback->existing;
     result->rollout = existing->head->create_index;
     if (!rollout_is_active(existing)) return true;
-    rollout_preview(state, existing, rollback->reverses, result->plan);
-    result->changed = rollback->reverses || existing->head->state == ROLLOUT(PAUSED) ||
-                      command->pace != NULL || command->discard_state;
+    rollout_preview(state, existing, result->plan);
+    result->changed =
+        existing->head->state == ROLLOUT(PAUSED) || command->pace != NULL || command->discard_state;
     return true;
 }
 
@@ -93,9 +107,7 @@ bool check_rollout_request(const struct state *state, const Brood__RolloutReques
     }
     struct fault *fault = &result->fault;
     const struct rollout *rollout = state_rollout(state, command->rollout);
-    if (rollout == NULL)
-        return fault_set(fault, FAULT_NOT_FOUND, "", "rollout 'd-%" G_GUINT64_FORMAT "' not found",
-                         command->rollout);
+    if (rollout == NULL) return fault_set(fault, FAULT_NOT_FOUND, "", "the rollout was not found");
     const Brood__Rollout *head = rollout->head;
     result->rollout = head->create_index;
     if (has_no_effect(head, command)) return true;
@@ -117,7 +129,7 @@ static void resume(struct state *state, struct rollout *rollout)
         if (step->state == STEP(FAILED) || (step->state == STEP(SKIPPED) && !returns))
             step_enter(state, step, STEP(WAITING));
     }
-    while (!head->rolling_back && head->n_failing > 0)
+    while (head->n_failing > 0)
         message_free(head->failing[--head->n_failing]);
     rollout_enter(state, rollout, ROLLOUT(RUNNING), "");
 }
@@ -132,11 +144,10 @@ static void apply_rollback(struct state *state, const Brood__RolloutRequest *com
     } else {
         struct rollout *rollout = rollout_edit(state, rollback.existing);
         rollout_set_pace(rollout, command->pace);
-        if (!rollback.reverses) step_index_build(state, rollout); /* it depends on max_parallel */
+        step_index_build(state, rollout); /* it depends on max_parallel */
         rollout_set_token(state, rollout);
         rollout->changed = true;
-        if (rollback.reverses) rollout_roll_back(state, rollout, REASON_ROLLBACK);
-        else if (rollout->head->state == ROLLOUT(PAUSED)) resume(state, rollout);
+        if (rollout->head->state == ROLLOUT(PAUSED)) resume(state, rollout);
     }
     if (command->discard_state) rollout_discard_states(state, result->rollout);
 }

@@ -3,7 +3,7 @@
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/applications.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 #define DEPLOY BROOD__RULE__RIGHT__DEPLOY
@@ -95,8 +95,10 @@ static unsigned former_users(struct secret_rights *rights, struct secret_scope s
     struct tally tally = {rights, survey->former, seen};
     EACH_TREE_KEY (const struct release_entry, entry, application->entries) {
         /* Before a workload was moved here, its names meant the secrets of another application. */
-        if (entry->spec == NULL || strcmp(entry->spec->supervisor, scope.supervisor) != 0) continue;
-        count_user(entry->name, entry->spec, &tally);
+        if (entry->revision == NULL ||
+            strcmp(entry->revision->spec->supervisor, scope.supervisor) != 0)
+            continue;
+        count_user(entry->name, entry_spec(entry), &tally);
     }
     return flags_of(survey->former, name);
 }
@@ -118,8 +120,7 @@ static bool has_set(const struct secret_rights *rights, const Brood__SecretRecor
 /* A value that was set in advance is meant for whoever deploys the application. */
 static bool may_claim(const struct secret_rights *rights, const Brood__SecretRecord *record)
 {
-    if (record->workload[0] != '\0')
-        return state_workload(rights->state, record->workload, &(struct workload){0});
+    if (record->workload[0] != '\0') return state_workload(rights->state, record->workload) != NULL;
     return access_supervisor(rights->token, DEPLOY, record->supervisor, NULL);
 }
 

@@ -28,9 +28,7 @@ static bool is_change(const Brood__SecretRecord *value)
 
 static bool is_new_workload(const struct state *state, const char *name)
 {
-    const struct change *change = state_change(state, name);
-    if (change != NULL && change->target != NULL) return false;
-    return !state_workload(state, name, &(struct workload){0});
+    return state_workload(state, name) == NULL;
 }
 
 /* The secrets of a removed workload are kept only for undoing its removal. */
@@ -268,21 +266,21 @@ static bool inherit_secrets(const struct merge *merge, Brood__PutChild *put)
     if (spec == NULL) return false;
     message_free(put->spec);
     put->spec = spec;
-    struct workload source;
-    if (!state_workload(state, put->like, &source)) return false;
-    g_autoptr(spec_scope) accepted = canary_accepted_spec(state, &source, NULL);
+    const struct workload *source = state_workload(state, put->like);
+    if (source == NULL) return false;
+    const struct spec *accepted = canary_accepted(state, source)->spec;
     bool shares = is_same_scope(secret_scope_of(spec->supervisor, spec->name),
-                                secret_scope_of(accepted->supervisor, source.name));
+                                secret_scope_of(accepted->supervisor, source->name));
     EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
         if (shares && entry->value->has_value && spec_uses_secret(accepted, secret_name(entry)))
             return fault_set(merge->fault, FAULT_CONFLICT, "/secrets",
                              "the job shares the secret '%.64s' with '%s', so it cannot have its "
                              "own value under that name",
-                             secret_name(entry), source.name);
+                             secret_name(entry), source->name);
     }
     message_autofree Brood__ChildSpec *names = spec_unpack(accepted);
     secrets_add_unmentioned(spec, names);
-    return add_copied_values(merge, spec, source.name, accepted);
+    return add_copied_values(merge, spec, source->name, accepted);
 }
 
 static void drop_unchanged_values(GTree *values)
@@ -306,12 +304,12 @@ static bool merge_specs(const struct merge *merge, Brood__Command *command)
     Brood__ChildSpec **specs = command_specs(command, &count);
     for (size_t i = 0; i < count; i++) {
         Brood__ChildSpec *spec = specs[i];
-        struct workload old;
-        bool exists = state_workload(merge->state, spec->name, &old);
+        const struct workload *old = state_workload(merge->state, spec->name);
+        bool exists = old != NULL;
         if (!add_given_values(merge, secret_scope_of(spec->supervisor, spec->name), spec))
             return false;
         if (exists) {
-            if (!add_copied_values(merge, spec, old.name, old.newest.spec)) return false;
+            if (!add_copied_values(merge, spec, old->name, old->wanted->spec)) return false;
         }
         secrets_keep_names(spec);
         g_hash_table_add(merge->written, spec->name);
@@ -326,14 +324,10 @@ static bool merge_specs(const struct merge *merge, Brood__Command *command)
  */
 static bool merge_patch(const struct merge *merge, Brood__ServiceRequest *request)
 {
-    struct workload workload;
-    if (!state_workload(merge->state, request->name, &workload)) return true;
-    const struct change *change = state_change(merge->state, request->name);
-    bool is_changing = change != NULL && change->target != NULL &&
-                       strcmp(change->target->supervisor, workload.newest.spec->supervisor) == 0;
-    const struct spec *base = is_changing ? change->target : workload.newest.spec;
+    const struct workload *workload = state_workload(merge->state, request->name);
+    if (workload == NULL) return true;
     message_autofree Brood__ChildSpec *other = request->spec;
-    Brood__ChildSpec *spec = request->spec = spec_unpack(base);
+    Brood__ChildSpec *spec = request->spec = spec_unpack(workload->wanted->spec);
     secrets_swap(spec, other);
     /* A new value must not silently detach a variable from a shared secret. */
     EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
@@ -414,9 +408,9 @@ bool secrets_have_changes(GTree *values)
 static bool replaces_used_value(const struct state *state, GTree *values,
                                 const Brood__ChildSpec *spec, const char *name)
 {
-    struct workload workload;
-    if (!state_workload(state, spec->name, &workload)) return false;
-    const struct spec *stored = workload.newest.spec;
+    const struct workload *workload = state_workload(state, spec->name);
+    if (workload == NULL) return false;
+    const struct spec *stored = workload->wanted->spec;
     if (strcmp(stored->supervisor, spec->supervisor) != 0) return false;
     if (!spec_uses_secret(stored, name)) return false;
     return is_change(secret_set_find(values, secret_scope_of(spec->supervisor, spec->name), name));
@@ -447,12 +441,12 @@ bool secrets_check_rotation(const struct state *state, GTree *values, struct fau
 
 static void describe_rotation(const struct state *state, Brood__PlanStep *step)
 {
-    struct workload workload;
-    if (!state_workload(state, step->name, &workload)) return;
+    const struct workload *workload = state_workload(state, step->name);
+    if (workload == NULL) return;
     string_set(&step->action, "update");
     if (!strings_contain(step->changes, step->n_changes, "secrets"))
         MESSAGE_APPEND(step, changes, g_strdup("secrets"));
-    if (!workload.stopped && !spec_is_job(workload.newest.spec)) step->restarts = true;
+    if (!workload->stopped && !spec_is_job(workload->wanted->spec)) step->restarts = true;
 }
 
 static void warn_about_other_users(GTree *users, Brood__PlanStep *step)

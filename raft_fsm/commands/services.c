@@ -12,12 +12,12 @@
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
-#include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
 #define REQUEST(kind) BROOD__SERVICE_REQUEST__KIND__##kind
@@ -47,8 +47,8 @@ static Brood__ChildRequest request_for(const Brood__ServiceRequest *command, cha
 static GPtrArray *replica_names(const struct state *state, const char *service)
 {
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
-    if (state_service(state, service) == NULL) g_ptr_array_add(names, g_strdup(service));
-    else
+    if (state_single_child(state, service) != NULL) g_ptr_array_add(names, g_strdup(service));
+    if (workload_has_replicas(state, service))
         EACH_CHILD (replica, walk_replicas(state, service, NULL))
             if (!replica->removing) g_ptr_array_add(names, g_strdup(replica->name));
     return names;
@@ -58,7 +58,7 @@ static GPtrArray *replica_names(const struct state *state, const char *service)
 static bool check_reaches_any(const struct state *state, const Brood__ServiceRequest *command,
                               struct fault *fault)
 {
-    if (state_service(state, command->name) != NULL &&
+    if (state_single_child(state, command->name) == NULL &&
         (command->kind == REQUEST(START) || command->kind == REQUEST(STOP)))
         return true;
     g_autoptr(GPtrArray) names = replica_names(state, command->name);
@@ -78,15 +78,14 @@ static bool check_reaches_any(const struct state *state, const Brood__ServiceReq
 
 static bool apply_to_replicas(struct state *state, const Brood__ServiceRequest *command)
 {
-    const struct service_record *service = state_service(state, command->name);
+    const struct workload *service = state_workload(state, command->name);
     bool stops = command->kind == REQUEST(STOP);
-    bool changed =
-        service != NULL && (stops || command->kind == REQUEST(START)) && service->stopped != stops;
+    bool changed = (stops || command->kind == REQUEST(START)) && service->stopped != stops;
     if (stops) rollouts_record_stop(state, command->name);
     if (changed) {
-        struct service_record *next = service_copy(service);
+        struct workload *next = workload_copy(service);
         next->stopped = stops;
-        state_store_service(state, next, stops ? "stop" : "start");
+        state_store_workload(state, next, stops ? "stop" : "start");
     }
     g_autoptr(GPtrArray) names = replica_names(state, command->name);
     for (guint i = 0; i < names->len; i++) {
@@ -106,15 +105,14 @@ static bool apply_to_replicas(struct state *state, const Brood__ServiceRequest *
 struct intent {
     struct rollout *draft;
     const struct change *change;
-    struct spec *target; /* of the amendment */
-    int32_t count;
+    struct revision *to;
     GTree *secrets; /* the values that it sets, borrowed from the result; or NULL */
 };
 
 static void intent_clear(struct intent *intent)
 {
     rollout_unref(intent->draft);
-    spec_unref(intent->target);
+    revision_unref(intent->to);
 }
 
 static const char *verb_of(Brood__Rollout__Kind kind)
@@ -129,37 +127,35 @@ static bool plan_rollout(const struct state *state, const struct workload *workl
 {
     if (!check_rollout_capacity(state, state_change(state, workload->name), fault)) return false;
     struct rollout *draft = intent->draft = workload_draft(state, workload, kind, command->pace);
-    draft->changes[0].target = spec_ref(intent->target);
-    draft->changes[0].count = intent->count;
-    draft->head->message = kind == ROLLOUT_KIND(SCALE)
-                               ? g_strdup_printf("scale '%s' to %d", workload->name, intent->count)
-                               : g_strdup_printf("%s '%s'", verb_of(kind), workload->name);
+    revision_set(&draft->changes[0].to, intent->to);
+    draft->head->message =
+        kind == ROLLOUT_KIND(SCALE)
+            ? g_strdup_printf("scale '%s' to %d", workload->name, intent->to->count)
+            : g_strdup_printf("%s '%s'", verb_of(kind), workload->name);
     return true;
 }
 
 static bool check_stays(const struct workload *workload, const struct change *change,
                         struct fault *fault)
 {
-    if (change == NULL ||
-        (change->target != NULL && (change->target->service != NULL || workload->child != NULL)))
-        return true;
+    if (change == NULL || change->to != NULL) return true;
     return fault_set(fault, FAULT_CONFLICT, "", "rollout %s is removing the %s '%s'",
-                     change->rollout->head->id, workload->child != NULL ? "child" : "service",
-                     change->name);
+                     change->rollout->head->id,
+                     workload->wanted->count == COUNT_SINGLE ? "child" : "service", change->name);
 }
 
-static bool check_count(const struct state *state, const struct service_record *service,
+static bool check_count(const struct state *state, const struct workload *service,
                         const Brood__ServiceRequest *command, struct fault *fault)
 {
     if (!command->has_count || command->count > LIMIT_MANIFEST_CHILDREN)
         return fault_set(fault, FAULT_INVALID, "/count",
                          "'count' must be an integer between 0 and %d", LIMIT_MANIFEST_CHILDREN);
-    if (service->count == COUNT_ON_DEMAND)
+    if (service->wanted->count == COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' starts its workers on demand, so it cannot be scaled; change "
                          "on_demand.max_running in the manifest",
                          service->name);
-    if (service->count == COUNT_PER_NODE)
+    if (service->wanted->count == COUNT_PER_NODE)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' has one replica on each matching node, so it cannot be scaled; "
                          "change its placement or its count in the manifest",
@@ -170,8 +166,9 @@ static bool check_count(const struct state *state, const struct service_record *
                          "the name '%s' would exceed the limit of %d characters", last,
                          LIMIT_NAME_SIZE);
     struct replica_plan plan = {.field = "/count"};
-    if (!plan_replicas(state, service->spec, (int32_t)command->count, &plan, fault)) return false;
-    struct capacity_request room = {service->spec->supervisor, .joining = plan.missing,
+    if (!plan_replicas(state, service->wanted->spec, (int32_t)command->count, &plan, fault))
+        return false;
+    struct capacity_request room = {service->wanted->spec->supervisor, .joining = plan.missing,
                                     .field = "/count"};
     return check_supervisor_capacity(state, &room, fault) &&
            check_cluster_capacity(state, plan.missing, "/count", fault);
@@ -193,23 +190,23 @@ static bool plan_scale(const struct state *state, const struct workload *workloa
                        const Brood__ServiceRequest *command, struct intent *intent,
                        struct fault *fault)
 {
-    const struct service_record *service = workload->service;
-    if (service == NULL)
+    const struct workload *service = workload;
+    if (service->wanted->count == COUNT_SINGLE)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is a child, not a service; give it a 'count' in its manifest",
                          workload->name);
     const struct change *change = state_change(state, service->name);
     if (!check_stays(workload, change, fault)) return false;
     if (!check_count(state, service, command, fault)) return false;
-    intent->target = spec_ref(service->spec);
-    intent->count = (int32_t)command->count;
+    intent->to = revision_with_count(service->wanted, (int32_t)command->count);
     if (change != NULL && change->rollout->head->kind != ROLLOUT_KIND(SCALE)) {
         intent->change = change;
         return check_keeps_pace(change, command->pace, fault);
     }
     struct service_counts counts = state_service_counts(state, service);
-    bool is_done = change == NULL && service->count == intent->count && counts.surplus == 0 &&
-                   counts.replicas == counts.count && counts.ready == counts.count;
+    bool is_done = change == NULL && service->wanted->count == intent->to->count &&
+                   counts.surplus == 0 && counts.replicas == counts.count &&
+                   counts.ready == counts.count;
     return is_done || plan_rollout(state, workload, command, ROLLOUT_KIND(SCALE), intent, fault);
 }
 
@@ -224,15 +221,14 @@ static bool plan_restart(const struct state *state, const struct workload *workl
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is being deployed by %s: wait for that rollout, or abort it",
                          workload->name, change->rollout->head->id);
-    if (workload->child != NULL &&
-        !check_schedule_request(workload->child, BROOD__CHILD_REQUEST__KIND__RESTART, fault))
+    const struct child_record *child = state_single_child(state, workload->name);
+    if (child != NULL && !check_schedule_request(child, BROOD__CHILD_REQUEST__KIND__RESTART, fault))
         return false;
     if (workload->stopped) {
         fault_set(fault, FAULT_CONFLICT, "", "'%s' is stopped", workload->name);
         return fault_advise(fault, ADVICE_START, workload->name, NULL);
     }
-    intent->target = spec_ref(workload->newest.spec);
-    intent->count = workload->count;
+    intent->to = revision_ref(workload->wanted);
     return check_stays(workload, change, fault) &&
            plan_rollout(state, workload, command, ROLLOUT_KIND(RESTART), intent, fault);
 }
@@ -249,15 +245,14 @@ static bool plan_reload(const struct state *state, const struct workload *worklo
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is being deployed by %s: wait for that rollout, or abort it",
                          workload->name, change->rollout->head->id);
-    if (spec_is_job(workload->newest.spec))
+    if (spec_is_job(workload->wanted->spec))
         return fault_set(
             fault, FAULT_CONFLICT, "",
             "'%s' is a job, so it has no rolling reload; reload its children individually",
             workload->name);
     if (!check_stays(workload, change, fault)) return false;
     if (!check_reaches_any(state, command, fault)) return false;
-    intent->target = spec_ref(workload->newest.spec);
-    intent->count = workload->count;
+    intent->to = revision_ref(workload->wanted);
     return plan_rollout(state, workload, command, ROLLOUT_KIND(RELOAD), intent, fault);
 }
 
@@ -270,11 +265,12 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
     if (!check_stays(workload, change, fault)) return false;
     if (intent->secrets == NULL) return true;
     if (!secrets_check_rotation(state, intent->secrets, fault)) return false;
-    const struct spec *stored = change != NULL ? change->target : workload->newest.spec;
-    intent->target = spec_new(command->spec);
-    intent->count = workload->count;
-    if (spec_equal(intent->target, stored)) return true;
-    if (workload->service != NULL && adoption_doubts_spec(state, workload->name, stored, NULL))
+    const struct revision *wanted = workload->wanted;
+    const struct spec *stored = wanted->spec;
+    g_autoptr(spec_scope) spec = spec_new(command->spec);
+    intent->to = workload_revise(workload, spec, wanted->count, wanted->rule, NULL);
+    if (spec_equal(spec, stored)) return true;
+    if (wanted->count != COUNT_SINGLE && adoption_doubts_spec(state, workload->name, stored, NULL))
         return fault_set(fault, FAULT_CONFLICT, "", "'%s': " REASON_DOWNGRADE, workload->name);
     if (change != NULL && !rollout_only_watches(change->rollout) &&
         change->rollout->head->kind != ROLLOUT_KIND(SCALE) && !rollout_keeps_specs(change->rollout))
@@ -293,8 +289,8 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
             !spec_equal(replica->spec, stored))
             return fault_set(
                 fault, FAULT_CONFLICT, "",
-                "'%s' has an earlier revision than its service, so changing the secrets would also "
-                "roll out the newest revision: apply or roll back '%s' first",
+                "'%s' has the spec of an earlier release, so changing the secrets would also "
+                "roll out the newest release: apply or roll back '%s' first",
                 replica->name, workload->name);
     }
     return plan_rollout(state, workload, command, ROLLOUT_KIND(SECRETS), intent, fault);
@@ -311,34 +307,38 @@ static bool is_for_removed(const struct state *state, const Brood__ServiceReques
     return changes->len > 0 || applications->len > 0;
 }
 
-static void set_result(const struct workload *workload, struct apply_result *result)
+static void set_result(const struct state *state, const char *name, struct apply_result *result)
 {
-    service_unref(result->service);
+    workload_unref(result->service);
     child_unref(result->child);
-    result->service = workload->service != NULL ? service_ref(workload->service) : NULL;
-    result->child = workload->child != NULL ? child_ref(workload->child) : NULL;
+    const struct workload *workload = state_workload(state, name);
+    const struct child_record *child =
+        state_service(state, name) == NULL ? state_single_child(state, name) : NULL;
+    result->service = workload != NULL && child == NULL ? workload_ref(workload) : NULL;
+    result->child = child != NULL ? child_ref(child) : NULL;
 }
 
 static bool check(const struct state *state, const Brood__ServiceRequest *command,
                   struct apply_result *result, struct intent *intent)
 {
     struct fault *fault = &result->fault;
-    struct workload workload;
-    if (!state_workload(state, command->name, &workload) && !is_for_removed(state, command))
+    const struct workload *workload = state_workload(state, command->name);
+    if (workload == NULL && !is_for_removed(state, command))
         return state_no_workload(state, command->name, fault);
-    set_result(&workload, result);
-    if (!check_condition(command->condition, workload.modify_index, fault)) return false;
+    set_result(state, command->name, result);
+    if (!check_condition(command->condition, workload != NULL ? workload->modify_index : 0, fault))
+        return false;
     if (!check_pace(command->pace, fault)) return false;
     if (!author_check(command->by, fault)) return false;
     switch (command->kind) {
     case REQUEST(REMOVE):
         return command->purge || check_removal_capacity(state, command->name, fault);
-    case REQUEST(SCALE): return plan_scale(state, &workload, command, intent, fault);
-    case REQUEST(RESTART): return plan_restart(state, &workload, command, intent, fault);
-    case REQUEST(RELOAD): return plan_reload(state, &workload, command, intent, fault);
+    case REQUEST(SCALE): return plan_scale(state, workload, command, intent, fault);
+    case REQUEST(RESTART): return plan_restart(state, workload, command, intent, fault);
+    case REQUEST(RELOAD): return plan_reload(state, workload, command, intent, fault);
     case REQUEST(SECRETS):
         intent->secrets = result->secrets;
-        return plan_secrets(state, &workload, command, intent, fault);
+        return plan_secrets(state, workload, command, intent, fault);
     default: return check_reaches_any(state, command, fault);
     }
 }
@@ -354,10 +354,9 @@ static GPtrArray *preview(const struct state *state, const Brood__ServiceRequest
 {
     GPtrArray *plan = g_ptr_array_new_with_free_func(message_free);
     if (intent->draft != NULL) {
-        rollout_preview(state, intent->draft, false, plan);
+        rollout_preview(state, intent->draft, plan);
     } else if (intent->change != NULL) {
-        struct change amended = {
-            .name = command->name, .target = intent->target, .count = intent->count};
+        struct change amended = {.name = command->name, .to = intent->to};
         change_preview(state, &amended, ROLLOUT_KIND(SCALE), plan);
     }
     return plan;
@@ -379,10 +378,15 @@ static uint64_t change_rollout(struct state *state, const struct intent *intent)
 {
     struct change *change = change_edit(state, intent->change);
     struct rollout *rollout = change->rollout;
-    if (intent->count != change->count) change->count_before = intent->count; /* it stays */
+    int32_t count = intent->to->count;
+    if (count != change->to->count && change->from != NULL && change->from->count >= 0) {
+        g_autoptr(revision_scope) from = revision_with_count(change->from, count); /* it stays */
+        revision_set(&change->from, from);
+    }
+    revision_set(&change->to, intent->to);
     rollout->progress_index = state->index;
-    change->returns_to = 0;
-    change_amend(state, change, intent->target, intent->count);
+    change_amend(state, change);
+    change_put_workload(state, change);
     return rollout->head->create_index;
 }
 
@@ -392,7 +396,7 @@ static void apply_secrets(struct state *state, const Brood__ServiceRequest *comm
 {
     g_autoptr(GTree) users = secrets_store(state, intent->secrets, NULL, 0);
     secrets_claim(state, command->spec);
-    const char *application = application_name(command->name, intent->target);
+    const char *application = application_name(command->name, intent->to->spec);
     if (intent->draft != NULL)
         result->rollout = rotation_begin(state, g_steal_pointer(&intent->draft), users);
     else result->rollout = secrets_rotate(state, application, users, command->by);
@@ -417,9 +421,7 @@ void apply_service_request(struct state *state, const Brood__ServiceRequest *com
         else result->rollout = workload_remove(state, command->name);
         if (command->discard_state && result->rollout != 0)
             rollout_discard_states(state, result->rollout);
-        struct workload workload;
-        state_workload(state, command->name, &workload);
-        set_result(&workload, result);
+        set_result(state, command->name, result);
     }
     intent_clear(&intent);
 }

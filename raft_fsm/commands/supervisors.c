@@ -4,7 +4,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/commands/handlers.h"
-#include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/rollout/workload_changes.h"
 #include <string.h>
 
 bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor *command,
@@ -45,11 +45,23 @@ void apply_put_supervisor(struct state *state, const Brood__PutSupervisor *comma
 
 static bool has_deployed_workloads(const struct state *state, const char *supervisor)
 {
-    EACH_SERVICE (service, state, NULL)
-        if (strcmp(service->spec->supervisor, supervisor) == 0) return true;
-    EACH_CHILD (child, walk_supervised(state, supervisor))
-        if (child->deployed && !child->removing) return true;
+    EACH_WORKLOAD (workload, walk_workloads_of(state, supervisor, NULL))
+        if (workload->deployed) return true;
     return false;
+}
+
+/* Its workloads are deleted with all their children, which must not belong to another one. */
+static bool check_none_arrives(const struct state *state, const char *name, struct fault *fault)
+{
+    EACH_WORKLOAD (workload, walk_workloads_of(state, name, NULL)) {
+        const struct child_record *child = state_single_child(state, workload->name);
+        if (child != NULL && strcmp(child->spec->supervisor, name) != 0)
+            return fault_set(fault, FAULT_CONFLICT, "",
+                             "'%s' is moving into the supervisor '%s': roll that release back, or "
+                             "remove the workload",
+                             workload->name, name);
+    }
+    return true;
 }
 
 bool check_delete_supervisor(const struct state *state, const Brood__DeleteSupervisor *command,
@@ -73,25 +85,23 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
                          "undone: remove them first, or set force",
                          command->name);
     result->changed = !slot->record->removing;
-    return true;
+    return !result->changed || check_none_arrives(state, command->name, &result->fault);
 }
 
-/* Removes services until about LIMIT_COMMAND_CHILDREN records have changed. Returns how many have.
+/* Removes workloads until about LIMIT_COMMAND_CHILDREN records have changed. Returns how many have.
  */
-static size_t remove_services(struct state *state, const char *supervisor)
+static size_t remove_workloads(struct state *state, const char *supervisor)
 {
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     size_t records = 0;
-    EACH_SERVICE (service, state, NULL) {
+    EACH_WORKLOAD (workload, walk_workloads_of(state, supervisor, NULL)) {
         if (records >= LIMIT_COMMAND_CHILDREN) break;
-        if (strcmp(service->spec->supervisor, supervisor) != 0) continue;
-        g_ptr_array_add(names, g_strdup(service->name));
-        records += 1;
-        EACH_CHILD (replica, walk_replicas(state, service->name, NULL))
-            records += !replica->removing;
+        g_ptr_array_add(names, g_strdup(workload->name));
+        g_autoptr(GPtrArray) children = workload_children(state, workload->name);
+        records += MAX(children->len, 1);
     }
     EACH_POINTER (const char, name, names)
-        service_remove(state, name, 0);
+        workload_delete(state, name, 0);
     return records;
 }
 
@@ -111,7 +121,7 @@ void apply_delete_supervisor(struct state *state, const Brood__DeleteSupervisor 
                              struct apply_result *result)
 {
     if (!check_delete_supervisor(state, command, result)) return;
-    size_t removed = remove_services(state, command->name);
+    size_t removed = remove_workloads(state, command->name);
     state_remove_supervisor_if_empty(state, command->name);
     const struct supervisor_record *supervisor = state_supervisor(state, command->name);
     if (supervisor == NULL) return;

@@ -13,7 +13,7 @@
 #include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 #define WORKER_REQUEST(kind) BROOD__WORKER_REQUEST__KIND__##kind
 
@@ -23,10 +23,10 @@ static bool refuse_unknown_key(const Brood__WorkerRequest *command, struct fault
                      command->service, command->key);
 }
 
-static bool check_creation(const struct service_record *service,
-                           const Brood__WorkerRequest *command, struct fault *fault)
+static bool check_creation(const struct workload *service, const Brood__WorkerRequest *command,
+                           struct fault *fault)
 {
-    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     /* A visitor cannot give parameters. */
     bool is_open =
         spec_on_demand(spec)->auto_create && parameters_find_missing(spec, PARAMETERS_NONE) == NULL;
@@ -53,12 +53,12 @@ static bool check_blobs(const struct state *state, const Brood__ChildSpec *spec,
 static bool check_key(const struct state *state, const Brood__WorkerRequest *command,
                       const char *name, struct fault *fault)
 {
-    const struct service_record *service = state_service(state, command->service);
+    const struct workload *service = state_service(state, command->service);
     if (command->visitor && command->n_parameters > 0)
         return fault_set(fault, FAULT_INVALID, "/parameters", "a visitor cannot give parameters");
     if (!worker_exists(state, name) && !check_creation(service, command, fault)) return false;
     if (command->n_parameters == 0) return true;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     if (!parameters_check_given(spec, PARAMETERS_OF(command), fault)) return false;
     return check_blobs(state, spec, command, fault);
 }
@@ -66,7 +66,7 @@ static bool check_key(const struct state *state, const Brood__WorkerRequest *com
 static bool check_wake(const struct state *state, const Brood__WorkerRequest *command,
                        const char *name, struct apply_result *result)
 {
-    const struct service_record *service = state_service(state, command->service);
+    const struct workload *service = state_service(state, command->service);
     if (!check_key(state, command, name, &result->fault)) return false;
     if (!worker_check_wake(state, service, command->key, &result->fault)) return false;
     if (!worker_queue_check(state, service->name, name, &result->fault)) return false;
@@ -93,7 +93,7 @@ static bool check_replace_state(const struct state *state, const Brood__WorkerRe
                                 const char *name, struct apply_result *result)
 {
     struct fault *fault = &result->fault;
-    const struct service_record *service = state_service(state, command->service);
+    const struct workload *service = state_service(state, command->service);
     bool exists = worker_exists(state, name);
     if (!exists && command->state == NULL) return refuse_unknown_key(command, fault);
     if (!exists && !check_creation(service, command, fault)) return false;
@@ -101,7 +101,8 @@ static bool check_replace_state(const struct state *state, const Brood__WorkerRe
     g_autoptr(child_scope) worker = exists ? state_child_or_sleeper(state, name) : NULL;
     const struct stored_state *old = worker != NULL ? worker->stored : NULL;
     if (!check_condition(command->condition, stored_state_text_index(old), fault)) return false;
-    if (!state_replacement_check(state, service->spec, old, command->state, fault)) return false;
+    if (!state_replacement_check(state, service->wanted->spec, old, command->state, fault))
+        return false;
     result->created = !exists;
     result->changed = true;
     return true;
@@ -110,13 +111,12 @@ static bool check_replace_state(const struct state *state, const Brood__WorkerRe
 static bool check_service(const struct state *state, const Brood__WorkerRequest *command,
                           struct fault *fault)
 {
-    struct workload workload;
+    const struct workload *workload = state_workload(state, command->service);
     if (!worker_key_check(command->key, fault)) return false;
-    if (!state_workload(state, command->service, &workload))
-        return state_no_workload(state, command->service, fault);
-    if (workload.count != COUNT_ON_DEMAND)
+    if (workload == NULL) return state_no_workload(state, command->service, fault);
+    if (workload->wanted->count != COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' has no workers: its count is not 'on_demand'", workload.name);
+                         "'%s' has no workers: its count is not 'on_demand'", workload->name);
     return true;
 }
 
@@ -145,8 +145,8 @@ static void apply_wake(struct state *state, const Brood__WorkerRequest *command,
 {
     worker_wake(state, command->service, command->key, PARAMETERS_OF(command), WAKE_FOR_REQUEST);
     if (worker_parameters_differ(state, name, PARAMETERS_OF(command))) {
-        const struct service_record *service = state_service(state, command->service);
-        message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+        const struct workload *service = state_service(state, command->service);
+        message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
         worker_change_parameters(state, name, spec, PARAMETERS_OF(command));
     }
     if (!command->undelivered || state_child(state, name)->rare->worker_failure != NULL) return;
@@ -162,7 +162,7 @@ static void assign_woken(struct state *state, const Brood__WorkerRequest *comman
     const struct child_record *worker = state_child(state, name);
     if (command->node == NULL || !child_awaits_assignment(worker)) return;
     if (worker->state != BROOD__CHILD_STATE__PENDING) return;
-    if (!spec_equal(worker->spec, state_service(state, command->service)->spec)) return;
+    if (!spec_equal(worker->spec, state_service(state, command->service)->wanted->spec)) return;
     child_try_assign(state, worker, command->node, command->session);
 }
 
@@ -177,7 +177,7 @@ static void apply_replace_state(struct state *state, const Brood__WorkerRequest 
                                 const char *name)
 {
     if (!worker_exists(state, name))
-        child_create(state, name, spec_ref(state_service(state, command->service)->spec),
+        child_create(state, name, state_service(state, command->service)->wanted,
                      &(struct child_origin){.stopped = true});
     struct child_record *next = child_copy(sleeper_load(state, name));
     child_replace_state(state, next, command->state);

@@ -18,8 +18,8 @@
 bool needs_canaries(const struct change *change)
 {
     const Brood__Rollout *head = change->rollout->head;
-    return change->update->canary > 0 && !head->promoted && !head->rolling_back &&
-           head->kind == ROLLOUT_KIND(APPLY) && !change->only_rotates;
+    return change->update->canary > 0 && !head->promoted && head->kind == ROLLOUT_KIND(APPLY) &&
+           !change->only_rotates;
 }
 
 bool canary_needs_promotion(const struct change *change)
@@ -36,14 +36,14 @@ GHashTable *canary_leading_changes(const struct state *state, const struct rollo
     for (guint i = 0; i < queue->len; i++) {
         struct change *change = queue->pdata[i];
         bool is_new = g_hash_table_add(leading, change);
-        if (!is_new || change->target == NULL) continue;
+        if (!is_new || change->to == NULL) continue;
         /* A child cannot be placed until the one in its `same_node_as` exists. */
-        const char *follows = change->target->follows;
+        const char *follows = change->to->spec->follows;
         const struct step *host = follows != NULL ? state_step(state, follows) : NULL;
         if (host != NULL && host->action == STEP_ACTION(CREATE) && host->change->rollout == rollout)
             g_ptr_array_add(queue, host->change);
-        if (change->rule == NULL) continue;
-        EACH_REPEATED (const Brood__EntryRule__After, after, change->rule, after) {
+        if (!change_follows_order(change)) continue;
+        EACH_REPEATED (const Brood__EntryRule__After, after, change->to->rule, after) {
             const struct change *needed = state_change(state, after->name);
             if (needed != NULL && needed->rollout == rollout)
                 g_ptr_array_add(queue, (void *)needed);
@@ -87,8 +87,8 @@ static enum canary_rank rank_of(const struct state *state, const struct step *st
     if (!can_run(state, step)) return RANK_CANNOT_RUN;
     const struct change *change = step->change;
     const struct child_record *child = state_child(state, step->name);
-    if (child == NULL || change->before == NULL || step->state != STEP(WAITING) ||
-        canary_includes(change, step->name) || spec_equal(child->spec, change->before))
+    if (child == NULL || change->from == NULL || step->state != STEP(WAITING) ||
+        canary_includes(change, step->name) || spec_equal(child->spec, revision_spec(change->from)))
         return RANK_CAN_RUN;
     return child_is_up(child) ? RANK_UNPROVEN : RANK_UNPROVEN_DOWN;
 }
@@ -115,7 +115,7 @@ void canary_record_begin(struct step *step)
 {
     struct change *change = step->change;
     if (step_target(step) == NULL) return;
-    change->canary_state.has_begun |= step_is_testing(step, change->target);
+    change->canary_state.has_begun |= step_is_testing(step, revision_spec(change->to));
     if (change->canary_state.is_limited && needs_canaries(change))
         canary_add(&change->canary_state, step->name);
 }
@@ -165,9 +165,11 @@ static void halt(struct state *state, struct rollout *rollout, Brood__Rollout__H
 /* Whether every child that could have proved the target is gone, without having passed. */
 static bool has_lost_its_subjects(const struct change *change)
 {
-    if (!change->canary_state.has_begun || change->canary_state.has_passed || change->count == 0)
+    if (!change->canary_state.has_begun || change->canary_state.has_passed ||
+        revision_count(change->to) == 0)
         return false;
-    if (change->count == COUNT_ON_DEMAND) return false; /* another key is tried instead */
+    if (revision_count(change->to) == COUNT_ON_DEMAND)
+        return false; /* another key is tried instead */
     bool only_canaries = canary_needs_promotion(change) && canary_slots_left(change) == 0;
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = change_step(change, i);
@@ -235,29 +237,23 @@ bool canary_is_open(const struct state *state, const char *name)
 static bool is_held_back(const struct state *state, const struct change *change,
                          const struct spec *newest)
 {
-    if (change == NULL || change->before == NULL || spec_is_job(change->before) ||
-        g_strcmp0(change->before->service, newest->service) != 0)
+    if (change == NULL || change->from == NULL || spec_is_job(revision_spec(change->from)) ||
+        g_strcmp0(change->from->spec->service, newest->service) != 0)
         return false;
     const struct supervisor_record *supervisor =
-        state_supervisor(state, change->before->supervisor);
+        state_supervisor(state, change->from->spec->supervisor);
     if (supervisor == NULL || supervisor->removing) return false;
     const Brood__Rollout *head = change->rollout->head;
     bool tries_sleeper = change->canary_state.uses_sleeper && !change->canary_state.has_passed;
-    return head->kind == ROLLOUT_KIND(APPLY) && !head->rolling_back &&
+    return head->kind == ROLLOUT_KIND(APPLY) &&
            (head->state == ROLLOUT(PAUSED) || tries_sleeper || canary_needs_promotion(change) ||
             canary_postpones(state, change));
 }
 
-struct spec *canary_accepted_spec(const struct state *state, const struct workload *workload,
-                                  uint64_t *revision)
+const struct revision *canary_accepted(const struct state *state, const struct workload *workload)
 {
     const struct change *change = state_change(state, workload->name);
-    if (!is_held_back(state, change, workload->newest.spec)) {
-        if (revision != NULL) *revision = workload->newest.number;
-        return spec_ref(workload->newest.spec);
-    }
-    if (revision != NULL) *revision = change->revision_before;
-    return spec_ref(change->before);
+    return is_held_back(state, change, workload->wanted->spec) ? change->from : workload->wanted;
 }
 
 void canary_inherit(const struct state *state, struct rollout *draft)
@@ -265,7 +261,8 @@ void canary_inherit(const struct state *state, struct rollout *draft)
     EACH_IN (struct change, change, draft->changes, draft->change_count) {
         const struct change *older = state_change(state, change->name);
         if (older == NULL || change->unchanged || rollout_is_rollback(older->rollout) ||
-            rollout_is_rollback(draft) || !spec_equal(older->target, change->target))
+            rollout_is_rollback(draft) ||
+            !spec_equal(revision_spec(older->to), revision_spec(change->to)))
             continue;
         const Brood__Rollout *head = older->rollout->head;
         if (!head->promoted) change->canary_state = canary_state_copy(&older->canary_state);
@@ -275,16 +272,14 @@ void canary_inherit(const struct state *state, struct rollout *draft)
     }
 }
 
-const struct child_record *canary_find_proven_replica(const struct state *state,
-                                                      const struct service_record *service)
+const struct revision *canary_proven(const struct state *state, const struct workload *workload)
 {
-    if (service->lineage.ran_well) return NULL;
-    struct workload workload = service_workload(service);
-    const struct spec *serving = workload_serving(state, &workload).spec;
-    if (serving == service->spec) return NULL;
-    g_autoptr(GPtrArray) replicas = workload_children(state, service->name);
-    EACH_POINTER (const struct child_record, replica, replicas) {
-        if (spec_equal(replica->spec, serving)) return replica;
-    }
-    return NULL;
+    if (workload->ran_well) return workload->wanted;
+    const struct revision *serving = workload_serving(state, workload);
+    if (g_strcmp0(serving->spec->service, workload->wanted->spec->service) != 0)
+        return workload->wanted;
+    g_autoptr(GPtrArray) children = workload_children(state, workload->name);
+    EACH_POINTER (const struct child_record, child, children)
+        if (spec_equal(child->spec, serving->spec)) return serving;
+    return workload->wanted;
 }

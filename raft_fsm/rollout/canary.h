@@ -4,12 +4,9 @@
 #define BROOD_RAFT_FSM_ROLLOUT_CANARY_H
 
 #include "raft_fsm/store/rollouts.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
-/* The workload's newest spec or, if its release is paused, needs a promotion or is being tried on a
- * sleeper, the spec that a rollback would restore. Returns a new reference, and sets `*revision`
- * unless that is NULL. */
-struct spec *canary_accepted_spec(const struct state *state, const struct workload *workload,
-                                  uint64_t *revision);
-
+/* The wanted revision or, if its release is paused, needs a promotion or is being tried on a
+ * sleeper, the one that a rollback would restore. Borrowed until the state changes. */
+const struct revision *canary_accepted(const struct state *state, const struct workload *workload);
 #endif

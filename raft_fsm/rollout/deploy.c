@@ -7,12 +7,13 @@
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
-#include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/worker_health.h"
+#include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
 /* The children of a first release start together, and one may crash until another is running. */
@@ -26,9 +27,10 @@ bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct s
 
 int32_t entry_count(const struct state *state, const Brood__EntryRule *rule)
 {
-    if (!rule->keep_count || !rule->has_count || rule->count < 0) return rule->count;
-    const struct service_record *service = state_service(state, rule->name);
-    return service != NULL && service->count >= 0 ? service->count : rule->count;
+    if (rule == NULL || !rule->has_count) return COUNT_SINGLE;
+    if (!rule->keep_count || rule->count < 0) return rule->count;
+    const struct workload *workload = state_workload(state, rule->name);
+    return workload != NULL && workload->wanted->count >= 0 ? workload->wanted->count : rule->count;
 }
 
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct rollout *older)
@@ -37,8 +39,8 @@ bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct r
     EACH_REPEATED (const Brood__ApplyManifest__Part, part, command, parts) {
         for (size_t j = 0; part->prune && j < older->change_count; j++) {
             const struct change *change = &older->changes[j];
-            if (!change->unchanged && change->target != NULL &&
-                manifest_part_covers(part, change->target))
+            if (!change->unchanged && change->to != NULL &&
+                manifest_part_covers(part, revision_spec(change->to)))
                 return true;
         }
     }
@@ -96,12 +98,12 @@ struct rollout *rollout_draft(const struct state *state, Brood__Rollout__Kind ki
                               const Brood__Pace *pace)
 {
     Brood__Rollout *head = message_new(&brood__rollout__descriptor);
-    head->id = rollout_id(state->index);
     head->reason = g_strdup("");
     head->caller = g_strdup(state->caller != NULL ? state->caller->name : NULL);
     head->created_at = state->stamp_ms;
     head->create_index = state->index;
     MESSAGE_SET(head, kind, kind);
+    head->id = rollout_plain_id(head);
     struct rollout *draft = rollout_new(head);
     rollout_set_pace(draft, pace);
     rollout_set_token(state, draft);
@@ -112,83 +114,58 @@ struct change *rollout_add_workload(struct rollout *draft, const struct workload
 {
     Brood__Rollout__Kind kind = draft->head->kind;
     Brood__UpdatePolicy update = BROOD__UPDATE_POLICY__INIT;
-    if (workload->update != NULL) update = *workload->update;
+    if (workload->wanted->rule->update != NULL) update = *workload->wanted->rule->update;
     /* These are not undone just because an instance is slow to find a node, or to stop. */
     if (kind == ROLLOUT_KIND(SCALE) || kind == ROLLOUT_KIND(REMOVE))
         MESSAGE_SET(&update, on_failure, ON_FAILURE(CONTINUE));
-    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
-    rule.name = (char *)workload->name;
-    rule.update = (Brood__UpdatePolicy *)workload->update;
-    MESSAGE_SET(&rule, start_first, workload->start_first);
-    if (workload->keep_count) MESSAGE_SET(&rule, keep_count, true);
-    return rollout_add_change(draft, &(struct change){.name = rule.name,
-                                                      .rule = &rule,
-                                                      .before = workload->newest.spec,
-                                                      .update = &update,
-                                                      .update_before = rule.update,
-                                                      .start_first_before = rule.start_first,
-                                                      .keep_count_before = rule.keep_count,
-                                                      .count = workload->count,
-                                                      .count_before = workload->count,
-                                                      .revision_before = workload->newest.number});
+    return rollout_add_change(draft, &(struct change){.name = (char *)workload->name,
+                                                      .from = workload->wanted,
+                                                      .update = &update});
 }
 
 struct rollout *workload_draft(const struct state *state, const struct workload *workload,
                                Brood__Rollout__Kind kind, const Brood__Pace *pace)
 {
     struct rollout *draft = rollout_draft(state, kind, pace);
-    draft->head->supervisor = g_strdup(workload->newest.spec->supervisor);
-    draft->head->owner = g_strdup(workload->newest.spec->owner);
+    draft->head->supervisor = g_strdup(workload->wanted->spec->supervisor);
+    draft->head->owner = g_strdup(workload->wanted->spec->owner);
     rollout_add_workload(draft, workload);
     return draft;
 }
 
-static void fall_back_to(struct change *change, const struct spec *spec, uint64_t number)
+const struct revision *workload_fallback(const struct state *state, const char *name)
 {
-    change->before = spec_ref(spec);
-    change->revision_before = number;
-}
-
-void change_set_policy_before(const struct state *state, struct change *change)
-{
-    struct workload now;
-    if (!state_workload(state, change->name, &now)) return;
-    if (now.update != NULL) change->update_before = message_copy(&now.update->base);
-    change->start_first_before = now.start_first;
-    change->keep_count_before = now.keep_count;
-}
-
-void change_set_fallback(const struct state *state, struct change *change)
-{
-    struct workload workload;
-    if (!state_workload(state, change->name, &workload)) return;
-    const struct change *older = state_change(state, change->name);
-    const struct service_record *service = workload.service;
-    if (service != NULL) change->count_before = service->count;
-    else if (older != NULL) change->count_before = older->count_before;
-    else change->count_before = 1;
-    change->was_stopped = workload.stopped;
-    bool supersedes = older != NULL && older->before != NULL && older->rollout->head->release &&
+    const struct workload *workload = state_workload(state, name);
+    if (workload == NULL) return NULL;
+    const struct change *older = state_change(state, name);
+    bool supersedes = older != NULL && older->from != NULL && older->rollout->head->release &&
                       older->rollout->head->kind == ROLLOUT_KIND(APPLY);
-    if (supersedes && !workload_ran_well(state, &workload)) {
-        fall_back_to(change, older->before, older->revision_before);
-        return;
-    }
-    struct revision serving = workload_serving(state, &workload);
-    fall_back_to(change, serving.spec, serving.number);
+    if (supersedes && !workload_ran_well(state, workload)) return older->from;
+    bool is_unborn = workload->wanted->count == COUNT_SINGLE && workload->last_good == NULL &&
+                     state_single_child(state, name) == NULL && !workload_has_replicas(state, name);
+    return is_unborn ? NULL : workload_serving(state, workload);
 }
 
 /* -------------------------------------------------------------- superseding */
 
-void rollout_supersede(struct state *state, const struct rollout *older, struct rollout *draft)
+/* A rollout that has a failed step and is rolled back has failed. Any other is aborted. Invalidates
+ * pointers to the draft's changes. */
+static void rollout_supersede(struct state *state, const struct rollout *older,
+                              struct rollout *draft)
 {
     Brood__Rollout *head = draft->head;
     rotation_inherit(state, draft, older);
     struct rollout *own = rollout_edit(state, older);
-    g_autofree char *reason = g_strdup_printf("it was superseded by %s", head->id);
+    bool is_undone = draft->undoes == own->head->create_index;
+    bool has_failed = is_undone && own->head->n_failing > 0;
+    g_autofree char *reason = NULL;
+    if (has_failed) reason = rollout_last_failure(own, "");
+    else if (is_undone) reason = g_strdup(REASON_ROLLBACK);
+    else reason = g_strdup_printf("it was superseded by %s", head->id);
     string_set(&head->supersedes, own->head->id);
     string_set(&own->head->superseded_by, head->id);
-    rollout_end(state, own, ROLLOUT(ABORTED), reason);
+    own->successor = head->create_index;
+    rollout_end(state, own, has_failed ? ROLLOUT(FAILED) : ROLLOUT(ABORTED), reason);
 }
 
 const struct rollout *rollout_holding(const struct state *state, const char *name)
@@ -212,7 +189,8 @@ static void inherit_surge_replicas(struct state *state, struct rollout *draft)
     for (size_t i = 0; i < draft->step_count; i++) {
         struct step *step = &draft->steps[i];
         const struct step *older = state_step(state, step->name);
-        if (older == NULL || older->surge != SURGE_SERVING || older->state == STEP(WAITING) ||
+        if (older == NULL || older->surge != SURGE_SERVING ||
+            (older->state == STEP(WAITING) && draft->undoes == 0) ||
             step->action == STEP_ACTION(DELETE))
             continue;
         g_autofree char *name = step_surge_name(step);
@@ -224,40 +202,27 @@ static void inherit_surge_replicas(struct state *state, struct rollout *draft)
 
 /* ---------------------------------------------------------------- beginning */
 
-const Brood__UpdatePolicy *change_stored_policy(const struct change *change, bool *start_first)
+void change_put_workload(struct state *state, const struct change *change)
 {
-    if (change->rollout->head->rolling_back && !change_is_irreversible(change)) {
-        *start_first = change->start_first_before;
-        return change->update_before;
-    }
-    *start_first = change->rule != NULL && change->rule->start_first;
-    return change->rule != NULL ? change->rule->update : NULL;
+    /* A rotation stores only the count of a scaling request that has joined it. */
+    if (change->to == NULL || (change->only_rotates && change->unchanged)) return;
+    if (change->to->count != COUNT_SINGLE)
+        removed_states_restore_keys(state, change->name, change->to->count == COUNT_ON_DEMAND,
+                                    change->restores);
+    struct workload_origin origin = {
+        .by_rollout = true,
+        .deployed = change_follows_order(change) || state_workload(state, change->name) == NULL,
+        .stopped = change->was_stopped ||
+                   change_initial_state(change, change->name) == INITIALLY(STOPPED)};
+    workload_set_wanted(state, change->name, change->to, origin);
 }
 
-void change_put_service(struct state *state, const struct change *change)
+/* Whether the change's spec and count are the wanted ones. */
+static bool is_stored(const struct state *state, const struct change *change)
 {
-    if (change->target == NULL) return;
-    /* A rotation stores only the count of a scaling request that has joined it. */
-    if (change->only_rotates && (change->unchanged || change->target->service == NULL)) return;
-    bool stopped =
-        change->was_stopped || change_initial_state(change, change->name) == INITIALLY(STOPPED);
-    struct service_settings settings = {.spec = change->target,
-                                        .count = change->count,
-                                        .stopped = stopped,
-                                        .rollout = change->rollout->head->create_index};
-    settings.update = change_stored_policy(change, &settings.start_first);
-    settings.keep_count = change->rule != NULL && change->rule->keep_count;
-    if (change->rollout->head->rolling_back && !change_is_irreversible(change))
-        settings.keep_count = change->keep_count_before;
-    const struct child_record *child = state_child(state, change->name);
-    if (change->target->service != NULL)
-        removed_states_restore_keys(state, change->name, change->count == COUNT_ON_DEMAND,
-                                    change->restores);
-    if (change->target->service != NULL) service_put(state, &settings);
-    if (change->target->service != NULL || child == NULL) return;
-    Brood__Rollout__Kind kind = change->rollout->head->kind;
-    if (child->deployed || kind == ROLLOUT_KIND(APPLY))
-        child_put_policy(state, change->name, settings.update, settings.start_first);
+    const struct workload *now = state_workload(state, change->name);
+    return change->to != NULL && now != NULL && spec_equal(now->wanted->spec, change->to->spec) &&
+           now->wanted->count == change->to->count;
 }
 
 static bool is_release(const struct rollout *rollout)
@@ -267,8 +232,8 @@ static bool is_release(const struct rollout *rollout)
     for (size_t i = 0; i < rollout->change_count; i++) {
         const struct change *change = &rollout->changes[i];
         if (!change->unchanged && !change_is_irreversible(change) &&
-            (change->before == NULL || change->target == NULL ||
-             !spec_equal(change->before, change->target)))
+            (change->from == NULL || change->to == NULL ||
+             !spec_equal(revision_spec(change->from), revision_spec(change->to))))
             return true;
     }
     return rollout->supervisors_before->len > 0;
@@ -279,43 +244,65 @@ static bool is_release(const struct rollout *rollout)
 static void record_good_runs(struct state *state, const struct rollout *draft)
 {
     EACH_IN (const struct change, change, draft->changes, draft->change_count) {
-        struct workload now;
-        if (!state_workload(state, change->name, &now)) continue;
-        bool ran_well = workload_ran_well(state, &now);
-        workload_set_ran_well(state, change->name, now.newest.spec, ran_well);
+        const struct workload *now = state_workload(state, change->name);
+        if (now == NULL || (change->unchanged && is_stored(state, change))) continue;
+        workload_set_ran_well(state, change->name, now->wanted->spec,
+                              workload_ran_well(state, now));
     }
 }
 
-static void begin(struct state *state, struct rollout *draft)
+static void supersede_rivals(struct state *state, struct rollout *draft, const GArray *rivals)
 {
+    for (guint i = 0; rivals != NULL && i < rivals->len; i++) {
+        const struct rollout *rival = state_rollout(state, g_array_index(rivals, uint64_t, i));
+        if (rollout_is_active(rival)) rollout_supersede(state, rival, draft);
+    }
     for (size_t i = 0; i < draft->change_count; i++)
-        if (!draft->changes[i].unchanged) claim_name(state, draft->changes[i].name, draft);
+        if (!draft->changes[i].unchanged || !is_stored(state, &draft->changes[i]))
+            claim_name(state, draft->changes[i].name, draft);
     for (size_t i = 0; i < draft->step_count; i++)
         claim_name(state, draft->steps[i].name, draft);
-    if (rollout_is_rollback(draft))
-        EACH_IN (const struct change, change, draft->changes, draft->change_count)
-            secrets_follow_rollback(state, change->name, change->before, change->target);
+}
+
+/* As rollout_begin_instead, for a draft that has its steps. */
+static uint64_t begin(struct state *state, struct rollout *draft, const GArray *rivals,
+                      const GPtrArray *targets)
+{
+    inherit_surge_replicas(state, draft);
+    canary_inherit(state, draft);
+    record_good_runs(state, draft);
+    releases_begin(state, draft, targets);
+    rollout_name_after_releases(state, draft);
+    supersede_rivals(state, draft, rivals);
+    EACH_IN (struct change, change, draft->changes, draft->change_count) {
+        if (rollout_is_rollback(draft) &&
+            secrets_follow_rollback(state, change->name, revision_spec(change->from),
+                                    revision_spec(change->to)))
+            change->rotates = true;
+    }
     MESSAGE_SET(draft->head, release, is_release(draft));
     draft->progress_index = state->index;
     rollout_defer_if_large(draft);
     state_load_rollout(state, draft);
-    releases_begin(state, draft);
     rollout_announce(state, rollout_edit(state, draft), "created");
     for (size_t i = 0; i < draft->change_count; i++)
-        change_put_service(state, &draft->changes[i]);
+        change_put_workload(state, &draft->changes[i]);
+    releases_trim(state, state->index);
+    return state->index;
+}
+
+uint64_t rollout_begin_instead(struct state *state, struct rollout *draft, const GArray *rivals,
+                               const GPtrArray *targets)
+{
+    g_autoptr(GHashTable) taken = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_IN (struct change, change, draft->changes, draft->change_count)
+        if (!change->unchanged) change_derive_steps(state, change, !change->has_no_fallback, taken);
+    return begin(state, draft, rivals, targets);
 }
 
 uint64_t rollout_begin(struct state *state, struct rollout *draft)
 {
-    g_autoptr(GHashTable) taken = g_hash_table_new(g_str_hash, g_str_equal);
-    for (size_t i = 0; i < draft->change_count; i++)
-        if (!draft->changes[i].unchanged)
-            change_derive_steps(state, &draft->changes[i], true, taken);
-    inherit_surge_replicas(state, draft);
-    canary_inherit(state, draft);
-    record_good_runs(state, draft);
-    begin(state, draft);
-    return state->index;
+    return rollout_begin_instead(state, draft, NULL, NULL);
 }
 
 /* ---------------------------------------------------------------- manifests */
@@ -362,79 +349,51 @@ static struct rollout *draft_of(const struct state *state, const Brood__ApplyMan
     return draft;
 }
 
-/* Returns a new reference. An equal stored spec is reused, so that all its children share it. */
-static struct spec *target_of(const struct state *state, const Brood__ChildSpec *message,
-                              bool is_unchanged)
+/* Returns a reference. `like` is the revision of the previous entry, or NULL. */
+static struct revision *revision_of_entry(const struct state *state,
+                                          const Brood__ChildSpec *message,
+                                          const Brood__EntryRule *rule, bool is_unchanged,
+                                          const struct revision *like)
 {
-    struct workload workload;
-    if (!state_workload(state, message->name, &workload)) return spec_new(message);
-    if (is_unchanged) return spec_ref(workload.newest.spec);
-    struct spec *spec = spec_new(message);
-    if (!spec_equal(spec, workload.newest.spec)) return spec;
-    spec_unref(spec);
-    return spec_ref(workload.newest.spec);
+    const struct workload *workload = state_workload(state, message->name);
+    g_autoptr(spec_scope) spec =
+        is_unchanged && workload != NULL ? spec_ref(workload->wanted->spec) : spec_new(message);
+    return workload_revise(workload, spec, entry_count(state, rule), rule, like);
 }
 
 /* Children that become replicas of a new service have no template to return to. A rollback leaves
  * them as they are, and does not delete them. */
 static void keep_adopted(struct change *change)
 {
-    for (size_t i = 0; change->before == NULL && i < change->step_count; i++) {
-        if (change_step(change, i)->action != STEP_ACTION(UPDATE)) continue;
-        change->before = spec_ref(change->target);
-        change->count_before = change->count;
-    }
+    for (size_t i = 0; change->from == NULL && i < change->step_count; i++)
+        if (change_step(change, i)->action == STEP_ACTION(UPDATE))
+            revision_set(&change->from, change->to);
 }
 
 /* A rollback must neither start a recovered spec on newer data, nor delete an adopted process. */
 static void keep_recovered(const struct state *state, struct change *change)
 {
-    if (state->era.number == 1 || change->target == NULL) return;
+    if (state->era.number == 1 || change->to == NULL) return;
     bool keeps =
-        change->before != NULL && adoption_doubts_spec(state, change->name, change->before, NULL);
+        change->from != NULL && adoption_doubts_spec(state, change->name, change->from->spec, NULL);
     for (size_t i = 0; !keeps && i < change->step_count; i++) {
         const char *name = change_step(change, i)->name;
         const struct child_record *child = state_child(state, name);
         keeps = child != NULL ? child_risks_downgrade(child) : state_stray(state, name) != NULL;
     }
-    if (!keeps) return;
-    spec_unref(change->before);
-    fall_back_to(change, change->target, 0);
-    change->count_before = change->count;
-}
-
-/* Whether the entry's spec and count are those that are stored. */
-static bool is_stored(const struct state *state, const struct change *change)
-{
-    struct workload now;
-    return change->target != NULL && state_workload(state, change->name, &now) &&
-           spec_equal(now.newest.spec, change->target) &&
-           (now.service == NULL || now.service->count == change->count);
-}
-
-bool change_is_current(const struct state *state, const struct change *change)
-{
-    const Brood__EntryRule *rule = change->rule;
-    struct workload now;
-    return is_stored(state, change) && state_change(state, change->name) == NULL &&
-           state_workload(state, change->name, &now) &&
-           workload_has_policy(&now, rule != NULL ? rule->update : NULL,
-                               rule != NULL && rule->start_first);
+    if (keeps) revision_set(&change->from, change->to);
 }
 
 /* Whether a rollback of the change would bring back something that has worked. */
 static bool has_way_back(const struct state *state, const struct change *change)
 {
-    struct workload now;
-    if (change->unchanged || change->before == NULL || !state_workload(state, change->name, &now))
-        return false;
-    if (workload_ran_well(state, &now) || change->revision_before != now.newest.number) return true;
-    /* A release with downtime may still be starting. */
-    const struct application *application = state_application_of(state, change->name);
-    if (now.newest.number > 1 && application_last_good(application, RELEASE_NOW) != NULL)
-        return true;
+    const struct workload *now = state_workload(state, change->name);
+    if (change->unchanged || change->from == NULL || now == NULL) return false;
+    /* With `last_good`, a release with downtime may still be starting. */
+    if (workload_ran_well(state, now) || now->last_good != NULL) return true;
+    if (!spec_equal(change->from->spec, now->wanted->spec)) return true;
     /* A revision that no request has tried yet is better than one that has failed. */
-    if (now.count == COUNT_ON_DEMAND && state_key_totals(state, change->name).awake == 0 &&
+    if (now->wanted->count == COUNT_ON_DEMAND && state_key_totals(state, change->name).awake == 0 &&
         service_total_failure(state, change->name, state->steady_ms) == NULL)
         return true;
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
@@ -468,18 +427,23 @@ static void add_changes(const struct state *state, struct rollout *draft,
         bool is_unchanged = strcmp(planned->action, "none") == 0;
         message_autofree Brood__UpdatePolicy *update =
             update_policy_merge(rule != NULL ? rule->update : NULL, command->update);
-        int32_t count = rule != NULL && rule->has_count ? entry_count(state, rule) : 1;
+        const struct workload *now = state_workload(state, planned->name);
         struct change *change = rollout_add_change(
             draft, &(struct change){
-                       .name = planned->name, .rule = rule, .update = update, .count = count});
+                       .name = planned->name,
+                       .from = (struct revision *)workload_fallback(state, planned->name),
+                       .initial = rule != NULL && rule->n_initial > 0 ? rule : NULL,
+                       .update = i < command->n_children ? update : now->wanted->rule->update});
         if (i < command->n_children) {
-            change->target = target_of(state, command->children[i], is_unchanged);
-            change->adopts = change->count != COUNT_PER_NODE;
-            draft->digest = hash_bytes(draft->digest, change->target->packed, change->target->size);
+            change->to = revision_of_entry(state, command->children[i], rule, is_unchanged,
+                                           i > 0 ? change[-1].to : NULL);
+            change->adopts = change->to->count != COUNT_PER_NODE;
+            draft->digest =
+                hash_bytes(draft->digest, change->to->spec->packed, change->to->spec->size);
+        } else {
+            change->was_stopped = now->stopped;
         }
-        change_set_fallback(state, change);
-        change_set_policy_before(state, change);
-        if (change->target == NULL) change_set_update(change, change->update_before);
+
         bool stays = is_stored(state, change);
         change->rotates = workload_has_old_secrets(state, change->name);
         change_derive_steps(state, change, !stays || !plan->has_changes, taken);
@@ -487,6 +451,7 @@ static void add_changes(const struct state *state, struct rollout *draft,
         keep_recovered(state, change);
         change->unchanged =
             stays && change->step_count == 0 && !canary_is_open(state, change->name);
+        if (change->unchanged) revision_set(&change->from, now->wanted);
     }
     set_first_release_defaults(state, draft);
 }
@@ -512,13 +477,12 @@ static bool covers(const struct state *state, const struct rollout *earlier,
                g_strcmp0(head->git_sha, wanted->head->git_sha) == 0 &&
                g_strcmp0(head->message, wanted->head->message) == 0;
     }
-    if (head->rolling_back || head->n_failing > 0) return false;
+    if (head->n_failing > 0) return false;
     for (size_t i = 0; i < wanted->change_count; i++) {
         const struct change *change = &wanted->changes[i], *its = state_change(state, change->name);
-        bool is_service = change->target != NULL && change->target->service != NULL;
-        if (is_service && !change->unchanged &&
-            (its == NULL || its->rollout != earlier || its->target == NULL ||
-             its->count != change->count || !spec_equal(its->target, change->target)))
+        if (change->to != NULL && !change->unchanged && change->to->count != COUNT_SINGLE &&
+            (its == NULL || its->rollout != earlier || its->to == NULL ||
+             !revision_equal(its->to, change->to)))
             return false;
     }
     for (size_t i = 0; i < wanted->step_count; i++) {
@@ -567,17 +531,9 @@ uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *co
     if (same != NULL && g_strcmp0(same->token, draft->token) == 0)
         rotation_inherit(state, draft, same);
     if (same != NULL) g_array_prepend_val(rivals, same->head->create_index);
-    inherit_surge_replicas(state, draft);
-    canary_inherit(state, draft);
-    record_good_runs(state, draft);
-    for (guint i = 0; i < rivals->len; i++) {
-        const struct rollout *rival = state_rollout(state, g_array_index(rivals, uint64_t, i));
-        if (rollout_is_active(rival)) rollout_supersede(state, rival, draft);
-    }
     if (plan->has_changes) state->specs_index = state->index;
-    begin(state, draft);
+    begin(state, draft, rivals, NULL);
     for (size_t i = 0; i < command->n_children; i++)
-        if (command->children[i]->service != NULL)
-            adoption_confirm_service(state, command->children[i]->name);
+        adoption_confirm_service(state, command->children[i]->name);
     return state->index;
 }

@@ -14,11 +14,11 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/keys_internal.h"
-#include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/workloads_internal.h"
 
 #define ROUNDS_MIN 1024
-/* A step enters each of its states at most a few times: forwards, for its surge replica, and in a
- * rollback. */
+/* A step enters each of its states at most a few times: for its child, for its surge replica, and
+ * in the rollback that a failure begins. */
 #define ROUNDS_PER_OBJECT 32
 #define REASON_ENDLESS                                                                             \
     "internal error: the effects of a command did not settle; please report this as a bug"
@@ -35,7 +35,7 @@ static int64_t round_limit(const struct state *state)
 
 static void review_nodes(struct state *state, int64_t *rounds)
 {
-    GTree *touched = state->services->touched_nodes;
+    GTree *touched = state->workloads->touched_nodes;
     for (; *rounds > 0 && g_tree_nnodes(touched) > 0; *rounds -= 1) {
         g_autofree char *node = g_strdup(g_tree_node_key(g_tree_node_first(touched)));
         g_tree_remove(touched, node);
@@ -99,7 +99,7 @@ static void pause_marked_rollouts(struct state *state)
     }
 }
 
-void engines_run(struct state *state)
+static void run_or_pause(struct state *state)
 {
     file_adoption_advance(state);
     if (run_to_fixed_point(state)) return;
@@ -112,4 +112,10 @@ void engines_run(struct state *state)
     stops_advance(state);
     sleepers_unload(state);
     changes_discard(state);
+}
+
+void engines_run(struct state *state)
+{
+    run_or_pause(state);
+    g_ptr_array_set_size(state->workloads->retired, 0);
 }

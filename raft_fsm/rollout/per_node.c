@@ -6,25 +6,24 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/workloads_internal.h"
 
-/* `revision` is that of `spec`; 0 stands for the newest. */
-static void create_replica(struct state *state, const struct service_record *service,
-                           const char *node, struct spec *spec, uint64_t revision)
+static void create_replica(struct state *state, const struct workload *service, const char *node,
+                           const struct revision *revision)
 {
+    const struct spec *spec = revision->spec;
     g_autofree char *name = replica_name_on_node(service->name, node);
-    struct child_origin origin = {
-        .pinned_node = node, .stopped = service->stopped, .revision = revision};
+    struct child_origin origin = {.pinned_node = node, .stopped = service->stopped};
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
     if (per_node_wants(state, message, state_node(state, node)) &&
         check_child_capacity(state, name, spec, &(struct fault){0}))
-        child_create(state, name, spec_ref(spec), &origin);
+        child_create(state, name, revision, &origin);
 }
 
 /* A running rollout creates replicas in its own order, and removes those that a new constraint
  * excludes. But a node does not wait for a promotion or a paused rollout: it gets the previous
  * revision meanwhile. A replica whose node is gone or drained does not wait either. */
-static void review_during_rollout(struct state *state, const struct service_record *service,
+static void review_during_rollout(struct state *state, const struct workload *service,
                                   const char *node_name, const struct child_record *replica)
 {
     const struct node_record *node = state_node(state, node_name);
@@ -32,14 +31,14 @@ static void review_during_rollout(struct state *state, const struct service_reco
     const Brood__Rollout *head = change->rollout->head;
     bool is_held =
         head->state == ROLLOUT(PAUSED) || needs_canaries(change) || canary_postpones(state, change);
-    bool has_previous = change->before != NULL && change->before->service != NULL &&
+    bool has_previous = change->from != NULL && change->from->spec->service != NULL &&
                         !rollout_is_rollback(change->rollout);
     bool keeps = node_keeps_replica(state, service->name, node);
     state->rollouts->acting = head->create_index;
     if (replica != NULL && !keeps) {
         child_remove(state, replica);
     } else if (replica == NULL && keeps && is_held && has_previous) {
-        create_replica(state, service, node_name, change->before, change->revision_before);
+        create_replica(state, service, node_name, change->from);
         g_autofree char *name = replica_name_on_node(service->name, node_name);
         if (head->awaits_promotion && canary_includes(change, name)) /* it is a canary again */
             rollout_enter(state, change->rollout, ROLLOUT(RUNNING), "");
@@ -48,11 +47,11 @@ static void review_during_rollout(struct state *state, const struct service_reco
 }
 
 /* Adds the service's change to `amended` if its steps have to follow the node. */
-static void review(struct state *state, const struct service_record *service, const char *node_name,
+static void review(struct state *state, const struct workload *service, const char *node_name,
                    GPtrArray *amended)
 {
     const struct node_record *node = state_node(state, node_name);
-    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     g_autofree char *name = replica_name_on_node(service->name, node_name);
     const struct child_record *child = state_child(state, name);
     bool exists = child != NULL && !child->removing;
@@ -69,9 +68,7 @@ static void review(struct state *state, const struct service_record *service, co
         if (!child_serves(child) || budget_check_member(state, child, &(struct fault){0}))
             child_remove(state, child);
     } else {
-        const struct child_record *model = canary_find_proven_replica(state, service);
-        create_replica(state, service, node_name, model != NULL ? model->spec : service->spec,
-                       model != NULL ? model->lineage.revision : 0);
+        create_replica(state, service, node_name, canary_proven(state, service));
     }
 }
 
@@ -106,15 +103,15 @@ static void amend_rollouts(struct state *state, GPtrArray *amended, const char *
 void per_node_review(struct state *state, const char *node)
 {
     g_autoptr(GPtrArray) amended = g_ptr_array_new();
-    GTree *services = state->services->per_node;
-    for (GTreeNode *at = g_tree_node_first(services); at != NULL;) {
-        struct service_record *service = service_ref(g_tree_node_value(at));
+    for (const char *after = NULL;;) {
+        struct record_walk walk = workload_set_walk(state->workloads->per_node, after);
+        const struct workload *service = walk.next(&walk);
+        if (service == NULL) break;
         review(state, service, node, amended);
         g_autofree char *name = replica_name_on_node(service->name, node);
         const struct child_record *replica = state_child(state, name);
         if (replica != NULL && child_is_member(replica)) drain_review_member(state, replica);
-        at = g_tree_upper_bound(services, service->name);
-        service_unref(service);
+        after = service->name;
     }
     amend_rollouts(state, amended, node);
 }

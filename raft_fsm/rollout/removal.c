@@ -4,20 +4,10 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
-
-/* While `count` is being added or removed, the name belongs to both a service and a child. */
-static void remove_records(struct state *state, const char *name, uint64_t rollout)
-{
-    struct workload workload;
-    if (state_service(state, name) != NULL) service_remove(state, name, rollout);
-    if (!state_workload(state, name, &workload)) return;
-    removed_states_keep_child(state, workload.child, rollout);
-    child_remove(state, workload.child);
-}
 
 static bool is_completed_job_of_rollout(const struct state *state, const char *name)
 {
@@ -35,11 +25,11 @@ bool removal_only_tidies(const struct state *state, const GPtrArray *names)
 }
 
 /* Undoing the removal must not run a one-off job again, or resume a paused schedule. */
-static bool returns_stopped(const struct workload *workload)
+static bool returns_stopped(const struct state *state, const struct workload *workload)
 {
-    const struct spec *spec = workload->newest.spec;
-    const Brood__ScheduleRecord *schedule =
-        workload->child != NULL ? workload->child->rare->schedule : NULL;
+    const struct spec *spec = workload->wanted->spec;
+    const struct child_record *child = state_single_child(state, workload->name);
+    const Brood__ScheduleRecord *schedule = child != NULL ? child->rare->schedule : NULL;
     return workload->stopped || (schedule != NULL ? schedule->paused : spec_is_job(spec));
 }
 
@@ -53,8 +43,8 @@ size_t removal_count(const struct state *state)
 
 bool check_removal_capacity(const struct state *state, const char *name, struct fault *fault)
 {
-    struct workload workload;
-    if (!state_workload(state, name, &workload) || !workload.deployed) return true;
+    const struct workload *workload = state_workload(state, name);
+    if (workload == NULL || !workload->deployed) return true;
     if (is_completed_job_of_rollout(state, name)) return true;
     if (removal_count(state) < LIMIT_KEPT_ROLLOUTS) return true;
     fault_set(fault, FAULT_LIMIT, "",
@@ -66,11 +56,11 @@ bool check_removal_capacity(const struct state *state, const char *name, struct 
 /* Sets the message, and the supervisor and owner if all workloads have the same. */
 static void describe_removal(struct rollout *draft)
 {
-    const char *supervisor = draft->changes[0].before->supervisor;
-    const char *owner = draft->changes[0].before->owner;
+    const char *supervisor = draft->changes[0].from->spec->supervisor;
+    const char *owner = draft->changes[0].from->spec->owner;
     EACH_IN (const struct change, change, draft->changes, draft->change_count) {
-        if (g_strcmp0(supervisor, change->before->supervisor) != 0) supervisor = NULL;
-        if (g_strcmp0(owner, change->before->owner) != 0) owner = NULL;
+        if (g_strcmp0(supervisor, change->from->spec->supervisor) != 0) supervisor = NULL;
+        if (g_strcmp0(owner, change->from->spec->owner) != 0) owner = NULL;
     }
     draft->head->supervisor = g_strdup(supervisor);
     draft->head->owner = g_strdup(owner);
@@ -85,15 +75,13 @@ static uint64_t record_removal(struct state *state, const GPtrArray *names)
     if (removal_only_tidies(state, names)) return 0;
     struct rollout *draft = NULL;
     EACH_POINTER (const char, name, names) {
-        struct workload workload;
-        state_workload(state, name, &workload);
-        if (!workload.deployed) continue;
+        const struct workload *workload = state_workload(state, name);
+        if (!workload->deployed) continue;
         if (draft == NULL) draft = rollout_draft(state, ROLLOUT_KIND(REMOVE), NULL);
-        struct change *change = rollout_add_workload(draft, &workload);
-        change->was_stopped = returns_stopped(&workload);
+        struct change *change = rollout_add_workload(draft, workload);
+        change->was_stopped = returns_stopped(state, workload);
         /* Undoing the removal must not spread a revision that its release has held back. */
-        spec_unref(change->before);
-        change->before = canary_accepted_spec(state, &workload, &change->revision_before);
+        revision_set(&change->from, canary_accepted(state, workload));
     }
     if (draft == NULL) return 0;
     describe_removal(draft);
@@ -105,9 +93,8 @@ uint64_t workloads_remove(struct state *state, const GPtrArray *names)
     uint64_t number = record_removal(state, names);
     state->rollouts->acting = number;
     EACH_POINTER (const char, name, names) {
-        struct workload workload;
-        state_workload(state, name, &workload);
-        remove_records(state, name, workload.deployed ? number : 0);
+        const struct workload *workload = state_workload(state, name);
+        if (workload != NULL) workload_delete(state, name, workload->deployed ? number : 0);
     }
     state->rollouts->acting = 0;
     return number;
@@ -127,10 +114,10 @@ void workload_purge(struct state *state, const char *name)
         g_autofree char *reason = g_strdup_printf("'%s' was purged", name);
         rollout_end(state, rollout_edit(state, change->rollout), ROLLOUT(ABORTED), reason);
     }
-    struct workload workload;
-    bool exists = state_workload(state, name, &workload);
-    g_autoptr(spec_scope) spec = exists ? spec_ref(workload.newest.spec) : NULL;
-    remove_records(state, name, 0);
+    const struct workload *workload = state_workload(state, name);
+    bool exists = workload != NULL;
+    g_autoptr(spec_scope) spec = exists ? spec_ref(workload->wanted->spec) : NULL;
+    if (exists) workload_delete(state, name, 0);
     rollouts_erase_workload(state, name, 0, UINT64_MAX);
     if (spec != NULL) secrets_drop_spec(state, name, spec);
 }

@@ -4,13 +4,27 @@
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/saved_files.h"
 #include "raft_fsm/child/child_admission.h"
+#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
-#include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
+#include "raft_fsm/store/step_index.h"
 #include <inttypes.h>
 #include <string.h>
+
+void rollback_init(struct rollback *rollback)
+{
+    *rollback = (struct rollback){.targets = g_ptr_array_new_with_free_func(message_free),
+                                  .undone = g_array_new(FALSE, FALSE, sizeof(uint64_t))};
+}
+
+bool rollout_is_in_progress(const struct rollout *rollout)
+{
+    return rollout != NULL && rollout_is_active(rollout) &&
+           rollout->head->kind != ROLLOUT_KIND(REMOVE);
+}
 
 void rollback_clear(struct rollback *rollback)
 {
@@ -21,24 +35,12 @@ void rollback_clear(struct rollback *rollback)
 
 /* ---------------------------------------------------------------- one workload */
 
-/* A count that `brood scale` has set since the last manifest is kept. */
-static int32_t choose_count(const struct rollback_part *part, const struct release_entry *goal,
-                            int32_t present)
+/* A count that scaling has set since the last manifest is kept. `present` may be NULL. */
+static int32_t choose_count(const struct revision *present, const struct revision *goal)
 {
-    const struct change *undone =
-        part->only != NULL ? g_hash_table_lookup(part->only, goal->name) : NULL;
-    if (goal->spec->service == NULL || goal->count < 0) return goal->count;
-    bool knows_count = undone != NULL && undone->count_before >= 0;
-    int32_t former = knows_count ? undone->count_before : goal->count;
-    if (present < 0) return former;
-    g_autoptr(GPtrArray) entries = workload_entries(part->application, goal->name);
-    EACH_POINTER (const struct release_entry, entry, entries) {
-        if (entry->undone_by != 0 || entry->spec == NULL) continue;
-        if (entry->spec->service == NULL) return former;
-        if (entry->rule == NULL || !entry->rule->has_count) continue;
-        return entry->rule->keep_count || entry->rule->count != present ? present : former;
-    }
-    return present;
+    if (present == NULL || present->count < 0 || goal->count < 0) return goal->count;
+    bool is_scaled = present->rule->keep_count || present->rule->count != present->count;
+    return is_scaled ? present->count : goal->count;
 }
 
 bool removal_has_states(const struct state *state, const char *workload, uint64_t rollout)
@@ -70,11 +72,12 @@ static struct removal find_removal(const struct state *state, const struct appli
     g_autoptr(GPtrArray) entries = workload_entries(application, goal->name);
     for (guint i = entries->len; i-- > 0;) {
         const struct release_entry *entry = entries->pdata[i];
-        if (entry->release <= goal->release || entry->undone_by != 0) continue;
+        if (entry->release <= goal->release) continue;
         const Brood__ReleaseRecord *release = application_release(application, entry->release);
         bool is_rollback = release != NULL && release->kind == RELEASE_KIND(ROLLBACK);
-        if (is_removed && entry->spec != NULL && !is_rollback) return (struct removal){found, true};
-        is_removed = entry->spec == NULL;
+        if (is_removed && entry->revision != NULL && !is_rollback)
+            return (struct removal){found, true};
+        is_removed = entry->revision == NULL;
         if (is_removed && !removal_has_states(state, goal->name, found)) found = entry->rollout;
     }
     return (struct removal){found, false};
@@ -84,20 +87,21 @@ static struct removal find_removal(const struct state *state, const struct appli
 static bool is_in_place(const struct state *state, const struct change *change, bool must_be_up)
 {
     const struct change *active = state_change(state, change->name);
-    if (change->target == NULL)
-        return change->before == NULL && (active == NULL || active->target == NULL);
-    if (change->before == NULL || !spec_equal(change->before, change->target)) return false;
-    if (active != NULL && (active->target == NULL || !spec_equal(active->target, change->target)))
+    if (change->to == NULL) return change->from == NULL && (active == NULL || active->to == NULL);
+    if (change->from == NULL || !spec_equal(revision_spec(change->from), revision_spec(change->to)))
         return false;
-    const struct service_record *service = state_service(state, change->name);
-    if (service != NULL && service->count != change->count) return false;
-    if (service != NULL && service->count != COUNT_ON_DEMAND) {
-        struct service_counts counts = state_service_counts(state, service);
+    if (active != NULL &&
+        (active->to == NULL || !spec_equal(revision_spec(active->to), revision_spec(change->to))))
+        return false;
+    if (change->from->count != change->to->count) return false;
+    if (change->to->count != COUNT_ON_DEMAND) {
+        struct service_counts counts =
+            state_service_counts(state, state_workload(state, change->name));
         if (counts.surplus > 0 || counts.replicas != counts.count) return false;
     }
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     EACH_POINTER (const struct child_record, child, children) {
-        if (!spec_equal(child->spec, change->target)) return false;
+        if (!spec_equal(child->spec, revision_spec(change->to))) return false;
         bool should_run =
             child->desired == BROOD__DESIRED__DESIRED_RUNNING && !spec_is_job(child->spec);
         if (must_be_up && should_run && !child_is_up(child)) return false;
@@ -105,66 +109,35 @@ static bool is_in_place(const struct state *state, const struct change *change, 
     return true;
 }
 
-/* The change that leads from the present to `goal`, which may be NULL. `latest` is the entry that
- * is in force. The result borrows from the state. */
-static struct change change_towards(const struct state *state, const struct rollback_part *part,
-                                    const struct release_entry *latest,
-                                    const struct release_entry *goal)
-{
-    struct change change = {.name = latest->name, .count_before = latest->count};
-    struct workload now;
-    bool exists = state_workload(state, latest->name, &now);
-    if (exists) {
-        change.before = now.newest.spec;
-        change.revision_before = now.newest.number;
-        change.count_before = now.count;
-        change.update = now.update;
-    }
-    change.count = change.count_before;
-    if (goal != NULL && goal->spec != NULL) {
-        change.target = goal->spec;
-        change.rule = goal->rule;
-        /* The present policy knows best how many replicas can be spared. */
-        if (!exists && goal->rule != NULL) change.update = goal->rule->update;
-        change.count = choose_count(part, goal, change.count_before);
-        struct removal removal = find_removal(state, part->application, goal);
-        change.restores = exists && removal.is_name_reused ? 0 : removal.rollout;
-    }
-    change.was_stopped = exists ? now.stopped : latest->was_stopped || change_is_job(&change);
-    change.returns_to = part->to != NULL ? part->to->number : 0;
-    change.unchanged = is_in_place(state, &change, part->retries);
-    return change;
-}
-
 /* Whether the workload would become an application with the name of an unrelated supervisor. */
 static bool clashes_with_supervisor(const struct state *state, const struct change *change)
 {
-    if (strcmp(change->target->supervisor, "default") != 0 || change->before == NULL) return false;
-    if (strcmp(application_name(change->name, change->before), change->name) == 0) return false;
+    if (strcmp(change->to->spec->supervisor, "default") != 0 || change->from == NULL) return false;
+    if (strcmp(application_name(change->name, revision_spec(change->from)), change->name) == 0)
+        return false;
     return strcmp(change->name, "default") != 0 && state_supervisor(state, change->name) != NULL;
 }
 
 /* Another object may have taken one of the names since, and would get no step. */
 static bool check_names(const struct state *state, const struct change *change, struct fault *fault)
 {
-    if (change->before == NULL && (!check_name_free(state, change->name, "", fault) ||
-                                   !check_not_managed(state_child(state, change->name), "", fault)))
+    if (change->from == NULL && (!check_name_free(state, change->name, "", fault) ||
+                                 !check_not_managed(state_child(state, change->name), "", fault)))
         return false;
     if (clashes_with_supervisor(state, change))
         return fault_set(fault, FAULT_CONFLICT, "",
                          "cannot move '%s' back: a supervisor has taken its name", change->name);
-    bool adds_replicas = change->target->service != NULL && change->count != COUNT_PER_NODE &&
-                         (change->before == NULL || change->before->service == NULL ||
-                          change->count > change->count_before);
-    return !adds_replicas || plan_replicas(state, change->target, change->count,
-                                           &(struct replica_plan){.field = ""}, fault);
+    const struct revision *from = change->from, *to = change->to;
+    bool adds_replicas = to->count >= 0 && (from == NULL || to->count > from->count);
+    return !adds_replicas ||
+           plan_replicas(state, to->spec, to->count, &(struct replica_plan){.field = ""}, fault);
 }
 
 /* Children that a service has adopted are older than it, and must not be deleted with it. */
 static bool check_can_delete(const struct state *state, const char *name, struct fault *fault)
 {
-    const struct service_record *service = state_service(state, name);
-    if (service == NULL || service->count < 0) return true;
+    const struct workload *service = state_service(state, name);
+    if (service == NULL || service->wanted->count < 0) return true;
     g_autoptr(GPtrArray) replicas = workload_children(state, name);
     EACH_POINTER (const struct child_record, replica, replicas) {
         if (replica->spec->service != NULL && replica->create_index < service->create_index) {
@@ -183,65 +156,42 @@ static bool check_target(const struct state *state, const struct change *change,
                          struct fault *fault)
 {
     if (change->unchanged) return true;
-    if (change->target == NULL) return check_can_delete(state, change->name, fault);
-    struct capacity_request room = {.supervisor = change->target->supervisor, .field = ""};
+    if (change->to == NULL) return check_can_delete(state, change->name, fault);
+    struct capacity_request room = {.supervisor = change->to->spec->supervisor, .field = ""};
     if (!check_supervisor_capacity(state, &room, fault)) return false;
     if (!check_names(state, change, fault)) return false;
-    if (!workload_check_keeps_data(state, change->name, change->target->service != NULL,
-                                   change->count, "", fault))
+    if (!workload_check_keeps_data(state, change->name, change->to->count, "", fault)) return false;
+    if (!state_check_has_secrets(state, change->name, revision_spec(change->to), fault))
         return false;
-    if (!state_check_has_secrets(state, change->name, change->target, fault)) return false;
-    if (change->target->blobs == NULL) return true;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(change->target);
+    if (change->to->spec->blobs == NULL) return true;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(revision_spec(change->to));
     return check_blobs_exist(state, spec, "", fault);
-}
-
-/* The new workload would keep its own states, and the removed ones would expire unnoticed. */
-static bool check_states_can_return(const struct state *state, const struct rollback_part *part,
-                                    const struct change *change, const struct release_entry *goal,
-                                    struct fault *fault)
-{
-    if (change->before == NULL || change->target == NULL) return true;
-    struct removal removal = find_removal(state, part->application, goal);
-    if (!removal.is_name_reused || !removal_has_states(state, change->name, removal.rollout))
-        return true;
-    fault_set(fault, FAULT_CONFLICT, "",
-              "'%s' has been created again, so its removed states cannot be restored",
-              change->name);
-    g_autofree char *how = part->to != NULL
-                               ? g_strdup_printf("to release %" PRIu64, part->to->number)
-                               : g_strdup("again");
-    return fault_advise(fault, ADVICE_ROLL_BACK_AFTER_REMOVAL, change->name, how);
-}
-
-/* Whether the change would run or remove a one-off job. */
-static bool concerns_job(const struct change *change, const struct release_entry *latest)
-{
-    struct change forward = {.target = change->before ?: latest->spec, .before = change->target};
-    return change_is_irreversible(&forward);
 }
 
 /* A finished job can be deleted without a release, and another application can then use its name.
  */
 static bool is_job_of_reused_name(const struct state *state, const struct release_entry *latest)
 {
-    struct workload now;
-    if (latest->spec == NULL || !spec_is_job(latest->spec)) return false;
-    if (!state_workload(state, latest->name, &now)) return false;
-    if (strcmp(now.newest.spec->supervisor, latest->spec->supervisor) == 0) return false;
-    return now.create_index > latest->rollout;
+    const struct workload *now = state_workload(state, latest->name);
+    if (latest->revision == NULL || !spec_is_job(entry_spec(latest))) return false;
+    if (now == NULL) return false;
+    if (strcmp(now->wanted->spec->supervisor, latest->revision->spec->supervisor) == 0)
+        return false;
+    return now->create_index > latest->rollout;
 }
 
 /* Whether the change restores a removed job whose last run with that spec has completed. */
 static bool restores_completed_job(const struct application *application,
                                    const struct change *change)
 {
-    if (change->before != NULL || change->target == NULL) return false;
+    if (change->from != NULL || change->to == NULL) return false;
     /* The nodes of a per-node job need not be those on which it ran. */
-    if (change->target->service != NULL && change->count < 0) return false;
+    if (change->to->spec->service != NULL && revision_count(change->to) < 0) return false;
     g_autoptr(GPtrArray) entries = workload_entries(application, change->name);
     EACH_POINTER (const struct release_entry, entry, entries) {
-        if (entry->job == JOB_RESULT(NOT_RUN) || !spec_equal(entry->spec, change->target)) continue;
+        if (entry->job == JOB_RESULT(NOT_RUN) ||
+            !spec_equal(entry_spec(entry), revision_spec(change->to)))
+            continue;
         return entry->job == JOB_RESULT(COMPLETED);
     }
     return false;
@@ -250,53 +200,150 @@ static bool restores_completed_job(const struct application *application,
 /* A stopped job would block the next apply until somebody ran it a second time. */
 static void create_as_completed(struct change *change)
 {
-    if (change->rule == NULL) {
-        change->rule = message_new(&brood__entry_rule__descriptor);
-        change->rule->name = g_strdup(change->name);
-    }
+    change->initial = message_new(&brood__entry_rule__descriptor);
+    change->initial->name = g_strdup(change->name);
     Brood__InitialState *initial = message_new(&brood__initial_state__descriptor);
     initial->name = g_strdup(change->name);
     initial->kind = INITIALLY(COMPLETED);
-    MESSAGE_APPEND(change->rule, initial, initial);
+    MESSAGE_APPEND(change->initial, initial, initial);
     change->was_stopped = false;
 }
 
-static bool add_workload(const struct state *state, struct rollback *rollback,
-                         const struct rollback_part *part, const struct release_entry *latest,
-                         struct fault *fault)
+/* Finds the revision that a job's children have, if a release has not reached any of them. It is
+ * NULL if they were never created. */
+static bool find_unreached_job(const struct state *state, const struct workload *job,
+                               struct revision **revision)
 {
-    Brood__RollbackTarget *target = rollback->targets->pdata[rollback->targets->len - 1];
-    const char *name = latest->name;
-    const struct release_entry *goal = application_entry(part->application, name, target->release);
-    if (goal != NULL && goal->moved) return true; /* it was in another application at the time */
-    struct change change = change_towards(state, part, latest, goal);
-    struct workload now;
-    bool is_foreign =
-        false; /* the name now belongs to something that no release here has created */
-    if (state_workload(state, name, &now) && latest->spec == NULL)
-        is_foreign = !now.deployed ||
-                     strcmp(application_name(name, now.newest.spec), target->application) != 0;
-    if (change.target == NULL && (change.unchanged || is_foreign)) return true;
-    if (change.unchanged && goal == latest) return true;
-    if (!change.unchanged && concerns_job(&change, latest)) {
-        MESSAGE_APPEND(target, jobs, g_strdup(name));
+    g_autoptr(GPtrArray) children = workload_children(state, job->name);
+    *revision = NULL;
+    EACH_POINTER (const struct child_record, child, children)
+        if (spec_equal(child->spec, job->wanted->spec)) return false;
+    if (children->len == 0) return job->wanted->count == COUNT_SINGLE || job->wanted->count > 0;
+    const struct child_record *child = children->pdata[0];
+    g_autoptr(GPtrArray) entries =
+        workload_entries(state_application_of(state, job->name), job->name);
+    EACH_POINTER (const struct release_entry, entry, entries)
+        if (*revision == NULL && spec_equal(entry_spec(entry), child->spec))
+            *revision = entry->revision;
+    return *revision != NULL;
+}
+
+/* Where one workload returns to. */
+struct goal {
+    const char *name;
+    const struct revision *revision; /* NULL: it is removed */
+    /* For its last entry, and that of the target release; NULL if there is none. */
+    const struct release_entry *latest, *entry;
+    const struct change *undone; /* NULL unless one rollout is undone */
+    const struct rollback_part *part;
+    Brood__RollbackTarget *target;
+};
+
+/* What the workload had when it was last removed, as far as that is kept; or NULL. */
+static const struct revision *removed_revision(const struct state *state, const struct goal *goal)
+{
+    if (goal->undone != NULL || goal->revision->count < 0) return NULL;
+    const struct rollout *removal = state_rollout(state, goal->latest->rollout);
+    const struct change *change = removal != NULL ? rollout_find_change(removal, goal->name) : NULL;
+    return change != NULL ? change->from : NULL;
+}
+
+/* The change that leads from the present to the goal. The caller unrefs `to`. */
+static struct change change_towards(const struct state *state, const struct goal *goal)
+{
+    const struct workload *now = state_workload(state, goal->name);
+    struct change change = {.name = (char *)goal->name, .from = now != NULL ? now->wanted : NULL};
+    if (goal->revision != NULL)
+        change.to = revision_with_count(
+            goal->revision,
+            choose_count(change.from ?: removed_revision(state, goal), goal->revision));
+    /* The present policy knows best how many replicas can be spared. */
+    if (goal->undone != NULL && rollout_is_in_progress(goal->undone->rollout))
+        change.update = goal->undone->update;
+    else if (change.from != NULL || change.to != NULL)
+        change.update = (change.from ?: change.to)->rule->update;
+    if (change.to != NULL && goal->entry != NULL) {
+        struct removal removal = find_removal(state, goal->part->application, goal->entry);
+        change.restores = now != NULL && removal.is_name_reused ? 0 : removal.rollout;
+    }
+    if (change.restores == 0 && goal->undone != NULL)
+        change.restores = goal->undone->rollout->head->create_index;
+    change.was_stopped =
+        now != NULL ? now->stopped
+                    : (goal->latest != NULL && goal->latest->was_stopped) || change_is_job(&change);
+    change.unchanged = is_in_place(state, &change, goal->part->retries);
+    return change;
+}
+
+/* The new workload would keep its own states, and the removed ones would expire unnoticed. */
+static bool check_states_can_return(const struct state *state, const struct goal *goal,
+                                    const struct change *change, struct fault *fault)
+{
+    if (change->from == NULL || change->to == NULL || goal->entry == NULL) return true;
+    struct removal removal = find_removal(state, goal->part->application, goal->entry);
+    if (!removal.is_name_reused || !removal_has_states(state, change->name, removal.rollout))
+        return true;
+    fault_set(fault, FAULT_CONFLICT, "",
+              "'%s' has been created again, so its removed states cannot be restored",
+              change->name);
+    g_autofree char *how = g_strdup_printf("to release %" PRIu64, goal->part->to->number);
+    return fault_advise(fault, ADVICE_ROLL_BACK_AFTER_REMOVAL, change->name, how);
+}
+
+/* Whether the name now belongs to something that no release of the application has created. */
+static bool is_foreign(const struct state *state, const struct goal *goal)
+{
+    const struct workload *now = state_workload(state, goal->name);
+    if (now == NULL || goal->latest == NULL || goal->latest->revision != NULL) return false;
+    return !now->deployed ||
+           strcmp(application_name(goal->name, now->wanted->spec), goal->target->application) != 0;
+}
+
+/* A job is neither run nor removed. Its workload only stops wanting a spec that has not run. */
+static void leave_job(const struct state *state, struct rollback *rollback, const struct goal *goal)
+{
+    const struct workload *job = state_workload(state, goal->name);
+    struct revision *had = NULL;
+    if (job == NULL || !find_unreached_job(state, job, &had))
+        MESSAGE_APPEND(goal->target, jobs, g_strdup(goal->name));
+    else if (goal->part->only == NULL || g_hash_table_contains(goal->part->only, goal->name))
+        rollout_add_change(rollback->draft, &(struct change){.name = (char *)goal->name,
+                                                             .from = job->wanted,
+                                                             .to = had,
+                                                             .unchanged = had != NULL});
+}
+
+static bool add_workload(const struct state *state, struct rollback *rollback,
+                         const struct goal *goal, struct fault *fault)
+{
+    struct change change = change_towards(state, goal);
+    g_autoptr(revision_scope) to = change.to;
+    bool is_certain = goal->undone != NULL && rollout_is_in_progress(goal->undone->rollout);
+    bool is_taken = !is_certain && is_foreign(state, goal);
+    if (to == NULL && (change.unchanged || is_taken)) return true;
+    if (change.unchanged && goal->undone == NULL && goal->entry == goal->latest) return true;
+    const struct spec *present = revision_spec(change.from) ?: entry_spec(goal->latest);
+    if (!change.unchanged && spec_is_irreversible(present, revision_spec(to))) {
+        leave_job(state, rollback, goal);
         return true;
     }
-    if (part->only != NULL && !g_hash_table_contains(part->only, name)) {
-        if (!change.unchanged) MESSAGE_APPEND(target, kept, g_strdup(name));
+    if (goal->part->only != NULL && !g_hash_table_contains(goal->part->only, goal->name)) {
+        if (!change.unchanged) MESSAGE_APPEND(goal->target, kept, g_strdup(goal->name));
         return true;
     }
-    if (is_foreign)
+    if (is_taken)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "cannot restore '%s': another workload has taken its name", name);
-    if (!check_target(state, &change, fault)) return false;
-    if (!check_states_can_return(state, part, &change, goal, fault)) return false;
+                         "cannot restore '%s': another workload has taken its name", goal->name);
+    if (is_certain) {
+        change.has_no_fallback = to != NULL &&
+                                 spec_equal(revision_spec(goal->undone->to), to->spec) &&
+                                 change_has_step(goal->undone, STEPS_FAILED);
+    } else if (!check_target(state, &change, fault) ||
+               !check_states_can_return(state, goal, &change, fault)) {
+        return false;
+    }
     struct change *added = rollout_add_change(rollback->draft, &change);
-    change_set_policy_before(state, added);
-    /* `initial_state` applied to the workload's first creation. */
-    while (added->rule != NULL && added->rule->n_initial > 0)
-        message_free(added->rule->initial[--added->rule->n_initial]);
-    if (restores_completed_job(part->application, added)) create_as_completed(added);
+    if (restores_completed_job(goal->part->application, added)) create_as_completed(added);
     return true;
 }
 
@@ -322,45 +369,178 @@ Brood__RollbackTarget *rollback_add_target(struct rollback *rollback,
 static bool restores_settings(const struct state *state, const struct rollback_part *part)
 {
     const struct supervisor_record *now = state_supervisor(state, part->application->name);
-    if (part->keeps_settings || now == NULL) return false;
-    if (part->to == NULL || part->to->supervisor == NULL) return false;
+    if (part->only != NULL || now == NULL) return false;
+    if (part->to->supervisor == NULL) return false;
     if (message_equal(&now->spec->base, &part->to->supervisor->base)) return false;
     EACH_POINTER (const Brood__ReleaseRecord, release, part->application->releases)
         if (release->number > part->to->number && release->changes_supervisor) return true;
     return false;
 }
 
-bool rollback_add_part(const struct state *state, struct rollback *rollback,
-                       const struct rollback_part *part, struct fault *fault)
+/* Whether the workload was in another application at the time of that entry. */
+static bool was_elsewhere(const struct application *application, const struct release_entry *entry)
+{
+    if (entry == NULL || entry->revision != NULL) return false;
+    const struct release_entry *next = NULL;
+    g_autoptr(GPtrArray) entries = workload_entries(application, entry->name);
+    EACH_POINTER (const struct release_entry, later, entries)
+        if (later->release > entry->release) next = later;
+    return entry->moved || (next != NULL && next->moved);
+}
+
+/* Keeps `*common` only while all values are the same. */
+static void keep_common(char **common, const char *value, bool is_first)
+{
+    if (is_first) string_set(common, value);
+    else if (g_strcmp0(*common, value) != 0) g_clear_pointer(common, g_free);
+}
+
+static void describe_draft(const struct state *state, const struct rollback *rollback)
+{
+    Brood__Rollout *head = rollback->draft->head;
+    for (guint i = 0; i < rollback->targets->len; i++) {
+        const Brood__RollbackTarget *target = rollback->targets->pdata[i];
+        bool is_supervisor = state_supervisor(state, target->application) != NULL;
+        keep_common(&head->supervisor, is_supervisor ? target->application : "default", i == 0);
+        keep_common(&head->git_sha, target->git_sha, i == 0);
+        keep_common(&head->message, target->message, i == 0);
+    }
+    for (size_t i = 0; i < rollback->draft->change_count; i++) {
+        const struct spec *spec = change_spec(&rollback->draft->changes[i]);
+        keep_common(&head->owner, spec != NULL ? spec->owner : NULL, i == 0);
+    }
+}
+
+bool rollback_to_release(const struct state *state, struct rollback *rollback,
+                         const struct rollback_part *part, struct fault *fault)
 {
     Brood__RollbackTarget *target = rollback_add_target(rollback, part);
     g_autoptr(GPtrArray) content = application_content(part->application, RELEASE_NOW);
     EACH_POINTER (const struct release_entry, latest, content) {
-        if (latest->moved || is_job_of_reused_name(state, latest)) continue;
-        if (!add_workload(state, rollback, part, latest, fault)) return false;
+        const struct release_entry *entry =
+            application_entry(part->application, latest->name, part->to->number);
+        if (entry_has_left(latest) || is_job_of_reused_name(state, latest)) continue;
+        if (was_elsewhere(part->application, entry)) continue;
+        if (entry == latest && entry->revision == NULL) continue; /* its pruning was aborted */
+        struct goal goal = {latest->name, entry != NULL ? entry->revision : NULL,
+                            latest,       entry,
+                            .part = part, .target = target};
+        if (!add_workload(state, rollback, &goal, fault)) return false;
     }
     target->settings = restores_settings(state, part);
     if (target->settings)
         g_ptr_array_add(rollback->draft->supervisors_before,
                         message_copy(&part->to->supervisor->base));
+    describe_draft(state, rollback);
     return true;
 }
 
-/* Adds what the new release cannot learn from the changes, of which it may have none. */
-static void record_target(struct state *state, uint64_t rollout,
-                          const Brood__RollbackTarget *target)
+/* -------------------------------------------------------------------- rollouts */
+
+/* Whether the release `number` has the specs that the rollout of `part->from` has replaced.
+ * `changes` has those of the rollout, by name. */
+static bool has_former_specs(const struct rollback_part *part, GHashTable *changes, uint64_t number)
 {
-    const struct application *application = state_application(state, target->application);
-    const Brood__ReleaseRecord *newest = application_newest(application);
-    if (newest == NULL || newest->rollout != rollout) return;
-    const Brood__ReleaseRecord *to = application_release(application, target->release);
-    uint64_t origin = to != NULL && to->origin != 0 && !to->partial ? to->origin : target->release;
-    Brood__ReleaseRecord *release = release_edit(state, newest);
-    release->partial = target->n_kept > 0;
-    if (release->returns_to != 0) return;
-    release->returns_to = target->release;
-    release->origin = origin;
+    g_autoptr(GPtrArray) entries = release_entries(part->application, part->from->number);
+    EACH_POINTER (const struct release_entry, entry, entries) {
+        const struct change *change = g_hash_table_lookup(changes, entry->name);
+        if (change == NULL || change_is_irreversible(change)) continue;
+        const struct spec *former = revision_spec(change->from);
+        const struct release_entry *then =
+            application_entry(part->application, entry->name, number);
+        bool keeps_spec = spec_equal(former, revision_spec(change->to));
+        if (keeps_spec && (change->unchanged || then == NULL)) continue;
+        if (!spec_equal(former, entry_spec(then))) return false;
+    }
+    return true;
 }
+
+/* The last release before `part->from` that has those specs, or NULL. */
+static const Brood__ReleaseRecord *find_former(const struct rollback_part *part,
+                                               GHashTable *changes)
+{
+    const GPtrArray *releases = part->application->releases;
+    for (guint i = releases->len; i > 0; i--) {
+        const Brood__ReleaseRecord *earlier = releases->pdata[i - 1];
+        if (earlier->number >= part->from->number) continue;
+        if (earlier->rolled_back_by != 0 && earlier->rolled_back_by < part->from->number) continue;
+        if (has_former_specs(part, changes, earlier->number)) return earlier;
+    }
+    return NULL;
+}
+
+/* Adds the workloads that other rollouts have changed since the target, and that therefore stay. */
+static void list_kept(const struct rollback_part *part, GHashTable *changes,
+                      Brood__RollbackTarget *target)
+{
+    EACH_POINTER (const Brood__ReleaseRecord, later, part->application->releases) {
+        if (later->number <= part->to->number || later == part->from) continue;
+        g_autoptr(GPtrArray) entries = release_entries(part->application, later->number);
+        EACH_POINTER (const struct release_entry, entry, entries) {
+            const struct spec *goal =
+                entry_spec(application_entry(part->application, entry->name, part->to->number));
+            if (entry == application_entry(part->application, entry->name, RELEASE_NOW) &&
+                !entry->moved && !spec_equal(entry_spec(entry), goal) &&
+                !spec_is_irreversible(entry_spec(entry), goal) &&
+                !g_hash_table_contains(changes, entry->name))
+                MESSAGE_APPEND(target, kept, g_strdup(entry->name));
+        }
+    }
+}
+
+/* A later release may have given another policy to a workload that the rollout only listed. */
+static bool is_outdated_listing(const struct state *state, const struct change *change)
+{
+    const struct workload *now = state_workload(state, change->name);
+    return change->unchanged && (now == NULL || state_change(state, change->name) != NULL ||
+                                 !revision_equal(now->wanted, change->to));
+}
+
+static bool undo_release(const struct state *state, struct rollback *rollback,
+                         struct rollback_part *part, GHashTable *changes, struct fault *fault)
+{
+    part->to = find_former(part, changes);
+    Brood__RollbackTarget *target = rollback_add_target(rollback, part);
+    target->settings = part->from->changes_supervisor;
+    if (part->to != NULL) list_kept(part, changes, target);
+    g_autoptr(GPtrArray) entries = release_entries(part->application, part->from->number);
+    EACH_POINTER (const struct release_entry, entry, entries) {
+        const struct change *change = g_hash_table_lookup(changes, entry->name);
+        if (change == NULL || entry_has_left(entry) || is_outdated_listing(state, change)) continue;
+        struct goal goal = {change->name, change->from, .undone = change, .part = part,
+                            .target = target};
+        goal.latest = application_entry(part->application, entry->name, RELEASE_NOW);
+        if (part->to != NULL)
+            goal.entry = application_entry(part->application, entry->name, part->to->number);
+        if (!add_workload(state, rollback, &goal, fault)) return false;
+    }
+    return true;
+}
+
+bool rollback_of_rollout(const struct state *state, struct rollback *rollback,
+                         const struct rollout *undone, struct fault *fault)
+{
+    struct rollout *draft = rollback->draft;
+    draft->undoes = undone->head->create_index;
+    draft->order = g_strdupv(undone->order);
+    g_array_append_val(rollback->undone, draft->undoes);
+    g_autoptr(GHashTable) changes = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_IN (struct change, change, undone->changes, undone->change_count)
+        g_hash_table_insert(changes, change->name, change);
+    g_autoptr(GPtrArray) releases = rollout_releases(state, draft->undoes);
+    EACH_POINTER (const Brood__ReleaseRecord, release, releases) {
+        struct rollback_part part = {state_application(state, release->application), release,
+                                     .retries = rollout_rollback(state, undone) != NULL};
+        if (!undo_release(state, rollback, &part, changes, fault)) return false;
+    }
+    EACH_POINTER (const Brood__SupervisorSpec, settings, undone->supervisors_before)
+        if (state_supervisor(state, settings->name) != NULL)
+            g_ptr_array_add(draft->supervisors_before, message_copy(&settings->base));
+    describe_draft(state, rollback);
+    return true;
+}
+
+/* ------------------------------------------------------------------- beginning */
 
 uint64_t rollback_begin(struct state *state, struct rollback *rollback)
 {
@@ -371,21 +551,32 @@ uint64_t rollback_begin(struct state *state, struct rollback *rollback)
         const struct supervisor_record *now = state_supervisor(state, spec->name);
         g_ptr_array_add(draft->supervisors_before, message_copy(&now->spec->base));
     }
-    EACH_ELEMENT (const uint64_t, undone, rollback->undone) {
-        const struct rollout *rollout = state_rollout(state, *undone);
-        if (rollout_is_active(rollout)) rotation_inherit(state, draft, rollout);
+    if (draft->undoes != 0) draft->head->rollback_of = rollout_id(state, draft->undoes);
+    EACH_ELEMENT (const uint64_t, number, rollback->undone) {
+        const struct rollout *undone = state_rollout(state, *number);
+        if (rollout_is_active(undone)) {
+            undone = rollout_edit(state, undone);
+            rollout_restart_siblings(state, undone);
+        }
+        rollout_withdraw_runs(state, undone);
     }
-    uint64_t number = rollout_begin(state, draft);
+    uint64_t number = rollout_begin_instead(state, draft, rollback->undone, rollback->targets);
     rollout_restore_supervisors(state, settings);
-    EACH_POINTER (const Brood__RollbackTarget, target, rollback->targets)
-        record_target(state, number, target);
-    EACH_ELEMENT (const uint64_t, undone, rollback->undone) {
-        const struct rollout *rollout = state_rollout(state, *undone);
-        if (rollout == NULL) continue;
-        if (rollout_is_active(rollout)) rollout = rollout_edit(state, rollout);
-        rollout_withdraw_runs(state, rollout);
-        if (rollout_is_active(rollout))
-            rollout_end(state, rollout_edit(state, rollout), ROLLOUT(ABORTED), REASON_ROLLBACK);
-    }
     return number;
+}
+
+void rollback_after_failure(struct state *state, const struct rollout *failed)
+{
+    rollback_autoclear struct rollback rollback = {0};
+    rollback_init(&rollback);
+    rollback.draft = rollout_draft(state, ROLLOUT_KIND(ROLLBACK), failed->head->pace);
+    /* It acts for the author of the release, whoever has sent the current command. */
+    Brood__Rollout *head = rollback.draft->head;
+    MESSAGE_SET(head, automatic, true);
+    string_set(&head->by, failed->head->by);
+    string_set(&head->caller, failed->head->caller);
+    string_set(&rollback.draft->token, failed->token);
+    bool is_planned = rollback_of_rollout(state, &rollback, failed, &(struct fault){0});
+    g_assert(is_planned);
+    rollback_begin(state, &rollback);
 }

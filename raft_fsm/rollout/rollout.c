@@ -1,4 +1,4 @@
-/* rollout.c — takes a rollout's steps from waiting to done, or back.
+/* rollout.c — takes a rollout's steps from waiting to done.
  *
  *     waiting → starting ⇄ watching → done        and from each of them → failed
  *
@@ -21,20 +21,23 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/child/surge.h"
+#include "raft_fsm/rollout/rollback.h"
 #include "raft_fsm/rollout/rollout_pacer.h"
 #include "raft_fsm/rollout/secret_rotation.h"
-#include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/rollout/suspension.h"
 #include "raft_fsm/rollout/worker_trial.h"
+#include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/tokens.h"
+#include "raft_fsm/store/workloads_internal.h"
+
+#define NO_FALLBACK "no working spec is available for a rollback; "
 
 void step_enter(struct state *state, struct step *step, Brood__RolloutStep__State next)
 {
@@ -49,8 +52,7 @@ void step_enter(struct state *state, struct step *step, Brood__RolloutStep__Stat
 bool rollout_confirms_specs(const struct state *state, const struct rollout *rollout)
 {
     const Brood__Rollout *head = rollout->head;
-    return head->kind == ROLLOUT_KIND(APPLY) && !head->rolling_back &&
-           head->create_index > state->era.index;
+    return head->kind == ROLLOUT_KIND(APPLY) && head->create_index > state->era.index;
 }
 
 /* Whether a successful exit of the step's child counts as a failure of the release. */
@@ -157,7 +159,7 @@ static bool reload_has_failed(const struct step *step, const struct child_record
 {
     const Brood__Rollout *head = step->change->rollout->head;
     return child_reload_error(child) != NULL &&
-           child->assigned->reload_index >= head->create_index && !head->rolling_back;
+           child->assigned->reload_index >= head->create_index && head->rollback_of == NULL;
 }
 
 /* A job without dependencies or a policy is only started: it may run for longer than any deadline.
@@ -168,7 +170,8 @@ static bool must_complete(const struct change *change)
     const Brood__UpdatePolicy *update = change->update; /* includes the options of the release */
     if (update->has_deadline_ms) return true;
     if (update->has_on_failure && update->on_failure != ON_FAILURE(CONTINUE)) return true;
-    return change->rule != NULL && (change->rule->update != NULL || change->rule->n_after > 0);
+    return change->to->rule->update != NULL ||
+           (change_follows_order(change) && change->to->rule->n_after > 0);
 }
 
 static void evaluate_starting(struct state *state, struct step *step,
@@ -205,7 +208,7 @@ static void evaluate(struct state *state, struct step *step)
         rollout_confirms_specs(state, step->change->rollout) && adoption_confirm(state, child))
         child = subject_of(state, step);
     if (step->surge != SURGE_STARTING && spec_equal(child->spec, step_target(step)))
-        step->revision = child_revision(child);
+        step->release = child->release;
     if (child->spec->scheduled || change_starts_no_run(step->change)) {
         /* Its runs are not part of the rollout. */
         if (step->state != STEP(DONE)) step_pass(state, step);
@@ -309,39 +312,31 @@ static void create_child(struct state *state, const struct step *step)
 {
     const char *name = step->name;
     const struct change *change = step->change;
-    const struct service_record *service = state_service(state, change->name);
-    struct child_origin origin = {0};
-    origin.stopped = service != NULL ? service->stopped
-                                     : change->was_stopped && rollout_is_rollback(change->rollout);
+    /* A job that is tried again may have been removed since. */
+    if (state_workload(state, change->name) == NULL) change_put_workload(state, change);
+    const struct workload *workload = state_workload(state, change->name);
     Brood__InitialState__Kind initial = change_initial_state(change, name);
-    origin.stopped = origin.stopped || initial == INITIALLY(STOPPED);
-    origin.paused = initial == INITIALLY(PAUSED);
-    origin.completed = initial == INITIALLY(COMPLETED);
-    if (change->target->service == NULL) {
-        origin.deployed = true;
-        origin.update = change_stored_policy(change, &origin.start_first);
-    }
-    if (change->target->service != NULL && change->count == COUNT_PER_NODE)
+    struct child_origin origin = {.stopped = workload->stopped || initial == INITIALLY(STOPPED),
+                                  .paused = initial == INITIALLY(PAUSED),
+                                  .completed = initial == INITIALLY(COMPLETED)};
+    if (change->to->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
     Brood__Rollout__Kind kind = change->rollout->head->kind;
-    bool keeps_revisions = kind == ROLLOUT_KIND(SCALE) || rollout_keeps_specs(change->rollout);
-    const struct child_record *model =
-        keeps_revisions && service != NULL ? canary_find_proven_replica(state, service) : NULL;
-    if (model != NULL) origin.revision = model->lineage.revision;
+    bool keeps_specs = kind == ROLLOUT_KIND(SCALE) || rollout_keeps_specs(change->rollout);
     const struct child_record *removed = state_child(state, name);
     bool was_kept = removed != NULL && removed_states_has(state, removed);
     g_autoptr(stored_state_scope) stored =
         removed_states_take(state, change->name, name, change->restores);
     origin.stored = stored;
     origin.resumes = was_kept && !removed_states_has(state, removed);
-    child_create(state, name, spec_ref(model != NULL ? model->spec : change->target), &origin);
+    child_create(state, name, keeps_specs ? canary_proven(state, workload) : change->to, &origin);
 }
 
 /* The rollout whose rollback would bring back what this change removes; 0 if there is none. */
 static uint64_t undone_through(const struct change *change)
 {
     const Brood__Rollout *head = change->rollout->head;
-    return change->before != NULL && head->kind != ROLLOUT_KIND(SCALE) ? head->create_index : 0;
+    return change->from != NULL && head->kind != ROLLOUT_KIND(SCALE) ? head->create_index : 0;
 }
 
 static void remove_subject(struct state *state, const struct step *step,
@@ -360,7 +355,7 @@ static bool is_stranded_already(const struct step *step, const struct child_reco
     const struct change *change = step->change;
     return child->no_node_fits &&
            (child->has_run || rollout_is_rollback(change->rollout) ||
-            (change->before != NULL && spec_equal(child->spec, change->before)));
+            (change->from != NULL && spec_equal(child->spec, revision_spec(change->from))));
 }
 
 static void step_begin(struct state *state, struct step *step)
@@ -386,7 +381,7 @@ static void step_begin(struct state *state, struct step *step)
     if (!check_child_capacity(state, name, target, &fault)) { /* time has passed since the check */
         step_fail(state, step, NULL, fault.detail);
     } else if (step->surge == SURGE_STARTING) {
-        surge_create(state, child, step_surge_spec(step, child));
+        surge_create(state, child, step->action == STEP_ACTION(RESTART) ? NULL : step->change->to);
         step->failures = 0; /* the removal of a move's surge replica is not a failure */
     } else if (child == NULL || child->removing) {
         create_child(state, step);
@@ -399,7 +394,7 @@ static void step_begin(struct state *state, struct step *step)
         begin_restart(state, step, child);
     } else {
         if (step->action != STEP_ACTION(NONE)) {
-            child_change_spec(state, child, target);
+            child_change_spec(state, child, step->change->to);
             adoption_confirm(state, state_child(state, name));
         }
         if (!change_starts_no_run(step->change)) retry(state, step);
@@ -486,13 +481,13 @@ static struct pacer_conclusion carry_out_plan(struct state *state, struct rollou
     return pacer_close(pacer);
 }
 
-/* ------------------------------------------------------- ending, turning back */
+/* ------------------------------------------------------- ending */
 
 /* Have all of its children passed with the target, and has one of them run it? */
 static bool has_run_well(const struct state *state, const struct change *change)
 {
     bool returns = rollout_is_rollback(change->rollout), has_run = returns;
-    if (change->target == NULL || change->has_no_fallback || (returns && change_is_job(change)))
+    if (change->to == NULL || change->has_no_fallback || (returns && change_is_job(change)))
         return false;
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = change_step(change, i);
@@ -504,36 +499,38 @@ static bool has_run_well(const struct state *state, const struct change *change)
         has_run = has_run || step->trusted ||
                   (child != NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING);
     }
-    if (change->count != COUNT_ON_DEMAND) return has_run;
+    if (revision_count(change->to) != COUNT_ON_DEMAND) return has_run;
     return change->canary_state.has_passed || (returns && !change->canary_state.lacks_proof);
 }
 
-/* What an aborted rollout has finished is not recorded: a later rollback would return to a mix
- * of two releases. */
+/* What an aborted or undone rollout has finished is not recorded: a later rollback would return to
+ * a mix of two releases. */
 static void record_outcome(struct state *state, const struct rollout *rollout,
                            Brood__Rollout__State end)
 {
     Brood__Rollout__Kind kind = rollout->head->kind;
-    if (end == ROLLOUT(ABORTED) || kind == ROLLOUT_KIND(SCALE) || rollout_keeps_specs(rollout))
+    if (end == ROLLOUT(ABORTED) || rollout->successor != 0 || kind == ROLLOUT_KIND(SCALE) ||
+        rollout_keeps_specs(rollout))
         return;
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (!change->unchanged && has_run_well(state, change) && !change_starts_no_run(change))
-            workload_set_ran_well(state, change->name, change->target, true);
+            workload_set_ran_well(state, change->name, revision_spec(change->to), true);
     }
 }
 
-/* A service that is pruned, or becomes a single child, stays until its last replica goes. Sleeping
- * workers have no steps, so their states go only if the rollout has reached its goal. */
-static void remove_emptied_services(struct state *state, const struct rollout *ended)
+/* A pruned service stays until its last replica goes. Sleeping workers have no steps, so their
+ * states go only if the rollout has reached its goal. */
+static void remove_emptied_workloads(struct state *state, const struct rollout *ended)
 {
-    bool is_complete =
-        ended->head->state == ROLLOUT(SUCCEEDED) || ended->head->state == ROLLOUT(ROLLED_BACK);
     EACH_IN (const struct change, change, ended->changes, ended->change_count) {
-        const struct service_record *service = state_service(state, change->name);
-        if (service == NULL || (service->count == COUNT_ON_DEMAND && !is_complete)) continue;
-        if (!change->unchanged && (change->target == NULL || change->target->service == NULL) &&
-            !service_has_replicas(state, change->name))
-            service_remove(state, change->name, undone_through(change));
+        if (change->to != NULL || change->unchanged) continue;
+        const struct workload *workload = state_workload(state, change->name);
+        if (workload == NULL || (workload->wanted->count == COUNT_ON_DEMAND &&
+                                 ended->head->state != ROLLOUT(SUCCEEDED)))
+            continue;
+        if (state_single_child(state, change->name) == NULL &&
+            !workload_has_replicas(state, change->name))
+            workload_delete(state, change->name, undone_through(change));
     }
 }
 
@@ -550,7 +547,7 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
         if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
     }
     rollout_enter(state, rollout, end, reason);
-    remove_emptied_services(state, rollout);
+    remove_emptied_workloads(state, rollout);
     rollouts_touch_blocked(state); /* a rotation may be waiting for its names */
     releases_record_end(state, rollout);
 }
@@ -570,7 +567,7 @@ void rollout_withdraw_runs(struct state *state, const struct rollout *rollout)
         const struct step *step = &rollout->steps[i], *holder = state_step(state, step->name);
         const struct child_record *job = state_child(state, step->name);
         if (job == NULL || !change_is_job(step->change) || !spec_is_job(job->spec) ||
-            !spec_equal(job->spec, step->change->target))
+            !spec_equal(job->spec, revision_spec(step->change->to)))
             continue;
         /* The run may belong to a later release, or have been started by hand. */
         const Brood__Run *run = child_current_run(job);
@@ -607,47 +604,28 @@ void rollout_discard_states(struct state *state, uint64_t number)
     }
 }
 
-void rollout_roll_back(struct state *state, struct rollout *rollout, const char *reason)
+char *rollout_last_failure(const struct rollout *rollout, const char *prefix)
 {
-    rollout->head->rolling_back = true;
-    worker_steps_stop_waiting(state, rollout);
-    rollout_restart_siblings(state, rollout);
-    rollout_withdraw_runs(state, rollout);
-    rollout_reverse(state, rollout);
-    releases_record_reversal(state, rollout);
-    rollout_defer_if_large(rollout);
-    rollout_restore_supervisors(state, rollout->supervisors_before);
-    rollout_enter(state, rollout, ROLLOUT(RUNNING), reason);
-}
-
-/* For g_free. */
-static char *last_failure(const Brood__Rollout *head, const char *prefix)
-{
-    if (head->n_failing == 0) return g_strdup(REASON_ROLLBACK);
-    const Brood__FailingChild *last = head->failing[head->n_failing - 1];
+    const Brood__FailingChild *last = rollout->head->failing[rollout->head->n_failing - 1];
     return g_strdup_printf("%s'%s' has failed: %s", prefix, last->name, last->reason);
 }
 
 static void succeed(struct state *state, struct rollout *rollout)
 {
-    const Brood__Rollout *head = rollout->head;
-    if (head->rolling_back) {
-        bool no_better_spec = false;
-        for (size_t i = 0; i < rollout->change_count; i++)
-            no_better_spec = no_better_spec || rollout->changes[i].has_no_fallback;
-        g_autofree char *reason = last_failure(
-            head, no_better_spec ? "no working spec is available for a rollback; " : "");
-        rollout_end(state, rollout, no_better_spec ? ROLLOUT(FAILED) : ROLLOUT(ROLLED_BACK),
-                    reason);
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        if (!change->has_no_fallback) continue;
+        g_autofree char *reason =
+            g_strdup_printf(NO_FALLBACK "'%s' has failed with its previous spec", change->name);
+        rollout_end(state, rollout, ROLLOUT(FAILED), reason);
         return;
     }
     rollout_end(state, rollout, ROLLOUT(SUCCEEDED), "");
-    const struct rollout *undone =
-        head->rollback_of != NULL ? state_rollout(state, rollout_number(head->rollback_of)) : NULL;
+    const struct rollout *undone = state_rollout(state, rollout->undoes);
     if (undone == NULL) return;
-    g_autofree char *reason = g_strdup_printf("it was rolled back by %s", head->id);
+    g_autofree char *reason = undone->successor == rollout->head->create_index
+                                  ? g_strdup(undone->head->reason)
+                                  : g_strdup_printf("it was rolled back by %s", rollout->head->id);
     rollout_enter(state, rollout_edit(state, undone), ROLLOUT(ROLLED_BACK), reason);
-    releases_record_undo(state, rollout_number(head->rollback_of));
 }
 
 /* The only remaining children have their target but cannot run on any node. The release is not at
@@ -691,7 +669,7 @@ static bool keeps_token(struct state *state, struct rollout *rollout, const char
 static const char *promotion_reason(const struct rollout *rollout)
 {
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        if (canary_needs_promotion(change) && change->count == COUNT_ON_DEMAND &&
+        if (canary_needs_promotion(change) && revision_count(change->to) == COUNT_ON_DEMAND &&
             !change->canary_state.has_passed)
             return "no worker was able to try the new release; promote it, or roll it back";
     }
@@ -736,7 +714,22 @@ static Brood__UpdatePolicy__OnFailure failure_action(const struct rollout *rollo
     return action;
 }
 
-/* A rollback that fails stops immediately: continuing would take down what still works. */
+/* A rollout's number is the index that made it, so a command can begin only one. */
+static void roll_back(struct state *state, struct rollout *rollout)
+{
+    g_autoptr(GPtrArray) releases = rollout_releases(state, rollout->head->create_index);
+    if (releases->len == 0) { /* it has changed no spec, count or policy */
+        g_autofree char *reason = rollout_last_failure(rollout, NO_FALLBACK);
+        rollout_end(state, rollout, ROLLOUT(FAILED), reason);
+    } else if (state_rollout(state, state->index) != NULL) {
+        rollout->is_deferred = true;
+    } else {
+        rollback_after_failure(state, rollout);
+    }
+}
+
+/* A rollback that fails stops immediately, and begins no other: continuing would take down what
+ * still works. */
 static void handle_failure(struct state *state, struct rollout *rollout, bool has_open_steps)
 {
     const Brood__Rollout *head = rollout->head;
@@ -744,14 +737,14 @@ static void handle_failure(struct state *state, struct rollout *rollout, bool ha
     const char *prefix = returns ? "the rollback has stopped, because " : "";
     if (!returns && head->kind != ROLLOUT_KIND(RESTART) && rotation_has_failed(rollout))
         prefix = "the new secrets remain stored, but ";
-    g_autofree char *reason = last_failure(head, prefix);
+    g_autofree char *reason = rollout_last_failure(rollout, prefix);
     Brood__UpdatePolicy__OnFailure on_failure = failure_action(rollout);
     bool keeps_specs = rollout_keeps_specs(rollout) || rotation_has_failed(rollout);
     bool has_no_way_back = returns || (keeps_specs && on_failure != ON_FAILURE(PAUSE));
     if (has_no_way_back || (on_failure == ON_FAILURE(CONTINUE) && !has_open_steps)) {
         rollout_end(state, rollout, ROLLOUT(FAILED), reason);
     } else if (on_failure == ON_FAILURE(ROLLBACK)) {
-        if (keeps_token(state, rollout, reason)) rollout_roll_back(state, rollout, reason);
+        if (keeps_token(state, rollout, reason)) roll_back(state, rollout);
     } else if (on_failure == ON_FAILURE(PAUSE)) {
         rollout_enter(state, rollout, ROLLOUT(PAUSED), reason);
     } else {
@@ -793,7 +786,8 @@ void rollout_advance(struct state *state, struct rollout *rollout)
 static void stop_overdue_job(struct state *state, const struct step *step)
 {
     const struct child_record *job = state_child(state, step->name);
-    if (job != NULL && change_is_job(step->change) && spec_equal(job->spec, step->change->target))
+    if (job != NULL && change_is_job(step->change) &&
+        spec_equal(job->spec, revision_spec(step->change->to)))
         run_stop_overdue(state, job);
 }
 

@@ -6,7 +6,7 @@
 #include "raft_fsm/child/budget.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/store/rollouts_internal.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 #define REASON_ROLLBACK "a rollback was requested"
 #define ON_FAILURE(what) BROOD__UPDATE_POLICY__ON_FAILURE__##what
@@ -14,7 +14,8 @@
 /* ---- deploy.c: how a rollout begins */
 /* Whether the spec has the manifest's owner or, if neither has one, its supervisor. */
 bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct spec *spec);
-/* The count that a manifest's entry gives to its service, taking `keep_count` into account. */
+/* The count that a manifest's entry gives to its workload, taking `keep_count` into account. The
+ * rule may be NULL. */
 int32_t entry_count(const struct state *state, const Brood__EntryRule *rule);
 /* A manifest that prunes lists everything that should exist. Returns whether it supersedes this
  * active rollout, which may be about to create more, even if the two have no name in common. */
@@ -47,8 +48,8 @@ uint64_t manifest_joined_rollout(const struct state *state, const Brood__ApplyMa
 /* An empty draft for the current command. `pace` may be NULL. */
 struct rollout *rollout_draft(const struct state *state, Brood__Rollout__Kind kind,
                               const Brood__Pace *pace);
-/* A draft with the workload's policy and one change, whose `before` is the newest revision. The
- * caller sets the target, unless it removes the workload. `pace` may be NULL. */
+/* A draft with the workload's policy and one change, from its wanted revision. The caller sets
+ * `to`, unless it removes the workload. `pace` may be NULL. */
 struct rollout *workload_draft(const struct state *state, const struct workload *workload,
                                Brood__Rollout__Kind kind, const Brood__Pace *pace);
 /* Adds such a change for another workload. The result is valid until the next one is added. */
@@ -59,23 +60,18 @@ const struct rollout *rollout_holding(const struct state *state, const char *nam
 void rollout_set_pace(struct rollout *rollout, const Brood__Pace *pace);
 /* Makes the rollout act for the token of the current command, or for no token. */
 void rollout_set_token(const struct state *state, struct rollout *rollout);
-/* Sets in a change of a draft what a failure returns to: what is serving, or what was serving when
- * the release that it supersedes began. */
-void change_set_fallback(const struct state *state, struct change *change);
-/* Records in a change of a draft the policy that is stored at present. */
-void change_set_policy_before(const struct state *state, struct change *change);
-/* Aborts an active rollout in favour of a draft. Invalidates pointers to the draft's changes. */
-void rollout_supersede(struct state *state, const struct rollout *older, struct rollout *draft);
-/* Takes ownership of a draft without steps. Aborts the rollouts that have one of its names,
- * gives its services their targets, and returns its number. */
+/* What a failed release of the workload would return to: what is serving, or what was serving when
+ * the release that it supersedes began. Borrowed; NULL if there is nothing. */
+const struct revision *workload_fallback(const struct state *state, const char *name);
+/* Takes ownership of a draft without steps, records its releases, gives its workloads their
+ * revisions, and returns its number. It supersedes the rollouts that have one of its names, and the
+ * active ones among the numbers (uint64_t) in `rivals`. `targets` is as in releases_begin. Both may
+ * be NULL. */
+uint64_t rollout_begin_instead(struct state *state, struct rollout *draft, const GArray *rivals,
+                               const GPtrArray *targets);
 uint64_t rollout_begin(struct state *state, struct rollout *draft);
-/* Whether the change's target, count and policy are stored, and no rollout holds its name. */
-bool change_is_current(const struct state *state, const struct change *change);
-/* The policy that is stored with the target. Borrowed; NULL for the defaults. */
-const Brood__UpdatePolicy *change_stored_policy(const struct change *change, bool *start_first);
-/* Stores the target, count and policy of a change in its service's record, if it is a service. */
-void change_put_service(struct state *state, const struct change *change);
-
+/* Makes `to` the wanted revision of the change's workload, unless the change removes that. */
+void change_put_workload(struct state *state, const struct change *change);
 /* ---- steps.c: from changes to steps */
 /* Can going from one spec to the other take the child out of service? */
 bool spec_change_disrupts(const struct spec *from, const struct spec *to);
@@ -83,29 +79,21 @@ bool spec_change_disrupts(const struct spec *from, const struct spec *to);
  * if it is not up. `taken` is the set of names that have a step in this draft. */
 void change_derive_steps(const struct state *state, struct change *change, bool watches,
                          GHashTable *taken);
-/* Gives a change of an active rollout another target or count. Steps that still lead there keep
- * their state. */
-void change_amend(struct state *state, struct change *change, const struct spec *target,
-                  int32_t count);
+/* Derives the steps of an active rollout's change again, after its count or its children have
+ * changed. Steps that are still needed keep their state. */
+void change_amend(struct state *state, struct change *change);
 /* Adjusts the steps of per-node services after `node` has changed. `changes` holds at least one
  * struct change of one active rollout, in its order. Invalidates pointers to its steps. */
 void changes_follow_node(struct state *state, GPtrArray *changes, const char *node);
 /* Adds a restart for each child with old secrets to a set of changes, whose steps have ended. */
 void rollout_add_restarts(struct state *state, struct rollout *rollout, GHashTable *changes);
-/* Reverses each change of an active rollout, except for jobs, so that its target is `before`. */
-void rollout_reverse(struct state *state, struct rollout *rollout);
-/* Gives the change the count and revision that its reversal returns to. Returns a reference to the
- * spec that is to become its target, or NULL if the reversal removes the workload. */
-struct spec *change_turn_back(struct change *change);
-
 /* ---- preview.c: for dry runs. `plan` takes ownership of the Brood__PlanStep * that are added. */
 /* Adds what the change would do to its workload, as part of a request of this kind. */
 void change_preview(const struct state *state, const struct change *change,
                     Brood__Rollout__Kind kind, GPtrArray *plan);
-/* The same for each change of a rollout or draft; with `reversed`, after rollout_reverse. */
-void rollout_preview(const struct state *state, const struct rollout *rollout, bool reversed,
-                     GPtrArray *plan);
-/* Whether the change gives an existing workload another update policy or `start_first`. */
+/* The same for each change of a rollout or draft. */
+void rollout_preview(const struct state *state, const struct rollout *rollout, GPtrArray *plan);
+/* Whether the change gives an existing workload another update policy or `keep_count`. */
 bool change_alters_policy(const struct state *state, const struct change *change);
 
 /* ---- rollout.c: the steps */
@@ -126,8 +114,8 @@ bool rollout_confirms_specs(const struct state *state, const struct rollout *rol
 /* Removes its surge replicas, and leaves all other children as they are. */
 void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__State end,
                  const char *reason);
-/* Reverses an active rollout, which will then end as rolled_back. */
-void rollout_roll_back(struct state *state, struct rollout *rollout, const char *reason);
+/* Describes the last failure of a rollout that has one, after `prefix`. For g_free. */
+char *rollout_last_failure(const struct rollout *rollout, const char *prefix);
 /* Withdraws the unfinished runs that the rollout has begun: see run_withdraw. An active
  * rollout must come from rollout_edit. */
 void rollout_withdraw_runs(struct state *state, const struct rollout *rollout);
@@ -166,10 +154,9 @@ bool canary_review(struct state *state, struct rollout *rollout);
 bool canary_is_open(const struct state *state, const char *name);
 /* Continues the canaries of the rollouts that a draft supersedes with the same release. */
 void canary_inherit(const struct state *state, struct rollout *draft);
-/* If a release has ended unfinished, returns a replica that still has the last revision that ran
- * well. New replicas then get that revision. Otherwise returns NULL. Borrowed. */
-const struct child_record *canary_find_proven_replica(const struct state *state,
-                                                      const struct service_record *service);
+/* The revision for a new replica. If a release has ended unfinished, that is the last one that ran
+ * well, provided that a replica still has it. Borrowed from the workload. */
+const struct revision *canary_proven(const struct state *state, const struct workload *workload);
 /* Called when a node is lost or has rebooted unannounced, before its children are released. */
 void rollouts_record_node_loss(struct state *state, const char *node);
 

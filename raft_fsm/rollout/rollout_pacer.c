@@ -269,13 +269,13 @@ static bool is_postponed(const struct pacer *pacer, const struct change *change)
 static struct decision check_order(const struct pacer *pacer, const struct change *change)
 {
     if (is_postponed(pacer, change)) return all_wait(WAITS_FOR_PROMOTION, PUT_QUEUES);
-    if (change->rule == NULL || rollout_is_rollback(pacer->rollout)) return decided(MAY_BEGIN);
+    if (!change_follows_order(change)) return decided(MAY_BEGIN);
     struct tally *tally = tally_of(pacer, change);
     struct decision *order = &tally->order;
     if (tally->is_ordered) return *order;
     tally->is_ordered = true;
-    for (size_t i = 0; i < change->rule->n_after && order->reason == MAY_BEGIN; i++)
-        *order = check_predecessor(pacer, change->rule->after[i]);
+    for (size_t i = 0; i < change->to->rule->n_after && order->reason == MAY_BEGIN; i++)
+        *order = check_predecessor(pacer, change->to->rule->after[i]);
     if (order->reason != MAY_BEGIN && order->reason != PREREQUISITE_FAILED)
         order->held_queues = PUT_QUEUES;
     return *order;
@@ -291,7 +291,7 @@ static bool is_held(const struct pacer *pacer, const struct step *step)
 
 struct spec *step_surge_spec(const struct step *step, const struct child_record *child)
 {
-    return step->action == STEP_ACTION(RESTART) ? child->spec : step->change->target;
+    return step->action == STEP_ACTION(RESTART) ? child->spec : revision_spec(step->change->to);
 }
 
 static bool needs_new_process(struct tally *tally, const struct step *step,
@@ -302,7 +302,7 @@ static bool needs_new_process(struct tally *tally, const struct step *step,
     const struct spec *assigned = child_assigned_spec(child);
     if (assigned == tally->compared) return tally->needs_new_process;
     message_autofree Brood__ChildSpec *now = spec_unpack(assigned);
-    message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
+    message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(step->change->to));
     spec_unref(tally->compared);
     tally->compared = spec_ref(assigned);
     tally->needs_new_process = spec_needs_restart(now, target);
@@ -314,7 +314,7 @@ bool step_needs_surge(const struct state *state, const struct step *step,
 {
     const struct change *change = step->change;
     if (step->action == STEP_ACTION(RELOAD)) return false;
-    if (change->rule == NULL || !change->rule->start_first) return false;
+    if (!change_starts_first(change)) return false;
     if (step->surge != SURGE_NONE) return false;
     if (step_target(step) == NULL || !child_serves(child)) return false;
     if (step->action == STEP_ACTION(NONE) && child->prefetch == NULL) return false;
@@ -322,13 +322,14 @@ bool step_needs_surge(const struct state *state, const struct step *step,
     if (step->action == STEP_ACTION(RESTART)) return true;
     message_autofree Brood__ChildSpec *now =
         child_unpack_spec(child, child_assigned_spec(child), NULL);
-    message_autofree Brood__ChildSpec *target = child_unpack_spec(child, change->target, NULL);
+    message_autofree Brood__ChildSpec *target =
+        child_unpack_spec(child, revision_spec(change->to), NULL);
     if (spec_needs_restart(now, target)) return true;
     /* New placement rules may exclude the child's node. */
     Brood__PlanStep plan = BROOD__PLAN_STEP__INIT;
     plan_update(state, child, now, target, &plan);
     g_free(plan.reason);
-    return plan.moves && surge_fits_move(state, child, change->target);
+    return plan.moves && surge_fits_move(state, child, revision_spec(change->to));
 }
 
 static struct decision check_surge(const struct state *state, const struct step *step,
@@ -496,7 +497,7 @@ static bool waits_for_run(const struct step *step, const struct child_record *ch
         !child_is_left_to_finish(child))
         return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
-    message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
+    message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(step->change->to));
     return spec_is_new_work(now, target);
 }
 
@@ -554,7 +555,7 @@ static bool stops_child(const struct step *step, const struct child_record *chil
     if (!step->disrupts || child == NULL) return false;
     if (step->action == STEP_ACTION(RELOAD)) return true; /* it may not survive */
     if (step->action == STEP_ACTION(RESTART) || child_runs_lost_spec(child)) return true;
-    return !spec_equal(child_assigned_spec(child), step->change->target);
+    return !spec_equal(child_assigned_spec(child), revision_spec(step->change->to));
 }
 
 static struct decision evaluate_put(struct pacer *pacer, const struct step *step,
@@ -583,7 +584,7 @@ static struct decision evaluate(struct pacer *pacer, const struct step *step)
     const struct child_record *child = state_child(pacer->state, step->name);
     if (step->state == STEP(STARTING)) return evaluate_stop(pacer, step, child);
     assert_rule(step->state == STEP(WAITING));
-    if (step->change->target == NULL) return evaluate_prune(pacer);
+    if (step->change->to == NULL) return evaluate_prune(pacer);
     if (step->action == STEP_ACTION(DELETE)) return evaluate_surplus(pacer, step, child);
     return evaluate_put(pacer, step, child);
 }
@@ -729,8 +730,8 @@ static bool have_canaries_passed(const struct rollout *rollout)
 {
     EACH_POINTER (const struct change, change, rollout_canary_changes(rollout)) {
         if (canary_needs_promotion(change) && change->canary_state.has_begun &&
-            !change->canary_state.has_passed && change->count != 0 &&
-            change->count != COUNT_ON_DEMAND)
+            !change->canary_state.has_passed && revision_count(change->to) != 0 &&
+            revision_count(change->to) != COUNT_ON_DEMAND)
             return false;
     }
     return true;

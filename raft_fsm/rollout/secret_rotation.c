@@ -20,25 +20,9 @@ bool rotation_restarts_child(const struct state *state, const struct child_recor
 /* Makes the change describe the workload as it is now. */
 static void follow_workload(struct change *change, const struct workload *workload)
 {
-    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
-    rule.name = change->name;
-    rule.update = (Brood__UpdatePolicy *)workload->update;
-    MESSAGE_SET(&rule, start_first, workload->start_first);
-    if (workload->service != NULL && workload->service->keep_count)
-        MESSAGE_SET(&rule, keep_count, true);
-    message_free(change->rule);
-    change->rule = message_copy(&rule.base);
-    message_free(change->update_before);
-    change->update_before = rule.update != NULL ? message_copy(&rule.update->base) : NULL;
-    change->start_first_before = workload->start_first;
-    change->keep_count_before = workload->keep_count;
-    change_set_update(change, workload->update);
-    spec_unref(change->target);
-    spec_unref(change->before);
-    change->target = spec_ref(workload->newest.spec);
-    change->before = spec_ref(workload->newest.spec);
-    change->revision_before = workload->newest.number;
-    change->count = change->count_before = workload->count;
+    change_set_update(change, workload->wanted->rule->update);
+    revision_set(&change->to, workload->wanted);
+    revision_set(&change->from, workload->wanted);
     change->only_rotates = true;
 }
 
@@ -51,11 +35,11 @@ void rotation_add_workloads(const struct state *state, struct rollout *draft, GT
         if (g_tree_lookup_node(workloads, change->name) != NULL) change->rotates = true;
     }
     EACH_TREE_KEY (char, name, workloads) {
-        struct workload workload;
+        const struct workload *workload = state_workload(state, name);
         if (g_hash_table_contains(listed, name) || !workload_has_old_secrets(state, name)) continue;
-        if (!state_workload(state, name, &workload)) continue;
+        if (workload == NULL) continue;
         struct change waiting = {.name = name, .unchanged = true, .rotates = true};
-        follow_workload(rollout_add_change(draft, &waiting), &workload);
+        follow_workload(rollout_add_change(draft, &waiting), workload);
     }
 }
 
@@ -68,16 +52,14 @@ void rotation_inherit(const struct state *state, struct rollout *draft, const st
     rotation_add_workloads(state, draft, workloads);
 }
 
-static const struct rollout *find_rival(const struct state *state, GTree *workloads)
+static bool is_rival(const struct rollout *older, GTree *workloads)
 {
-    EACH_ACTIVE_ROLLOUT (older, state) {
-        /* The restart or reload of one workload may have paused because of the old value. */
-        bool is_redundant = rollout_keeps_specs(older) && older->change_count == 1;
-        if (!is_redundant && !rollout_only_rotates(older)) continue;
-        EACH_IN (const struct change, change, older->changes, older->change_count)
-            if (g_tree_lookup_node(workloads, change->name) != NULL) return older;
-    }
-    return NULL;
+    /* The restart or reload of one workload may have paused because of the old value. */
+    bool is_redundant = rollout_keeps_specs(older) && older->change_count == 1;
+    if (!is_redundant && !rollout_only_rotates(older)) return false;
+    EACH_IN (const struct change, change, older->changes, older->change_count)
+        if (g_tree_lookup_node(workloads, change->name) != NULL) return true;
+    return false;
 }
 
 /* The rollout that holds the workload may be waiting for children that the old value keeps down. */
@@ -102,13 +84,20 @@ uint64_t rotation_begin(struct state *state, struct rollout *draft, GTree *workl
         return 0;
     }
     /* Two rotations of one workload would each try a wrong value on one of its replicas. */
-    for (const struct rollout *rival = find_rival(state, workloads); rival != NULL;
-         rival = find_rival(state, workloads))
-        rollout_supersede(state, rival, draft);
-    EACH_IN (const struct change, change, draft->changes, draft->change_count)
-        if (change->unchanged && state_change(state, change->name) != NULL)
+    g_autoptr(GArray) rivals = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    g_autoptr(GHashTable) ending = g_hash_table_new(NULL, NULL);
+    EACH_ACTIVE_ROLLOUT (older, state) {
+        if (!is_rival(older, workloads)) continue;
+        g_array_append_val(rivals, older->head->create_index);
+        g_hash_table_add(ending, GSIZE_TO_POINTER(older->head->create_index));
+    }
+    EACH_IN (const struct change, change, draft->changes, draft->change_count) {
+        const struct change *holder = change->unchanged ? state_change(state, change->name) : NULL;
+        if (holder != NULL &&
+            !g_hash_table_contains(ending, GSIZE_TO_POINTER(holder->rollout->head->create_index)))
             restart_unready_children(state, change->name);
-    return rollout_begin(state, draft);
+    }
+    return rollout_begin_instead(state, draft, rivals, NULL);
 }
 
 /* ---------------------------------------------------------------- advancing */
@@ -141,7 +130,7 @@ static char *describe_wait(const struct state *state, const struct change *chang
 
 static bool can_restart_any(const struct state *state, const struct change *change)
 {
-    if (change->target == NULL) return false;
+    if (change->to == NULL) return false;
     bool found = false;
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     EACH_POINTER (const struct child_record, child, children) {
@@ -168,9 +157,9 @@ static bool add_restarts(struct state *state, struct rollout *rollout, bool wait
     if (g_hash_table_size(changes) == 0) return false;
     rollout_detach(state, rollout);
     EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
-        struct workload workload;
+        const struct workload *workload = state_workload(state, change->name);
         if (!change->unchanged || !g_hash_table_contains(changes, change)) continue;
-        if (state_workload(state, change->name, &workload)) follow_workload(change, &workload);
+        if (workload != NULL) follow_workload(change, workload);
         change->unchanged = false;
     }
     rollout_attach(state, rollout);

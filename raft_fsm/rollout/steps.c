@@ -1,5 +1,5 @@
 /* steps.c — derives the steps of a change by comparing the children that it requires with those
- * that exist. A rollback or an amendment derives them again, and so accounts for any progress. */
+ * that exist. An amendment derives them again, and so accounts for any progress. */
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
 #include "lib/model/spec/spec_diff.h"
@@ -8,9 +8,10 @@
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/secret_store.h"
-#include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_records.h"
+#include "raft_fsm/store/worker_health.h"
+#include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
 struct derivation {
@@ -24,7 +25,6 @@ struct derivation {
     /* Only if the change has had steps. */
     GHashTable
         *former; /* name → its step; those that are still here at the end have no successor */
-    bool retargets, reverses;
 
     /* The last result of disrupts: replicas share their specs. */
     const struct spec *compared;
@@ -44,7 +44,7 @@ static bool disrupts(struct derivation *derivation, const struct spec *from)
 {
     if (from != derivation->compared)
         derivation->disrupts =
-            from != NULL && spec_change_disrupts(from, derivation->change->target);
+            from != NULL && spec_change_disrupts(from, revision_spec(derivation->change->to));
     derivation->compared = from;
     return derivation->disrupts;
 }
@@ -59,8 +59,7 @@ static bool needs_watching(const struct derivation *derivation, const struct chi
         return change_has_stopped_job(derivation->change, child);
     if (child->state == BROOD__CHILD_STATE__COMPLETED)
         return !derivation->is_proven && child_has_quit(derivation->state, child);
-    bool is_on_trial = !derivation->is_proven && rollout->head->kind == ROLLOUT_KIND(APPLY) &&
-                       !rollout->head->rolling_back;
+    bool is_on_trial = !derivation->is_proven && rollout->head->kind == ROLLOUT_KIND(APPLY);
     return is_on_trial || (derivation->watches && !child_is_up(child));
 }
 
@@ -69,7 +68,7 @@ static bool restarts_for_secrets(const struct derivation *derivation,
                                  const struct child_record *child)
 {
     const struct change *change = derivation->change;
-    if (!change->rotates || !spec_equal(child->spec, change->target)) return false;
+    if (!change->rotates || !spec_equal(child->spec, revision_spec(change->to))) return false;
     if (child->prefetch != NULL || child_is_in_doubt(child)) return false;
     if (rollout_is_rollback(change->rollout) && child_is_up(child)) return false;
     return rotation_restarts_child(derivation->state, child);
@@ -86,7 +85,7 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
         step->action = STEP_ACTION(CREATE);
         const Brood__Stray *stray = state_stray(derivation->state, step->name);
         step->disrupts = stray != NULL && stray->fate == FATE(KEEP) &&
-                         stray->live->spec_digest != spec_digest(change->target);
+                         stray->live->spec_digest != spec_digest(revision_spec(change->to));
         return !change_starts_no_run(change);
     }
     if (change->only_rotates || restarts_for_secrets(derivation, child)) {
@@ -106,16 +105,18 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
         return child->desired == BROOD__DESIRED__DESIRED_RUNNING;
     }
     if (rollout_is_rollback(rollout) && child->state == BROOD__CHILD_STATE__COMPLETED &&
-        !child->spec->scheduled && !change->target->scheduled &&
-        change->target->restart != BROOD__RESTART_POLICY__PERMANENT &&
+        !child->spec->scheduled && !change->to->spec->scheduled &&
+        change->to->spec->restart != BROOD__RESTART_POLICY__PERMANENT &&
         !child_has_quit(derivation->state, child))
         return false;
     if (child_is_in_doubt(child) && rollout_confirms_specs(derivation->state, rollout)) {
         step->action = STEP_ACTION(UPDATE);
-        step->disrupts = child->node != NULL && !child_lost_spec_is(child, change->target);
+        step->disrupts =
+            child->node != NULL && !child_lost_spec_is(child, revision_spec(change->to));
         return true;
     }
-    if (!spec_equal(child->spec, change->target) && rollout->head->kind != ROLLOUT_KIND(SCALE)) {
+    if (!spec_equal(child->spec, revision_spec(change->to)) &&
+        rollout->head->kind != ROLLOUT_KIND(SCALE)) {
         step->action = STEP_ACTION(UPDATE);
         step->disrupts = child->prefetch != NULL || disrupts(derivation, child->spec);
         step->trusted = !step->disrupts && child_ran_well(derivation->state, child);
@@ -123,7 +124,7 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     }
     /* If it was being replaced when its rollout was superseded, it keeps its turn. */
     step->action = STEP_ACTION(NONE);
-    step->disrupts = disrupts(derivation, change->before);
+    step->disrupts = disrupts(derivation, revision_spec(change->from));
     return child->prefetch != NULL || needs_watching(derivation, child);
 }
 
@@ -143,25 +144,17 @@ static void append(struct derivation *derivation, const struct step *step)
     g_hash_table_add(derivation->taken, added->name);
 }
 
-static void append_skipped(struct derivation *derivation, const struct step *former)
-{
-    struct step step = *former;
-    step.state = STEP(SKIPPED);
-    step.surge = SURGE_NONE;
-    step.revision = 0;
-    append(derivation, &step);
-}
-
 /* While a child is being replaced, its surge replica may be all that serves. */
 static void append_new(struct derivation *derivation, struct step *step, const struct step *former)
 {
     step->state = STEP(WAITING);
     step->since_index = derivation->state->index;
-    if (former != NULL) step->failures = former->failures;
     /* A worker that an unfinished release has broken still counts for the next one. */
     const struct step *older = former != NULL ? former : state_step(derivation->state, step->name);
-    step->counts =
-        older != NULL && older->counts && !rollout_is_rollback(derivation->change->rollout);
+    bool returns = rollout_is_rollback(derivation->change->rollout);
+    step->counts = older != NULL && older->counts && !returns;
+    /* A rollback first replaces the children that have crashed. */
+    if (older != NULL && (former != NULL || returns)) step->failures = older->failures;
     if (former != NULL && former->surge == SURGE_SERVING && step->action != STEP_ACTION(DELETE)) {
         g_autofree char *name = step_surge_name(former);
         if (child_is_up(state_child(derivation->state, name))) step->surge = SURGE_SERVING;
@@ -176,8 +169,8 @@ static bool is_foreign(const struct derivation *derivation, const char *name,
     const struct change *change = derivation->change;
     if (child != NULL && child->rare->surge) return true;
     if (child != NULL && child->spec->service != NULL)
-        return g_strcmp0(child->spec->service, change->target->service) != 0;
-    if (change->adopts || change->target->service == NULL) return false;
+        return g_strcmp0(child->spec->service, change->to->spec->service) != 0;
+    if (change->adopts || change->to->spec->service == NULL) return false;
     const struct step *step = child == NULL ? state_step(derivation->state, name) : NULL;
     return child != NULL || (step != NULL && strcmp(step->change->name, change->name) != 0);
 }
@@ -196,19 +189,9 @@ static void derive_wanted(struct derivation *derivation, const char *name,
     if (child != NULL && child->removing) child = NULL;
     if (is_foreign(derivation, name, child)) return;
     const struct step *former = take_former(derivation, name);
-    bool leads_there =
-        former != NULL && !derivation->retargets && suits_wanted_child(former, child);
     struct step step = {.name = (char *)name};
-    if (leads_there && !derivation->reverses) {
-        append(derivation, former);
-    } else if (leads_there && former->state == STEP(FAILED)) {
-        derivation->change->has_no_fallback = true;
-        append_skipped(derivation, former);
-    } else if (choose_action(derivation, child, &step)) {
-        append_new(derivation, &step, former);
-    } else if (former != NULL && derivation->reverses) {
-        append_skipped(derivation, former);
-    }
+    if (former != NULL && suits_wanted_child(former, child)) append(derivation, former);
+    else if (choose_action(derivation, child, &step)) append_new(derivation, &step, former);
 }
 
 static bool visit_wanted(const char *name, const struct child_record *child, void *data)
@@ -223,8 +206,7 @@ static bool visit_wanted(const char *name, const struct child_record *child, voi
 static void derive_unwanted(struct derivation *derivation, const struct child_record *child)
 {
     const struct step *former = take_former(derivation, child->name);
-    if (former != NULL && former->action == STEP_ACTION(DELETE) && former->state != STEP(SKIPPED) &&
-        !derivation->reverses)
+    if (former != NULL && former->action == STEP_ACTION(DELETE) && former->state != STEP(SKIPPED))
         append(derivation, former);
     else
         append_new(derivation, &(struct step){.name = child->name, .action = STEP_ACTION(DELETE)},
@@ -234,17 +216,31 @@ static void derive_unwanted(struct derivation *derivation, const struct child_re
 static bool is_wanted(const struct change *change, GHashTable *per_node,
                       const struct child_record *child)
 {
-    if (change->target == NULL || g_strcmp0(change->target->service, child->spec->service) != 0)
+    if (change->to == NULL || g_strcmp0(change->to->spec->service, child->spec->service) != 0)
         return false;
-    if (change->target->service == NULL || child->is_worker) return true;
+    if (change->to->spec->service == NULL || child->is_worker) return true;
     if (per_node != NULL) return g_hash_table_contains(per_node, child->name);
     int64_t index = replica_index(change->name, child->name);
-    return index >= 0 && index < change->count;
+    return index >= 0 && index < revision_count(change->to);
+}
+
+/* A worker that a release has never reached shows that the rollback's target still works. */
+static bool has_sound_worker(const struct state *state, const struct change *change)
+{
+    EACH_CHILD (worker, walk_replicas(state, change->name, NULL))
+        if (spec_equal(child_assigned_spec(worker), change->to->spec) &&
+            worker_is_sound(worker, state->steady_ms))
+            return true;
+    return false;
 }
 
 static void derive_canary_state(struct derivation *derivation)
 {
-    const struct key_record *key = worker_trial_choose(derivation->state, derivation->change);
+    struct change *change = derivation->change;
+    if (revision_count(change->to) != COUNT_ON_DEMAND) return;
+    if (rollout_is_rollback(change->rollout) && derivation->former == NULL)
+        change->canary_state.has_passed = has_sound_worker(derivation->state, change);
+    const struct key_record *key = worker_trial_choose(derivation->state, change);
     if (key == NULL) return;
     struct step step = {
         .name = (char *)key->name, .action = STEP_ACTION(UPDATE), .disrupts = true, .wakes = true};
@@ -253,9 +249,10 @@ static void derive_canary_state(struct derivation *derivation)
 
 static bool is_proven(const struct state *state, const struct change *change)
 {
-    struct workload workload;
-    return change->target != NULL && state_workload(state, change->name, &workload) &&
-           spec_equal(workload.newest.spec, change->target) && workload_ran_well(state, &workload);
+    const struct workload *workload = state_workload(state, change->name);
+    return change->to != NULL && workload != NULL &&
+           spec_equal(workload->wanted->spec, revision_spec(change->to)) &&
+           workload_ran_well(state, workload);
 }
 
 static void derive(struct derivation *derivation)
@@ -263,13 +260,13 @@ static void derive(struct derivation *derivation)
     const struct state *state = derivation->state;
     struct change *change = derivation->change;
     derivation->is_proven = is_proven(state, change);
-    g_autoptr(GHashTable) per_node =
-        change->count == COUNT_PER_NODE ? g_hash_table_new(g_str_hash, g_str_equal) : NULL;
+    g_autoptr(GHashTable) per_node = revision_count(change->to) == COUNT_PER_NODE
+                                         ? g_hash_table_new(g_str_hash, g_str_equal)
+                                         : NULL;
     derivation->per_node = per_node;
-    if (change->target != NULL && change->target->service != NULL)
-        replicas_each_wanted(state, change->target, change->count, visit_wanted, derivation);
-    else if (change->target != NULL)
-        derive_wanted(derivation, change->name, state_child(state, change->name));
+    if (change->to != NULL)
+        children_each_wanted(state, change->name, change->to->spec, change->to->count, visit_wanted,
+                             derivation);
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     for (guint i = children->len; i-- > 0;)
         if (!is_wanted(change, per_node, children->pdata[i]))
@@ -313,38 +310,28 @@ static const struct step *take_steps(const struct replacement *replacement, stru
     return *count > 0 ? &replacement->steps[change->first_step] : NULL;
 }
 
-static void keep_steps(struct replacement *replacement, struct change *change, bool skips)
+static void keep_steps(struct replacement *replacement, struct change *change)
 {
     struct derivation derivation = {replacement->state, change, replacement->taken, .former = NULL};
     size_t count;
     const struct step *steps = take_steps(replacement, change, &count);
     for (size_t i = 0; i < count; i++)
-        if (skips) append_skipped(&derivation, &steps[i]);
-        else append(&derivation, &steps[i]);
+        append(&derivation, &steps[i]);
 }
 
-static void replace_steps(struct replacement *replacement, struct change *change,
-                          const struct spec *target, bool reverses)
+static void replace_steps(struct replacement *replacement, struct change *change)
 {
     g_autoptr(GHashTable) former = g_hash_table_new(g_str_hash, g_str_equal);
-    struct derivation derivation = {replacement->state, change,
-                                    replacement->taken, true,
-                                    .former = former,   .reverses = reverses};
-    struct spec *previous = change->target;
-    derivation.retargets = target == NULL || previous == NULL || !spec_equal(target, previous);
-    if (target == NULL) change->target = NULL;
-    else change->target = spec_ref(derivation.retargets ? target : previous);
-    spec_unref(previous);
+    struct derivation derivation = {replacement->state, change, replacement->taken, true,
+                                    .former = former};
     size_t count;
     const struct step *steps = take_steps(replacement, change, &count);
     for (size_t i = 0; i < count; i++)
         g_hash_table_insert(former, steps[i].name, (void *)&steps[i]);
     derive(&derivation);
-    for (size_t i = 0; i < count; i++) {
-        if (!g_hash_table_contains(former, steps[i].name)) continue;
-        if (reverses) append_skipped(&derivation, &steps[i]);
-        else if (steps[i].action == STEP_ACTION(DELETE)) append(&derivation, &steps[i]);
-    }
+    for (size_t i = 0; i < count; i++)
+        if (steps[i].action == STEP_ACTION(DELETE) && g_hash_table_contains(former, steps[i].name))
+            append(&derivation, &steps[i]);
 }
 
 /* Also removes the surge replicas that no step has taken over. */
@@ -371,19 +358,17 @@ static void reopen_skipped_steps(struct state *state, struct rollout *rollout)
             step_enter(state, &rollout->steps[i], STEP(WAITING));
 }
 
-void change_amend(struct state *state, struct change *change, const struct spec *target,
-                  int32_t count)
+void change_amend(struct state *state, struct change *change)
 {
     struct rollout *rollout = change->rollout;
     struct replacement replacement;
     replacement_begin(&replacement, state, rollout);
-    change->count = count;
-    for (struct change *at = rollout->changes; at < rollout->changes + rollout->change_count; at++)
-        if (at == change) replace_steps(&replacement, change, target, false);
-        else keep_steps(&replacement, at, false);
+    EACH_IN (struct change, each, rollout->changes, rollout->change_count) {
+        if (each == change) replace_steps(&replacement, each);
+        else keep_steps(&replacement, each);
+    }
     replacement_end(&replacement);
     reopen_skipped_steps(state, rollout);
-    change_put_service(state, change);
 }
 
 static void add_restarts(struct replacement *replacement, struct change *change)
@@ -412,7 +397,7 @@ void rollout_add_restarts(struct state *state, struct rollout *rollout, GHashTab
     replacement_begin(&replacement, state, rollout);
     EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
         if (g_hash_table_contains(changes, change)) add_restarts(&replacement, change);
-        else keep_steps(&replacement, change, false);
+        else keep_steps(&replacement, change);
     }
     replacement_end(&replacement);
 }
@@ -434,7 +419,7 @@ static size_t insertion_offset(const struct change *change, const char *name)
 static bool plan_splice(const struct state *state, struct change *change, const char *node,
                         char *name, GArray *splices)
 {
-    if (change->target == NULL || change->target->service == NULL) return false;
+    if (change->to == NULL || change->to->spec->service == NULL) return false;
     const struct step *former = state_step(state, name);
     const struct child_record *child = state_child(state, name);
     if (child != NULL && child->removing) child = NULL;
@@ -443,7 +428,7 @@ static bool plan_splice(const struct state *state, struct change *change, const 
     if (is_foreign(&derivation, name, child)) return false;
     if (former != NULL && (former->change != change || former->surge != SURGE_NONE)) return false;
 
-    message_autofree Brood__ChildSpec *spec = spec_unpack(change->target);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(revision_spec(change->to));
     if (per_node_wants(state, spec, state_node(state, node))) {
         if (former != NULL) return suits_wanted_child(former, child);
         struct step_splice insertion = {
@@ -488,48 +473,10 @@ void changes_follow_node(struct state *state, GPtrArray *changes, const char *no
         struct replacement replacement;
         replacement_begin(&replacement, state, rollout);
         EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
-            if (g_ptr_array_find(changes, change, NULL))
-                replace_steps(&replacement, change, change->target, false);
-            else keep_steps(&replacement, change, false);
+            if (g_ptr_array_find(changes, change, NULL)) replace_steps(&replacement, change);
+            else keep_steps(&replacement, change);
         }
         replacement_end(&replacement);
     }
     reopen_skipped_steps(state, rollout);
-}
-
-/* ---------------------------------------------------------------- reversing */
-
-struct spec *change_turn_back(struct change *change)
-{
-    struct spec *target = change->before != NULL ? spec_ref(change->before) : NULL;
-    change->count = change->count_before;
-    change->returns_to = 0;
-    change->adopts = false;
-    return target;
-}
-
-static void reverse_change(struct replacement *replacement, struct change *change)
-{
-    g_autoptr(spec_scope) target = change_turn_back(change);
-    bool has_new_values =
-        secrets_follow_rollback(replacement->state, change->name, change->target, target);
-    if (has_new_values) change->rotates = true;
-    replace_steps(replacement, change, target, true);
-}
-
-void rollout_reverse(struct state *state, struct rollout *rollout)
-{
-    rollout_record_forward_steps(state, rollout);
-    struct replacement replacement;
-    replacement_begin(&replacement, state, rollout);
-    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
-        change->restores = rollout->head->create_index;
-        if (change->unchanged || change->only_rotates || change_is_irreversible(change))
-            keep_steps(&replacement, change, true);
-        else reverse_change(&replacement, change);
-    }
-    replacement_end(&replacement);
-    for (size_t i = 0; i < rollout->change_count; i++)
-        if (!rollout->changes[i].unchanged || change_is_current(state, &rollout->changes[i]))
-            change_put_service(state, &rollout->changes[i]);
 }

@@ -15,14 +15,14 @@
 /* Whether no process of the workload serves at some point of the change. */
 static bool interrupts_workload(const struct change *change)
 {
-    const struct spec *target = change->target;
-    if (target == NULL || change->before == NULL || spec_is_job(target)) return false;
-    if (change->rule != NULL && change->rule->start_first) return false;
+    const struct spec *target = revision_spec(change->to);
+    if (target == NULL || change->from == NULL || spec_is_job(target)) return false;
+    if (change_starts_first(change)) return false;
     if (canary_needs_promotion(change)) return false;
     if (change->update->max_parallel == 0) return true;
     if (target->group_count > 0) return false;
-    if (change->before->service == NULL) return target->service == NULL;
-    return change->count == 1 && change->count_before == 1;
+    if (change->from->spec->service == NULL) return target->service == NULL;
+    return change->to->count == 1 && change->from->count == 1;
 }
 
 /* The child's step, if it has yet to begin in a rollout that is running; otherwise NULL. */
@@ -50,11 +50,11 @@ static bool must_suspend(const struct search *search, const struct child_record 
     const struct step *step = find_waiting_step(search->state, child);
     if (step == NULL || step->change->rollout != search->rollout) return false;
     if (step->action != STEP_ACTION(UPDATE) || !interrupts_workload(step->change)) return false;
-    if (child->rare->n_joined > 0 || child->spec->group_count > step->change->target->group_count)
+    if (child->rare->n_joined > 0 || child->spec->group_count > step->change->to->spec->group_count)
         return false;
     if (canary_postpones(search->state, step->change)) return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child->spec);
-    message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
+    message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(step->change->to));
     return spec_needs_restart(now, target);
 }
 
@@ -90,7 +90,7 @@ static bool stays_suspended(const struct state *state, const struct child_record
     for (char **name = child->spec->stop_before; *name != NULL; name++) {
         const struct change *change = state_change(state, *name);
         if (change == NULL || change->rollout != step->change->rollout) continue;
-        if (!interrupts_workload(change) || change->target->follows != NULL) continue;
+        if (!interrupts_workload(change) || change->to->spec->follows != NULL) continue;
         if (change_has_step(change, STEPS_STARTING | STEPS_WATCHING)) return true;
     }
     return false;

@@ -8,7 +8,7 @@
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
 
-static bool refuse_at_limit(const struct service_record *service, const char *limit, uint64_t value,
+static bool refuse_at_limit(const struct workload *service, const char *limit, uint64_t value,
                             struct fault *fault)
 {
     return fault_set(fault, FAULT_THROTTLED, "",
@@ -29,7 +29,7 @@ bool worker_exists(const struct state *state, const char *name)
     return (child != NULL && !child->removing) || state_sleeper(state, name) != NULL;
 }
 
-static bool check_state_capacity(const struct state *state, const struct service_record *service,
+static bool check_state_capacity(const struct state *state, const struct workload *service,
                                  struct fault *fault)
 {
     uint64_t limit = worker_limits(service).max_state_bytes;
@@ -38,20 +38,20 @@ static bool check_state_capacity(const struct state *state, const struct service
 }
 
 /* A stricter pattern must not make the states of existing keys unreachable. */
-static bool check_key(const struct service_record *service, const char *key, bool creates,
+static bool check_key(const struct workload *service, const char *key, bool creates,
                       struct fault *fault)
 {
-    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     if (creates) return worker_key_check_new(spec, key, fault);
     return worker_key_check_path(spec, key, fault);
 }
 
-bool worker_check_record(const struct state *state, const struct service_record *service,
-                         const char *key, struct fault *fault)
+bool worker_check_record(const struct state *state, const struct workload *service, const char *key,
+                         struct fault *fault)
 {
     g_autofree char *name = worker_name(service->name, key);
     const struct change *change = state_change(state, service->name);
-    if (change != NULL && change->target == NULL)
+    if (change != NULL && change->to == NULL)
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is being removed",
                          service->name);
     if (!check_key(service, key, !worker_exists(state, name), fault)) return false;
@@ -59,7 +59,7 @@ bool worker_check_record(const struct state *state, const struct service_record 
     if (state_child(state, name) != NULL && state_sleeper(state, name) != NULL)
         return fault_set(fault, FAULT_UNAVAILABLE, "",
                          "the worker's process from before its removal is still stopping");
-    struct capacity_request room = {service->spec->supervisor, .field = ""};
+    struct capacity_request room = {service->wanted->spec->supervisor, .field = ""};
     if (!check_supervisor_capacity(state, &room, fault)) return false;
     if (worker_exists(state, name)) return true;
     Brood__OnDemand limits = worker_limits(service);
@@ -70,8 +70,8 @@ bool worker_check_record(const struct state *state, const struct service_record 
     return true;
 }
 
-bool worker_check_wake(const struct state *state, const struct service_record *service,
-                       const char *key, struct fault *fault)
+bool worker_check_wake(const struct state *state, const struct workload *service, const char *key,
+                       struct fault *fault)
 {
     if (service->stopped)
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is stopped", service->name);
@@ -81,7 +81,7 @@ bool worker_check_wake(const struct state *state, const struct service_record *s
     /* Under a full supervisor, it can wait for another worker of the service to give way. */
     const struct worker_places *places = service_places(state, service->name);
     bool can_wait = places->holders + places->leavers > 0;
-    struct capacity_request room = {service->spec->supervisor, .joining = 1, .field = ""};
+    struct capacity_request room = {service->wanted->spec->supervisor, .joining = 1, .field = ""};
     return (can_wait || check_supervisor_capacity(state, &room, fault)) &&
            check_cluster_capacity(state, 1, "", fault);
 }
@@ -94,34 +94,33 @@ void worker_wake(struct state *state, const char *service, const char *key,
     g_autofree char *name = worker_name(service, key);
     bool lacks_place = worker_lacks_place(state, name);
     bool must_wait = lacks_place && worker_queue_must_wait(state, service, cause);
-    struct workload workload = service_workload(state_service(state, service));
+    const struct workload *workload = state_workload(state, service);
     const struct step *step = state_step(state, name);
-    uint64_t revision = workload.newest.number;
-    g_autoptr(spec_scope) spec = step != NULL && step->state != STEP(WAITING)
-                                     ? spec_ref(workload.newest.spec)
-                                     : canary_accepted_spec(state, &workload, &revision);
-    bool joins = step == NULL && !is_awake(state, name) && !spec_equal(spec, workload.newest.spec);
-    if (worker_exists(state, name)) worker_start(state, name, spec, revision);
-    else
-        child_create(state, name, spec_ref(spec),
-                     &(struct child_origin){.parameters = parameters, .revision = revision});
+    const struct revision *revision = step != NULL && step->state != STEP(WAITING)
+                                          ? workload->wanted
+                                          : canary_accepted(state, workload);
+    bool joins = step == NULL && !is_awake(state, name) &&
+                 !spec_equal(revision->spec, workload->wanted->spec);
+    if (worker_exists(state, name)) worker_start(state, name, revision);
+    else child_create(state, name, revision, &(struct child_origin){.parameters = parameters});
     if (lacks_place) worker_queue_add(state, name, cause, must_wait);
     if (!joins) return;
     struct change *change = change_edit(state, state_change(state, service));
-    change_amend(state, change, change->target, change->count);
+    change_amend(state, change);
 }
 
 void worker_admit_found(struct state *state, const char *name)
 {
     const struct key_record *record = state_found_record(state, name);
     g_autofree char *workload = record != NULL ? worker_name_service(name) : NULL;
-    const struct service_record *service = workload != NULL ? state_service(state, workload) : NULL;
-    if (service == NULL || service->count != COUNT_ON_DEMAND || worker_exists(state, name)) return;
+    const struct workload *service = workload != NULL ? state_service(state, workload) : NULL;
+    if (service == NULL || service->wanted->count != COUNT_ON_DEMAND || worker_exists(state, name))
+        return;
     struct fault fault;
     if (!worker_check_record(state, service, worker_name_key(name), &fault)) return;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     struct parameters given = record->rare != NULL ? PARAMETERS_OF(record->rare) : PARAMETERS_NONE;
     if (!parameters_check_new(spec, given, &fault)) return;
-    child_create(state, name, spec_ref(service->spec),
+    child_create(state, name, service->wanted,
                  &(struct child_origin){.parameters = given, .stopped = true});
 }

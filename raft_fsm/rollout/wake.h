@@ -11,11 +11,11 @@
 bool worker_exists(const struct state *state, const char *name);
 /* Returns false with a fault unless the key's worker can have a child record now. For a new key,
  * that includes the service's limits. */
-bool worker_check_record(const struct state *state, const struct service_record *service,
-                         const char *key, struct fault *fault);
+bool worker_check_record(const struct state *state, const struct workload *service, const char *key,
+                         struct fault *fault);
 /* The same, and the worker must also be allowed to run. */
-bool worker_check_wake(const struct state *state, const struct service_record *service,
-                       const char *key, struct fault *fault);
+bool worker_check_wake(const struct state *state, const struct workload *service, const char *key,
+                       struct fault *fault);
 /* Requires that worker_check_wake has passed. A new key gets a copy of `parameters`. The worker may
  * then have to wait for a place. */
 void worker_wake(struct state *state, const char *service, const char *key,

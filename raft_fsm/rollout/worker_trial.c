@@ -34,10 +34,12 @@ bool worker_step_counts(const struct state *state, const struct step *step)
     const struct child_record *worker = state_child(state, step->name);
     if (!is_awake(worker) || is_stranded(state, worker)) return false;
     if (step->counts) return true; /* it is being tried again */
-    /* A key that first runs during the rollout may be mistyped, and about to crash. */
-    uint64_t begun_index = step->change->rollout->head->create_index;
+    /* A key that first runs during the rollout, or during the one that it rolls back, may be
+     * mistyped and about to crash. */
+    const struct rollout *rollout = step->change->rollout;
+    uint64_t begun_index = rollout->undoes ?: rollout->head->create_index;
     bool is_new = worker->create_index > begun_index ||
-                  (worker->rare->worked_revision == 0 && worker->modify_index > begun_index);
+                  (worker->rare->worked_release == 0 && worker->modify_index > begun_index);
     if (is_new && !worker_has_served_for(worker, WORKER_SETTLE_MS, state->steady_ms)) return false;
     return worker_is_healthy(worker, state->steady_ms);
 }
@@ -47,7 +49,7 @@ bool worker_step_counts(const struct state *state, const struct step *step)
 /* The setting of the target applies, so that an urgent release can do without the wait. */
 static bool may_await_sleep(const struct step *step)
 {
-    return step_is_of_worker(step) && step->change->target->wait_for_sleep_ms > 0 &&
+    return step_is_of_worker(step) && step->change->to->spec->wait_for_sleep_ms > 0 &&
            step->state == STEP(WAITING) && step->action == STEP_ACTION(UPDATE) && step->disrupts &&
            !rollout_is_rollback(step->change->rollout);
 }
@@ -86,16 +88,16 @@ static bool needs_restart(const struct spec *from, const struct spec *to)
 /* All waits begin at once, whatever max_parallel is. Returns whether any step waits. */
 static bool begin_sleep_waits(struct state *state, const struct change *change)
 {
-    if (change->target->wait_for_sleep_ms == 0) return false;
+    if (change->to->spec->wait_for_sleep_ms == 0) return false;
     bool waits = false;
-    uint64_t until_ms = state_steady_ms(state) + change->target->wait_for_sleep_ms;
+    uint64_t until_ms = state_steady_ms(state) + change->to->spec->wait_for_sleep_ms;
     EACH_STEP_OF_CHANGE (step, change, STEPS_WAITING) {
         const struct child_record *worker =
             may_await_sleep(step) ? state_child(state, step->name) : NULL;
         if (worker == NULL) continue;
         bool shortens = child_is_left_to_sleep(worker) && until_ms < worker->assigned->sleep_by_ms;
         bool begins = sleep_wait_can_begin(state, worker) &&
-                      needs_restart(child_assigned_spec(worker), change->target);
+                      needs_restart(child_assigned_spec(worker), revision_spec(change->to));
         if (begins || shortens) sleep_wait_begin(state, worker, until_ms);
         waits |= worker_step_awaits_sleep(state, step);
     }
@@ -122,16 +124,16 @@ void worker_steps_stop_waiting(struct state *state, const struct rollout *rollou
 /* Whether the change could break workers, and none has passed with its target yet. */
 static bool awaits_proof(const struct change *change)
 {
-    if (change->count != COUNT_ON_DEMAND || change->target == NULL || change->before == NULL)
+    if (revision_count(change->to) != COUNT_ON_DEMAND || change->to == NULL || change->from == NULL)
         return false;
-    return !change->canary_state.has_passed && !change->rollout->head->rolling_back &&
-           spec_change_disrupts(change->before, change->target);
+    return !change->canary_state.has_passed &&
+           spec_change_disrupts(revision_spec(change->from), revision_spec(change->to));
 }
 
 static bool can_start(const struct state *state, const struct change *change,
                       const struct key_record *key)
 {
-    const struct service_record *service = state_service(state, change->name);
+    const struct workload *service = state_service(state, change->name);
     if (!worker_check_record(state, service, key_text(key), &(struct fault){0})) return false;
     if (key->data == NULL && !key->has_files) return true;
     g_autoptr(child_scope) worker = key_as_child(state, key);
@@ -149,7 +151,7 @@ static const struct key_record *find_sleeper(const struct state *state, const st
     EACH_KEY (key, sleepers) {
         bool was_tried =
             key_failure(key) != NULL && key->modify_index > change->rollout->head->create_index;
-        if (!was_tried && (key->worked_revision != 0 || !must_have_worked) &&
+        if (!was_tried && (key->worked_release != 0 || !must_have_worked) &&
             can_start(state, change, key))
             return key;
         examined += 1;
@@ -166,7 +168,7 @@ static const struct key_record *find_healthy_sleeper(const struct state *state,
 
 static bool may_wake(const struct state *state, const struct change *change)
 {
-    const struct service_record *service = state_service(state, change->name);
+    const struct workload *service = state_service(state, change->name);
     return service != NULL && !service->stopped &&
            change->canary_state.sleepers_tried < SLEEPERS_TRIED_MAX;
 }
@@ -200,14 +202,14 @@ static bool has_former_process(const struct state *state, const struct step *ste
 
 void worker_trial_review(struct state *state, struct change *change)
 {
-    if (change->count != COUNT_ON_DEMAND || change->target == NULL) return;
+    if (revision_count(change->to) != COUNT_ON_DEMAND || change->to == NULL) return;
     bool is_unproven = awaits_proof(change);
     change->canary_state.lacks_proof =
         is_unproven && service_has_working_key(state, change->name, 0);
     if (change->unchanged) return;
     if (begin_sleep_waits(state, change)) change->canary_state.uses_sleeper = true;
     const struct key_record *key = worker_trial_choose(state, change);
-    if (key != NULL) change_amend(state, change, change->target, change->count);
+    if (key != NULL) change_amend(state, change);
     if (change_has_step(change, STEPS_WAKING)) change->canary_state.uses_sleeper = true;
     if (is_unproven) return;
     EACH_STEP_OF_CHANGE (step, change, STEPS_DOUBTFUL)
@@ -220,13 +222,13 @@ void worker_trial_review(struct state *state, struct change *change)
 static void wake_sleeper(struct state *state, struct step *step)
 {
     struct change *change = step->change;
-    const struct service_record *service = state_service(state, change->name);
-    uint64_t revision = service->revision;
-    worker_start(state, step->name, change->target, revision);
+    worker_start(state, step->name, change->to);
     struct child_record *next = child_copy(state_child(state, step->name));
     next->rare->woken_for_trial = true;
-    bool has_only_failed = next->rare->worked_revision == 0 && next->rare->worker_failure != NULL;
-    step->counts = !has_only_failed && !rollout_is_rollback(change->rollout);
+    bool has_only_failed = next->rare->worked_release == 0 && next->rare->worker_failure != NULL;
+    /* A rollback is not to blame for a key that was failing before it began. */
+    bool was_failing = next->rare->worked_release == 0 || next->rare->worker_failure != NULL;
+    step->counts = rollout_is_rollback(change->rollout) ? !was_failing : !has_only_failed;
     change->canary_state.sleepers_tried += 1;
     child_store(state, next, NULL);
 }
@@ -259,9 +261,9 @@ bool worker_step_is_futile(const struct state *state, const struct step *step,
     if (worker == NULL || worker->removing || is_stranded(state, worker)) return true;
     if (step->excused) return !has_former_process(state, step);
     if (child_is_asleep(worker)) { /* it passes if it has run and exited successfully */
-        uint64_t revision = step->compares ? step->change->revision_before : step->revision;
-        return worker->rare->worker_failure != NULL || revision == 0 ||
-               worker->rare->worked_revision != revision;
+        uint32_t release = step->compares ? step->change->from->release : step->release;
+        return worker->rare->worker_failure != NULL || release == 0 ||
+               worker->rare->worked_release != release;
     }
     if (worker->rare->awaits_place) return true;
     bool can_fail = step->counts && !step->compares;
@@ -283,7 +285,7 @@ static void end_comparison(struct state *state, struct step *step)
 {
     const struct child_record *worker = state_child(state, step->name);
     if (worker != NULL && !worker->removing && !child_is_asleep(worker))
-        child_change_spec(state, worker, step->change->target);
+        child_change_spec(state, worker, step->change->to);
     withdraw_failure(step->change->rollout->head, step->name);
 }
 
@@ -334,20 +336,16 @@ void worker_step_compare(struct state *state, struct step *step)
 {
     const struct change *change = step->change;
     const struct child_record *worker = state_child(state, step->name);
-    struct workload workload;
-    if (!step->wakes || !is_awake(worker) || !state_workload(state, change->name, &workload))
-        return;
+    const struct workload *workload = state_workload(state, change->name);
+    if (!step->wakes || !is_awake(worker) || workload == NULL) return;
     /* The release itself may have damaged the data, so the last healthy key is not excused. */
     bool has_successor = may_wake(state, change) && find_healthy_sleeper(state, change) != NULL;
-    bool was_healthy = worker->rare->worked_revision != 0 && worker->rare->worker_failure == NULL;
+    bool was_healthy = worker->rare->worked_release != 0 && worker->rare->worker_failure == NULL;
     if (was_healthy && !has_successor) return;
-    uint64_t revision;
-    g_autoptr(spec_scope) previous = canary_accepted_spec(state, &workload, &revision);
-    if (spec_equal(previous, change->target)) return;
-
+    const struct revision *previous = canary_accepted(state, workload);
+    if (spec_equal(previous->spec, change->to->spec)) return;
     child_change_spec(state, worker, previous);
     struct child_record *next = child_copy(state_child(state, step->name));
-    child_set_revision(next, revision);
     if (next->node == NULL) child_make_pending(state, next);
     child_store(state, next, "state");
     step->compares = true;

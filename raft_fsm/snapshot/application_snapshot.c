@@ -1,31 +1,31 @@
 #include "raft_fsm/snapshot/application_snapshot.h"
 #include "lib/base/message.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/snapshot/workload_snapshot.h"
 #include <string.h>
 
 static bool repeats_spec(const struct release_entry *entry, const struct release_entry *previous)
 {
-    return previous != NULL && previous->spec != NULL && entry->spec != NULL &&
-           strcmp(previous->name, entry->name) == 0 && spec_equal(previous->spec, entry->spec);
+    return previous != NULL && previous->revision != NULL && entry->revision != NULL &&
+           strcmp(previous->name, entry->name) == 0 &&
+           spec_equal(entry_spec(previous), entry_spec(entry));
 }
 
 static void append_entry(GByteArray *bytes, const struct application *application,
-                         const struct release_entry *entry, const struct release_entry *previous)
+                         const struct release_entry *entry, const struct release_entry *previous,
+                         const struct name_set *workloads)
 {
+    Brood__SnapshotRevision revision;
     Brood__SnapshotReleaseEntry message = BROOD__SNAPSHOT_RELEASE_ENTRY__INIT;
     message.application = application->name;
     message.name = entry->name;
     message.release = entry->release;
     message.rollout = entry->rollout;
     message.repeats_spec = repeats_spec(entry, previous);
-    if (entry->spec != NULL && !message.repeats_spec) {
-        message.has_spec = true;
-        message.spec = (ProtobufCBinaryData){entry->spec->size, entry->spec->packed};
-    }
-    message.rule = entry->rule;
-    message.git_sha = entry->git_sha;
-    message.undone_by = entry->undone_by;
-    message.count = entry->count;
+    message.revision = revision_fill(&revision, entry->revision,
+                                     message.repeats_spec ? previous->revision
+                                                          : wanted_in(workloads, entry->name));
+    message.git_sha = (char *)entry->git_sha;
     message.job = entry->job;
     message.changed = entry->changed;
     message.moved = entry->moved;
@@ -36,7 +36,8 @@ static void append_entry(GByteArray *bytes, const struct application *applicatio
     snapshot_append(bytes, &record);
 }
 
-void application_append(GByteArray *bytes, const struct application *application)
+void application_append(GByteArray *bytes, const struct application *application,
+                        const struct name_set *workloads)
 {
     Brood__SnapshotApplication message = BROOD__SNAPSHOT_APPLICATION__INIT;
     message.releases = (Brood__ReleaseRecord **)application->releases->pdata;
@@ -47,7 +48,7 @@ void application_append(GByteArray *bytes, const struct application *application
     snapshot_append(bytes, &record);
     const struct release_entry *previous = NULL;
     EACH_TREE_KEY (const struct release_entry, entry, application->entries) {
-        append_entry(bytes, application, entry, previous);
+        append_entry(bytes, application, entry, previous, workloads);
         previous = entry;
     }
 }
@@ -68,42 +69,23 @@ const char *application_restore(struct state *state, const Brood__SnapshotApplic
     return NULL;
 }
 
-/* A new reference, or NULL. */
-static struct spec *restore_spec(const struct state *state, const struct application *application,
-                                 const Brood__SnapshotReleaseEntry *message)
-{
-    if (message->repeats_spec) {
-        g_autoptr(GPtrArray) entries = workload_entries(application, message->name);
-        const struct release_entry *previous = entries->len > 0 ? entries->pdata[0] : NULL;
-        return previous != NULL && previous->spec != NULL ? spec_ref(previous->spec) : NULL;
-    }
-    if (message->spec.len == 0) return NULL;
-    const struct spec *stored = application_stored_spec(state, application->name, message->name);
-    if (stored != NULL && stored->size == message->spec.len &&
-        memcmp(stored->packed, message->spec.data, stored->size) == 0)
-        return spec_ref(stored);
-    return spec_from_packed(message->spec.data, message->spec.len);
-}
-
 const char *release_entry_restore(struct state *state, const Brood__SnapshotReleaseEntry *message)
 {
     struct application *application = application_edit(state, message->application);
     if (application == NULL) return "a release's entry belongs to no application";
-    g_autoptr(spec_scope) spec = restore_spec(state, application, message);
-    if (spec == NULL && (message->has_spec || message->repeats_spec))
-        return "a release's spec cannot be read";
-    if (spec != NULL && spec->service != NULL &&
-        (strcmp(spec->service, message->name) != 0 || !count_is_valid(message->count)))
-        return "a release has an invalid service";
+    const struct release_entry *previous =
+        application_entry(application, message->name, RELEASE_NOW);
+    const struct revision *implied = wanted_in(state->workloads->all, message->name);
+    if (message->repeats_spec) implied = previous != NULL ? previous->revision : NULL;
+    g_autoptr(revision_scope) revision = NULL;
+    if (!revision_restore(&revision, message->revision, message->name, implied))
+        return "a release's revision cannot be read";
     if ((unsigned)message->job > JOB_RESULT(UNSUCCESSFUL)) return "a job's result is not known";
     struct release_entry entry = {.name = message->name,
                                   .release = message->release,
                                   .rollout = message->rollout,
-                                  .spec = spec,
-                                  .rule = message->rule,
+                                  .revision = revision,
                                   .git_sha = message->git_sha,
-                                  .undone_by = message->undone_by,
-                                  .count = message->count,
                                   .job = message->job,
                                   .changed = message->changed,
                                   .moved = message->moved,

@@ -33,7 +33,7 @@ static void append_key(GByteArray *bytes, const struct kept_keys *kept,
     message.workload = kept->workload;
     message.removed_by = kept->removed_by;
     message.name = (char *)key->name;
-    message.revision = key->revision;
+    message.release = key->release;
     message.create_index = key->create_index;
     message.modify_index = key->modify_index;
     message.epoch = key->epoch;
@@ -47,7 +47,7 @@ static void append_key(GByteArray *bytes, const struct kept_keys *kept,
     message.incarnation = key->incarnation;
     message.restarts = key->restarts;
     message.number = key->number;
-    message.worked_revision = key->worked_revision;
+    message.worked_release = key->worked_release;
     message.exits_at_once = key->exits_at_once;
     message.has_run = key->has_run;
     message.has_files = key->has_files;
@@ -79,7 +79,7 @@ const char *key_table_restore(struct state *state, const Brood__KeyTable *head)
         g_tree_replace(state->keys->removed, removed->head, removed);
         return NULL;
     }
-    const struct service_record *service = state_service(state, head->workload);
+    const struct workload *service = state_service(state, head->workload);
     if (service == NULL || !head->on_demand) return "there are keys without an on-demand service";
     struct key_table *table = key_table_new(head);
     g_tree_remove(state->keys->crowded, head->workload); /* a damaged snapshot may repeat it */
@@ -116,7 +116,7 @@ const char *key_restore(struct state *state, Brood__SnapshotKey *message)
     struct key_record *key = key_record_new(message->name);
     key->files = files;
     key->copy_epoch = message->copy_epoch;
-    key->revision = message->revision;
+    key->release = message->release;
     key->create_index = message->create_index;
     key->modify_index = message->modify_index;
     key->epoch = message->epoch;
@@ -130,7 +130,7 @@ const char *key_restore(struct state *state, Brood__SnapshotKey *message)
     key->incarnation = message->incarnation;
     key->restarts = message->restarts;
     key->number = message->number;
-    key->worked_revision = message->worked_revision;
+    key->worked_release = message->worked_release;
     key->exits_at_once = message->exits_at_once;
     key->has_run = message->has_run;
     key->has_files = message->has_files;

@@ -2,13 +2,9 @@
 #include "lib/base/message.h"
 #include "lib/model/message_check.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/snapshot/workload_snapshot.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include <string.h>
-
-static ProtobufCBinaryData bytes_of(struct spec *spec)
-{
-    return (ProtobufCBinaryData){.len = spec->size, .data = spec->packed};
-}
 
 static void fill_step(Brood__SnapshotRollout__Step *message, const struct step *step)
 {
@@ -16,7 +12,7 @@ static void fill_step(Brood__SnapshotRollout__Step *message, const struct step *
     message->name = step->name;
     message->action = step->action;
     message->state = step->state;
-    message->revision = step->revision;
+    message->release = step->release;
     message->since_index = step->since_index;
     message->failures = step->failures;
     message->surge = step->surge;
@@ -47,41 +43,28 @@ static void fill_canary_state(Brood__SnapshotRollout__Change *message,
         message->canaries[message->n_canaries++] = g_tree_node_key(at);
 }
 
+/* `revisions` has room for two. */
 static void fill_change(Brood__SnapshotRollout__Change *message, const struct change *change,
-                        const struct child_record *child)
+                        const struct revision *wanted, Brood__SnapshotRevision *revisions)
 {
     brood__snapshot_rollout__change__init(message);
     message->name = change->name;
-    message->rule = change->rule;
+    message->to = revision_fill(&revisions[0], change->to, wanted);
+    message->from = revision_fill(&revisions[1], change->from, wanted);
+    message->initial = change->initial;
     message->update = (Brood__UpdatePolicy *)change->update;
-    message->start_first_before = change->start_first_before;
-    message->keep_count_before = change->keep_count_before;
     message->unchanged = change->unchanged;
     if (change->rotates) MESSAGE_SET(message, rotates, true);
     if (change->only_rotates) MESSAGE_SET(message, only_rotates, true);
-    message->update_before = change->update_before;
-    message->count = change->count;
-    message->count_before = change->count_before;
-    message->revision_before = change->revision_before;
-    message->returns_to = change->returns_to;
     fill_canary_state(message, &change->canary_state);
     message->adopts = change->adopts;
     message->was_stopped = change->was_stopped;
     message->restores = change->restores;
     message->has_no_fallback = change->has_no_fallback;
-    if (change->forward_steps != NULL) {
-        MESSAGE_SET(message, is_reversed, true);
-        MESSAGE_BORROW_ARRAY(message, forward_steps, change->forward_steps);
-    }
-    if (change->before != NULL) MESSAGE_SET(message, before, bytes_of(change->before));
-    if (change->target == NULL) return;
-    if (child != NULL && spec_equal(child->spec, change->target))
-        MESSAGE_SET(message, target_is_current, true);
-    else MESSAGE_SET(message, target, bytes_of(change->target));
 }
 
 void rollout_append(GByteArray *bytes, const struct rollout *rollout,
-                    const struct name_set *children)
+                    const struct name_set *workloads)
 {
     size_t step_count = rollout->step_count, count = rollout->change_count;
     g_autofree Brood__SnapshotRollout__Step *steps = g_malloc_n(step_count, sizeof *steps);
@@ -93,10 +76,11 @@ void rollout_append(GByteArray *bytes, const struct rollout *rollout,
     }
     g_autofree Brood__SnapshotRollout__Change *changes = g_malloc_n(count, sizeof *changes);
     g_autofree Brood__SnapshotRollout__Change **pointers = g_malloc_n(count, sizeof *pointers);
+    g_autofree Brood__SnapshotRevision *revisions = g_malloc_n(2 * count, sizeof *revisions);
     for (size_t i = 0; i < count; i++) {
         const struct change *change = &rollout->changes[i];
         pointers[i] = &changes[i];
-        fill_change(&changes[i], change, child_map_get(children, change->name));
+        fill_change(&changes[i], change, wanted_in(workloads, change->name), &revisions[2 * i]);
         changes[i].n_steps = change->step_count;
         if (change->step_count > 0) changes[i].steps = &step_pointers[change->first_step];
     }
@@ -113,7 +97,9 @@ void rollout_append(GByteArray *bytes, const struct rollout *rollout,
     message.ended_steady_ms = rollout->ended_steady_ms;
     message.blocked_by = rollout->blocked_by;
     message.is_deferred = rollout->is_deferred;
-    MESSAGE_SET(&message, forward_end_index, rollout->forward_end_index);
+    message.end_index = rollout->end_index;
+    message.successor = rollout->successor;
+    message.undoes = rollout->undoes;
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_ROLLOUT;
     record.rollout = &message;
@@ -122,28 +108,13 @@ void rollout_append(GByteArray *bytes, const struct rollout *rollout,
         g_free(changes[i].canaries);
 }
 
-/* NULL unless the bytes are a spec of that name. A service's present template is shared. */
-static struct spec *restore_spec(const struct state *state, const ProtobufCBinaryData *bytes,
-                                 const char *name)
-{
-    message_autofree Brood__ChildSpec *message =
-        message_unpack(&brood__child_spec__descriptor, NULL, bytes->len, bytes->data);
-    if (message == NULL || g_strcmp0(message->name, name) != 0 ||
-        (message->service != NULL && strcmp(message->service, name) != 0))
-        return NULL;
-    const struct service_record *service = state_service(state, name);
-    bool is_current = service != NULL && service->spec->size == bytes->len &&
-                      memcmp(service->spec->packed, bytes->data, bytes->len) == 0;
-    return is_current ? spec_ref(service->spec) : spec_from_packed(bytes->data, bytes->len);
-}
-
 static bool restore_step(struct change *change, const Brood__SnapshotRollout__Step *message)
 {
     change_add_step(change, &(struct step){
                                 .name = message->name,
                                 .action = (uint8_t)message->action,
                                 .state = (uint8_t)message->state,
-                                .revision = message->revision,
+                                .release = message->release,
                                 .since_index = message->since_index,
                                 .failures = message->failures,
                                 .surge = (enum surge)message->surge,
@@ -156,49 +127,30 @@ static bool restore_step(struct change *change, const Brood__SnapshotRollout__St
                                 .compares = message->compares,
                             });
     return message->surge <= SURGE_SERVING &&
-           (change->target != NULL || message->action == STEP_ACTION(DELETE) ||
+           (change->to != NULL || message->action == STEP_ACTION(DELETE) ||
             message->state == STEP(SKIPPED));
-}
-
-static bool restore_forward_steps(struct change *change,
-                                  const Brood__SnapshotRollout__Change *message)
-{
-    if (!message->is_reversed) return message->n_forward_steps == 0;
-    change->forward_steps = g_ptr_array_new_with_free_func(message_free);
-    for (size_t i = 0; i < message->n_forward_steps; i++) {
-        if (message->forward_steps[i]->name == NULL) return false;
-        g_ptr_array_add(change->forward_steps, message_copy(&message->forward_steps[i]->base));
-    }
-    return true;
 }
 
 static bool restore_change(const struct state *state, struct rollout *rollout,
                            const Brood__SnapshotRollout__Change *message)
 {
-    const struct child_record *child = state_child(state, message->name);
     struct change *change =
         rollout_add_change(rollout, &(struct change){
                                         .name = message->name,
-                                        .rule = message->rule,
+                                        .initial = message->initial,
                                         .update = message->update,
-                                        .start_first_before = message->start_first_before,
-                                        .keep_count_before = message->keep_count_before,
                                         .unchanged = message->unchanged,
                                         .rotates = message->rotates,
                                         .only_rotates = message->only_rotates,
-                                        .update_before = message->update_before,
-                                        .count = message->count,
-                                        .count_before = message->count_before,
-                                        .revision_before = message->revision_before,
-                                        .returns_to = message->returns_to,
                                         .adopts = message->adopts,
                                         .was_stopped = message->was_stopped,
                                         .restores = message->restores,
                                         .has_no_fallback = message->has_no_fallback,
                                     });
-    if (message->has_before) change->before = restore_spec(state, &message->before, change->name);
-    if (message->has_target) change->target = restore_spec(state, &message->target, change->name);
-    else if (message->target_is_current && child != NULL) change->target = spec_ref(child->spec);
+    const struct revision *wanted = wanted_in(state->workloads->all, change->name);
+    if (!revision_restore(&change->to, message->to, change->name, wanted) ||
+        !revision_restore(&change->from, message->from, change->name, wanted))
+        return false;
     change->canary_state = (struct canary_state){.is_limited = message->is_limited,
                                                  .withholds = message->withholds,
                                                  .has_begun = message->begun,
@@ -210,10 +162,7 @@ static bool restore_change(const struct state *state, struct rollout *rollout,
         canary_add(&change->canary_state, message->canaries[i]);
     for (size_t i = 0; i < message->n_steps; i++)
         if (!restore_step(change, message->steps[i])) return false;
-    if (!restore_forward_steps(change, message)) return false;
-    return (change->before != NULL) == (message->has_before != 0) &&
-           (change->target != NULL) == (message->has_target || message->target_is_current) &&
-           count_is_valid(change->count) && count_is_valid(change->count_before);
+    return true;
 }
 
 const char *rollout_restore(struct state *state, const Brood__SnapshotRollout *message)
@@ -222,8 +171,8 @@ const char *rollout_restore(struct state *state, const Brood__SnapshotRollout *m
     if (!message_check(&message->base, NULL)) return "a rollout has an invalid field";
     if (number == 0) return "a rollout has no number";
     if (message->head->n_children > 0) return "the head of a rollout lists children";
-    if (rollout_number(message->head->id) != number)
-        return "a rollout's id does not match its number";
+    if (g_hash_table_contains(state->rollouts->numbers, message->head->id))
+        return "two rollouts have the same id";
     if (state_rollout(state, number) != NULL) return "two rollouts have the same number";
     struct rollout *rollout = rollout_new(message_copy(&message->head->base));
     for (size_t i = 0; i < message->n_supervisors_before; i++)
@@ -238,7 +187,9 @@ const char *rollout_restore(struct state *state, const Brood__SnapshotRollout *m
     rollout->ended_steady_ms = message->ended_steady_ms;
     rollout->blocked_by = message->blocked_by;
     rollout->is_deferred = message->is_deferred;
-    rollout->forward_end_index = message->forward_end_index;
+    rollout->end_index = message->end_index;
+    rollout->successor = message->successor;
+    rollout->undoes = message->undoes;
     for (size_t i = 0; i < message->n_changes; i++) {
         if (restore_change(state, rollout, message->changes[i])) continue;
         rollout_unref(rollout);

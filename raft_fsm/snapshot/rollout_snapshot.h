@@ -5,9 +5,9 @@
 #include "raft_fsm/store/name_set.h"
 #include "raft_fsm/store/rollouts.h"
 
-/* `children` are those of the same snapshot, and are restored first. */
+/* `workloads` are those of the same snapshot, and are restored first. */
 void rollout_append(GByteArray *bytes, const struct rollout *rollout,
-                    const struct name_set *children);
+                    const struct name_set *workloads);
 /* Returns what is wrong with the message, or NULL. */
 const char *rollout_restore(struct state *state, const Brood__SnapshotRollout *message);
 

@@ -6,6 +6,7 @@
 #include "raft_fsm/snapshot/application_snapshot.h"
 #include "raft_fsm/snapshot/key_snapshot.h"
 #include "raft_fsm/snapshot/rollout_snapshot.h"
+#include "raft_fsm/snapshot/workload_snapshot.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/rollouts_internal.h"
@@ -18,7 +19,7 @@
 #define KIND(name) BROOD__SNAPSHOT_RECORD__KIND_##name
 
 /* One record to write: a reference to an immutable record of the state, or else a finished message.
- * A single entry stands for all children, or for all keys of a table. */
+ * A single entry stands for all workloads, for all children, or for all keys of a table. */
 struct entry {
     Brood__SnapshotRecord__KindCase kind;
     void *record;
@@ -35,8 +36,7 @@ struct snapshot {
     GArray *entries; /* struct entry, in the order in which they are written */
     /* Borrowed from the entries: */
     Brood__SnapshotHeader *header;
-    struct name_set *children;
-    GPtrArray *services; /* sorted by name */
+    struct name_set *workloads, *children;
 };
 
 /* ------------------------------------------------------------------ taking */
@@ -226,7 +226,6 @@ struct snapshot *snapshot_take(const struct state *state)
     struct snapshot *snapshot = g_new0(struct snapshot, 1);
     snapshot->entries = g_array_new(FALSE, FALSE, sizeof(struct entry));
     g_array_set_clear_func(snapshot->entries, entry_clear);
-    snapshot->services = g_ptr_array_new();
 
     /* A record follows those that it refers to. */
     snapshot->header = keep(snapshot, KIND(HEADER), header_new(state), message_free);
@@ -244,10 +243,8 @@ struct snapshot *snapshot_take(const struct state *state)
         keep(snapshot, KIND(TOKEN), token_ref(token), (GDestroyNotify)token_unref);
     EACH_NODE (node, state, NULL)
         keep_node(snapshot, state_node_slot(state, node->name));
-    EACH_SERVICE (service, state, NULL) {
-        keep(snapshot, KIND(SERVICE), service_ref(service), (GDestroyNotify)service_unref);
-        g_ptr_array_add(snapshot->services, (void *)service);
-    }
+    snapshot->workloads = name_set_copy(state->workloads->all);
+    keep(snapshot, KIND(WORKLOAD), snapshot->workloads, (GDestroyNotify)name_set_free);
     keep_key_tables(snapshot, state->keys->tables);
     keep_key_tables(snapshot, state->keys->removed);
     snapshot->children = name_set_copy(state->children);
@@ -293,7 +290,6 @@ void snapshot_free(struct snapshot *snapshot)
 {
     if (snapshot == NULL) return;
     g_array_unref(snapshot->entries);
-    g_ptr_array_unref(snapshot->services);
     g_free(snapshot);
 }
 
@@ -384,7 +380,7 @@ static Brood__SnapshotPrefetch *fill_prefetch(const struct prefetch *prefetch,
     message->index = prefetch->index;
     message->error = prefetch->error;
     message->done = prefetch->done;
-    message->revision = prefetch->revision;
+    message->release = prefetch->release;
     return message;
 }
 
@@ -417,57 +413,15 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     if (child->copy_epoch != 0) MESSAGE_SET(message, copy_epoch, child->copy_epoch);
     message->assigned = child->assigned;
     message->rare = child->rare;
-    if (child->deployed) MESSAGE_SET(message, deployed, true);
-}
-
-/* Returns `message`, or NULL if there is nothing to say. */
-static Brood__SnapshotLineage *fill_lineage(const struct lineage *lineage,
-                                            Brood__SnapshotLineage *message)
-{
-    brood__snapshot_lineage__init(message);
-    if (lineage->at_ms != 0) MESSAGE_SET(message, at_ms, lineage->at_ms);
-    if (lineage->steady_ms != 0) MESSAGE_SET(message, steady_ms, lineage->steady_ms);
-    if (lineage->rollout != 0) MESSAGE_SET(message, rollout, lineage->rollout);
-    if (lineage->ran_well) MESSAGE_SET(message, ran_well, true);
-    if (lineage->revision != 0) MESSAGE_SET(message, revision, lineage->revision);
-    return brood__snapshot_lineage__get_packed_size(message) > 0 ? message : NULL;
-}
-
-static void append_service(GByteArray *bytes, const struct service_record *service)
-{
-    Brood__SnapshotLineage lineage;
-    Brood__SnapshotService message = BROOD__SNAPSHOT_SERVICE__INIT;
-    message.spec = (ProtobufCBinaryData){service->spec->size, service->spec->packed};
-    message.revision = service->revision;
-    message.count = service->count;
-    message.update = service->update;
-    message.start_first = service->start_first;
-    message.keep_count = service->keep_count;
-    message.stopped = service->stopped;
-    message.lineage = fill_lineage(&service->lineage, &lineage);
-    message.create_index = service->create_index;
-    message.modify_index = service->modify_index;
-    append_as(bytes, KIND(SERVICE), &message);
-}
-
-static int compare_to_service(const void *name, const void *service)
-{
-    return strcmp(name, (*(const struct service_record *const *)service)->name);
-}
-
-static bool is_current_template(const GPtrArray *services, const struct spec *spec)
-{
-    if (spec->service == NULL || services->len == 0) return false;
-    const struct service_record **service =
-        bsearch(spec->service, services->pdata, services->len, sizeof *service, compare_to_service);
-    return service != NULL && spec_equal((*service)->spec, spec);
+    MESSAGE_SET(message, release, child->release);
+    MESSAGE_SET(message, spec_ms, child->spec_ms);
+    if (child->paced) MESSAGE_SET(message, paced, true);
 }
 
 static void append_child(GByteArray *bytes, const struct child_record *child,
-                         const GPtrArray *services)
+                         const struct name_set *workloads)
 {
     Brood__SnapshotPrefetch prefetch;
-    Brood__SnapshotLineage lineage;
     Brood__SnapshotChild message = BROOD__SNAPSHOT_CHILD__INIT;
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
     Brood__LastExit last_exit = BROOD__LAST_EXIT__INIT;
@@ -483,12 +437,13 @@ static void append_child(GByteArray *bytes, const struct child_record *child,
     status.n_ports = child->port_count;
     fill_status(child, &status, &last_exit);
     fill_child(child, &message);
-    if (is_current_template(services, child->spec)) message.service = child->spec->service;
+    char *workload = child->spec->service ?: child->name;
+    if (spec_equal(child->spec, revision_spec(wanted_in(workloads, workload))))
+        message.workload = workload;
     else
         MESSAGE_SET(&message, spec,
                     ((ProtobufCBinaryData){child->spec->size, child->spec->packed}));
     message.prefetch = fill_prefetch(child->prefetch, &prefetch);
-    message.lineage = fill_lineage(&child->lineage, &lineage);
     message.status = &status;
     Brood__StoredState stored = stored_state_message(child->stored);
     if (child->stored != NULL) message.stored = &stored;
@@ -528,9 +483,8 @@ static void append_entry(GByteArray *bytes, const struct snapshot *snapshot,
     switch (entry->kind) {
     case KIND(TOKEN): append_token(bytes, entry->record); break;
     case KIND(NODE): append_node(bytes, entry->record); break;
-    case KIND(SERVICE): append_service(bytes, entry->record); break;
-    case KIND(ROLLOUT): rollout_append(bytes, entry->record, snapshot->children); break;
-    case KIND(APPLICATION): application_append(bytes, entry->record); break;
+    case KIND(ROLLOUT): rollout_append(bytes, entry->record, snapshot->workloads); break;
+    case KIND(APPLICATION): application_append(bytes, entry->record, snapshot->workloads); break;
     case KIND(NAME): append_name(bytes, entry->record); break;
     case KIND(CHILD_EVENT):
     case KIND(EVENT): append_event(bytes, entry); break;
@@ -547,6 +501,15 @@ bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *plac
             if (kept_keys_append(entry->record, &place->key, bytes, enough)) return true;
             continue;
         }
+        if (entry->kind == KIND(WORKLOAD)) {
+            EACH_WORKLOAD (workload, workload_set_walk(snapshot->workloads, place->key)) {
+                if (bytes->len >= enough) return true;
+                workload_append(bytes, workload);
+                place->key = workload->name;
+            }
+            place->key = NULL;
+            continue;
+        }
         if (entry->kind != KIND(CHILD)) {
             if (bytes->len >= enough) return true;
             append_entry(bytes, snapshot, entry);
@@ -554,7 +517,7 @@ bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *plac
         }
         EACH_CHILD (child, child_map_walk(snapshot->children, place->child)) {
             if (bytes->len >= enough) return true;
-            append_child(bytes, child, snapshot->services);
+            append_child(bytes, child, snapshot->workloads);
             place->child = child->name;
         }
     }

@@ -9,6 +9,7 @@
 #include "raft_fsm/snapshot/key_snapshot.h"
 #include "raft_fsm/snapshot/rollout_snapshot.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/snapshot/workload_snapshot.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
@@ -16,9 +17,9 @@
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/secret_store.h"
-#include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
+#include "raft_fsm/store/workloads_internal.h"
 
 static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 {
@@ -203,39 +204,6 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     return NULL;
 }
 
-static void restore_lineage(struct lineage *lineage, const Brood__SnapshotLineage *message)
-{
-    if (message == NULL) return;
-    *lineage = (struct lineage){.at_ms = message->at_ms,
-                                .steady_ms = message->steady_ms,
-                                .rollout = message->rollout,
-                                .revision = message->revision & G_MAXINT32,
-                                .ran_well = message->ran_well};
-}
-
-static const char *restore_service(struct state *state, Brood__SnapshotService *message)
-{
-    if (!count_is_valid(message->count)) return "a service has an invalid count";
-    struct spec *spec = spec_from_packed(message->spec.data, message->spec.len);
-    if (spec == NULL) return "a service's spec cannot be read";
-    if (spec->service == NULL) {
-        spec_unref(spec);
-        return "a service has the spec of a single child";
-    }
-    struct service_record *service = service_record_new(spec);
-    service->revision = message->revision;
-    service->count = message->count;
-    service->update = g_steal_pointer(&message->update);
-    service->start_first = message->start_first;
-    service->keep_count = message->keep_count;
-    service->stopped = message->stopped;
-    restore_lineage(&service->lineage, message->lineage);
-    service->create_index = message->create_index;
-    service->modify_index = message->modify_index;
-    state_load_service(state, service);
-    return NULL;
-}
-
 static void restore_fields(struct child_record *child, Brood__SnapshotChild *message)
 {
     child->generation = message->generation;
@@ -255,7 +223,9 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     child->since_ms = message->since_ms;
     child->place = message->place;
     child->memory_bytes = message->memory_bytes;
-    restore_lineage(&child->lineage, message->lineage);
+    child->release = message->release;
+    child->spec_ms = message->spec_ms;
+    child->paced = message->paced;
     child->wanted_index = message->wanted_index;
     child->restarts = message->restarts;
     child->started_steady_ms = message->started_steady_ms;
@@ -266,7 +236,6 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     if (message->status != NULL) child_copy_status(child, message->status);
     /* Last, because the call above sets these too. */
     child->has_run = message->has_run;
-    child->deployed = message->deployed;
     child_set_assigned(child, g_steal_pointer(&message->assigned));
     child_set_rare(child, g_steal_pointer(&message->rare));
 }
@@ -279,16 +248,16 @@ static const char *restore_prefetch(struct child_record *child,
         spec_from_packed(message->outgoing.data, message->outgoing.len);
     if (outgoing == NULL) return "a child's previous spec cannot be read";
     child_set_prefetch(child, &(struct prefetch){outgoing, message->index, message->error,
-                                                 message->done, message->revision});
+                                                 message->done, message->release});
     return NULL;
 }
 
 /* A new reference, or NULL. */
 static struct spec *restore_spec(const struct state *state, const Brood__SnapshotChild *message)
 {
-    if (message->service == NULL) return spec_from_packed(message->spec.data, message->spec.len);
-    const struct service_record *service = state_service(state, message->service);
-    return service != NULL ? spec_ref(service->spec) : NULL;
+    if (message->workload == NULL) return spec_from_packed(message->spec.data, message->spec.len);
+    const struct workload *workload = state_workload(state, message->workload);
+    return workload != NULL ? spec_ref(workload->wanted->spec) : NULL;
 }
 
 static const char *restore_child(struct state *state, Brood__SnapshotChild *message)
@@ -366,7 +335,7 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
         return restore_supervisor(state, record->supervisor);
     case BROOD__SNAPSHOT_RECORD__KIND_TOKEN: return state_restore_token(state, record->token);
     case BROOD__SNAPSHOT_RECORD__KIND_NODE: return restore_node(state, record->node);
-    case BROOD__SNAPSHOT_RECORD__KIND_SERVICE: return restore_service(state, record->service);
+    case BROOD__SNAPSHOT_RECORD__KIND_WORKLOAD: return workload_restore(state, record->workload);
     case BROOD__SNAPSHOT_RECORD__KIND_KEY_TABLE: return key_table_restore(state, record->key_table);
     case BROOD__SNAPSHOT_RECORD__KIND_KEY: return key_restore(state, record->key);
     case BROOD__SNAPSHOT_RECORD__KIND_CHILD: return restore_child(state, record->child);

@@ -31,9 +31,9 @@ bool access_child(const Brood__Token *token, Brood__Rule__Right right,
 }
 
 bool access_service(const Brood__Token *token, Brood__Rule__Right right,
-                    const struct service_record *service, struct fault *fault)
+                    const struct workload *service, struct fault *fault)
 {
-    struct subject subject = access_subject(service->name, service->spec, NULL);
+    struct subject subject = access_subject(service->name, service->wanted->spec, NULL);
     if (token_allows(token, right, &subject)) return true;
     return token_lacks(token, right, "the service", service->name, fault);
 }
@@ -48,10 +48,17 @@ bool access_registered(const Brood__Token *token, Brood__Rule__Right right, cons
 bool access_name(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                  const char *name, struct fault *fault)
 {
-    const struct service_record *service = state_service(state, name);
-    if (service != NULL && !access_service(token, right, service, fault)) return false;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
-    if (child != NULL) return access_child(token, right, child, fault);
+    if (child != NULL && !access_child(token, right, child, fault)) return false;
+    const struct workload *workload = token != NULL ? state_workload(state, name) : NULL;
+    if (workload != NULL) {
+        bool is_single = workload->wanted->count == COUNT_SINGLE;
+        struct subject subject =
+            access_subject(name, workload->wanted->spec, is_single ? child : NULL);
+        if (!token_allows(token, right, &subject))
+            return token_lacks(token, right, is_single ? "the child" : "the service", name, fault);
+    }
+    if (child != NULL) return true;
     /* Otherwise the response would reveal which keys exist. */
     g_autofree char *of_worker = worker_name_service(name);
     if (of_worker != NULL) return access_name(state, token, right, of_worker, fault);
@@ -61,12 +68,12 @@ bool access_name(const struct state *state, const Brood__Token *token, Brood__Ru
 bool access_callee(const struct state *state, const struct child_record *caller, const char *name,
                    bool is_service, struct fault *fault)
 {
-    const struct service_record *service = is_service ? state_service(state, name) : NULL;
+    const struct workload *service = is_service ? state_service(state, name) : NULL;
     const struct child_record *child = is_service ? NULL : state_child(state, name);
     if (service == NULL && child == NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "/to", "%s '%s' not found",
                          is_service ? "service" : "child", name);
-    const struct spec *callee = service != NULL ? service->spec : child->spec;
+    const struct spec *callee = service != NULL ? service->wanted->spec : child->spec;
     message_autofree Brood__ChildSpec *spec = spec_unpack(caller->spec);
     for (size_t i = 0; i < spec->n_may_call; i++) {
         g_autofree char *supervisor = NULL;
@@ -129,7 +136,7 @@ bool access_change(const struct state *state, const Brood__Token *token, Brood__
                    const struct change *change, struct fault *fault)
 {
     const Brood__Rollout *head = change->rollout->head;
-    const struct spec *spec = change->target != NULL ? change->target : change->before;
+    const struct spec *spec = change_spec(change);
     if (spec == NULL) /* it rolls back a creation */
         return access_head(token, right, head, fault);
     const struct child_record *child = state_child(state, change->name);
@@ -164,7 +171,7 @@ static bool access_child_event(const struct state *state, const Brood__Token *to
 static bool access_service_event(const struct state *state, const Brood__Token *token,
                                  const struct event *event)
 {
-    const struct service_record *service = state_service(state, event->name);
+    const struct workload *service = state_service(state, event->name);
     return token_allows(token, READ,
                         &(struct subject){.name = event->name, .supervisor = event->supervisor}) ||
            (service != NULL && event->index >= service->create_index &&
@@ -183,8 +190,9 @@ bool access_event(const struct state *state, const Brood__Token *token, const st
     case BROOD__EVENT__TOPIC__SUPERVISOR: return access_supervisor(token, READ, event->name, NULL);
     case BROOD__EVENT__TOPIC__NAME: return access_registered(token, READ, event->name, NULL);
     case BROOD__EVENT__TOPIC__ROLLOUT: {
-        uint64_t number = rollout_number(event->name);
-        return state_rollout(state, number) != NULL &&
+        /* The id may have belonged to an application that has been removed since. */
+        uint64_t number = rollout_number(state, event->name);
+        return number != 0 && number <= event->index &&
                access_rollout(state, token, READ, number, NULL);
     }
     default: return false;

@@ -5,13 +5,13 @@
 #define BROOD_RAFT_FSM_STORE_ACCESS_H
 
 #include "raft_fsm/store/rollouts.h"
-#include "raft_fsm/store/services.h"
 #include "raft_fsm/store/tokens.h"
+#include "raft_fsm/store/workloads.h"
 
 bool access_child(const Brood__Token *token, Brood__Rule__Right right,
                   const struct child_record *child, struct fault *fault);
 bool access_service(const Brood__Token *token, Brood__Rule__Right right,
-                    const struct service_record *service, struct fault *fault);
+                    const struct workload *service, struct fault *fault);
 /* Checks a service, child or registered name. An unknown name is allowed: names are not secret. */
 bool access_name(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                  const char *name, struct fault *fault);

@@ -3,8 +3,8 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/planned_stop.h"
-#include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 static int compare_sidecars(const void *a, const void *b)

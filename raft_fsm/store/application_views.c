@@ -5,7 +5,7 @@
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 #define READ BROOD__RULE__RIGHT__READ
@@ -13,66 +13,38 @@
 
 /* ------------------------------------------------------------------ finding */
 
-/* Finds a workload, provided that it belongs to the application. */
-static bool find_member(const struct application_view *view, const char *name,
-                        struct workload *workload)
-{
-    if (!state_workload(view->state, name, workload)) return false;
-    return strcmp(application_name(name, workload->newest.spec), view->name) == 0;
-}
-
 static bool is_wanted(const struct application_view *view, const struct application_query *query,
-                      const char *name)
+                      const struct workload *workload)
 {
-    struct workload workload;
-    if (g_strcmp0(name, query->workloads_after) <= 0) return false;
-    if (!find_member(view, name, &workload)) return false;
-    if (query->owner != NULL && g_strcmp0(query->owner, workload.newest.spec->owner) != 0)
+    if (query->owner != NULL && g_strcmp0(query->owner, workload->wanted->spec->owner) != 0)
         return false;
-    return access_name(view->state, view->token, READ, name, NULL);
+    return access_name(view->state, view->token, READ, workload->name, NULL);
 }
 
-/* Every service has an entry, even if it has no replica. */
-static void add_services(const struct application_view *view, const struct application_query *query,
-                         GPtrArray *names)
-{
-    const char *previous = NULL;
-    for (GTreeNode *node = g_tree_node_first(view->record->entries); node != NULL;
-         node = g_tree_node_next(node)) {
-        const struct release_entry *entry = g_tree_node_key(node);
-        if (g_strcmp0(previous, entry->name) == 0) continue;
-        previous = entry->name;
-        if (state_service(view->state, entry->name) != NULL && is_wanted(view, query, entry->name))
-            g_ptr_array_add(names, entry->name);
-    }
-}
-
-/* Returns the names of the first `limit` readable workloads. The array borrows them. */
+/* Returns the first `limit` readable workloads. The array borrows them. */
 static GPtrArray *list_workloads(const struct application_view *view,
                                  const struct application_query *query, guint limit)
 {
-    GPtrArray *names = g_ptr_array_new();
+    GPtrArray *found = g_ptr_array_new();
     if (!view->is_supervisor) {
-        if (is_wanted(view, query, view->name)) g_ptr_array_add(names, (char *)view->name);
-        return names;
+        const struct workload *own = state_workload(view->state, view->name);
+        if (own != NULL && strcmp(own->wanted->spec->supervisor, "default") == 0 &&
+            g_strcmp0(own->name, query->workloads_after) > 0 && is_wanted(view, query, own))
+            g_ptr_array_add(found, (void *)own);
+        return found;
     }
-    EACH_CHILD (child, walk_supervised_after(view->state, view->name, query->workloads_after)) {
-        if (child->spec->service != NULL || state_service(view->state, child->name) != NULL)
-            continue;
-        if (is_wanted(view, query, child->name)) g_ptr_array_add(names, child->name);
-        if (names->len == limit) break;
+    EACH_WORKLOAD (workload, walk_workloads_of(view->state, view->name, query->workloads_after)) {
+        if (is_wanted(view, query, workload)) g_ptr_array_add(found, (void *)workload);
+        if (found->len == limit) break;
     }
-    if (view->record != NULL) add_services(view, query, names);
-    g_ptr_array_sort(names, compare_strings);
-    g_ptr_array_set_size(names, (int)MIN(names->len, limit));
-    return names;
+    return found;
 }
 
-/* Returns the name of a readable workload, or NULL. */
-static const char *first_workload(const struct application_view *view)
+/* Returns a readable workload, or NULL. */
+static const struct workload *first_workload(const struct application_view *view)
 {
-    g_autoptr(GPtrArray) names = list_workloads(view, &(struct application_query){0}, 1);
-    return names->len > 0 ? names->pdata[0] : NULL;
+    g_autoptr(GPtrArray) found = list_workloads(view, &(struct application_query){0}, 1);
+    return found->len > 0 ? found->pdata[0] : NULL;
 }
 
 static bool has_workloads(const struct application_view *view)
@@ -104,9 +76,9 @@ static bool is_readable(const struct application_view *view)
 /* Returns the name of the application that `name` means. */
 static const char *resolve(const struct state *state, const char *name)
 {
-    struct workload workload;
+    const struct workload *workload = state_workload(state, name);
     if (strcmp(name, "default") != 0 && state_supervisor(state, name) != NULL) return name;
-    if (state_workload(state, name, &workload)) return application_name(name, workload.newest.spec);
+    if (workload != NULL) return application_name(name, workload->wanted->spec);
     const struct application *former = state_application_of(state, name);
     return former != NULL ? former->name : name;
 }
@@ -132,13 +104,13 @@ const char *application_candidate_after(const struct state *state, const char *a
 {
     struct record_walk records = walk_applications(state, after);
     struct record_walk supervisors = walk_supervisors(state, after);
-    struct record_walk children = walk_supervised_after(state, "default", after);
+    struct record_walk workloads = walk_workloads_of(state, "default", after);
     const struct application *record = records.next(&records);
     const struct supervisor_record *supervisor = supervisors.next(&supervisors);
-    const struct child_record *child = children.next(&children);
+    const struct workload *workload = workloads.next(&workloads);
     const char *found = record != NULL ? record->name : NULL;
     if (supervisor != NULL) found = earlier_name(found, supervisor->name);
-    if (child != NULL) found = earlier_name(found, child->name);
+    if (workload != NULL) found = earlier_name(found, workload->name);
     return found;
 }
 
@@ -156,11 +128,16 @@ static Brood__ApplicationRelease *describe_recorded(const struct application_vie
 /* Release 1 of an application without a record; NULL if it has no readable child. */
 static Brood__ApplicationRelease *describe_unrecorded(const struct application_view *view)
 {
-    const char *name = first_workload(view);
-    const struct child_record *child = name != NULL ? state_child(view->state, name) : NULL;
+    const struct workload *workload = first_workload(view);
+    const struct child_record *child =
+        workload != NULL ? state_child(view->state, workload->name) : NULL;
     if (child == NULL) return NULL;
-    message_autofree Brood__ReleaseRecord *release = release_synthesize(view->state, child);
-    return release_describe(view->state, NULL, release, view->token, 0);
+    Brood__ReleaseRecord release = {.number = 1,
+                                    .kind = RELEASE_KIND(PUT),
+                                    .status = RELEASE_STATUS(SUCCEEDED),
+                                    .worked = true,
+                                    .created_at = state_date_of(view->state, child->spec_ms)};
+    return release_describe(view->state, NULL, &release, view->token, 0);
 }
 
 GPtrArray *application_describe_releases(const struct application_view *view, uint64_t number)
@@ -186,11 +163,9 @@ static void add_releases(const struct application_view *view, Brood__Application
         shown->release = describe_unrecorded(view);
         return;
     }
-    const Brood__ReleaseRecord *current = application_current(view->record);
-    const Brood__ReleaseRecord *newest = application_newest(view->record);
+    const Brood__ReleaseRecord *current = application_newest(view->record);
     const Brood__ReleaseRecord *target = application_rollback_target(view->record);
     shown->release = describe_recorded(view, current, RELEASE_CHANGES_LISTED);
-    if (newest != current) shown->latest = describe_recorded(view, newest, RELEASE_CHANGES_LISTED);
     if (release_is_readable(view->record, target, view->token))
         shown->rollback_target = label_of_release(target);
 }
@@ -220,26 +195,17 @@ static void add_label(GPtrArray *labels, const Brood__ReleaseLabel *label)
     g_ptr_array_insert(labels, position, message_copy(&label->base));
 }
 
-static bool has_placed_replica(const struct state *state, const char *service)
-{
-    EACH_CHILD (replica, walk_replicas(state, service, NULL))
-        if (replica->node != NULL) return true;
-    return false;
-}
-
 /* The releases of the workload's children, or that of its spec if it has none. A replica without a
  * node runs nothing, so it counts only if no replica has one. */
 static GPtrArray *running_releases(const struct state *state, const struct workload *workload)
 {
     GPtrArray *labels = g_ptr_array_new();
-    if (workload->child != NULL) {
-        message_autofree Brood__ReleaseLabel *label = label_of_child(state, workload->child);
-        add_label(labels, label);
-        return labels;
-    }
+    g_autoptr(GPtrArray) children = workload_children(state, workload->name);
+    bool is_placed = false;
+    EACH_POINTER (const struct child_record, child, children)
+        is_placed |= child->node != NULL;
     const struct spec *previous = NULL;
-    bool is_placed = has_placed_replica(state, workload->name);
-    EACH_CHILD (replica, walk_replicas(state, workload->name, NULL)) {
+    EACH_POINTER (const struct child_record, replica, children) {
         if (is_placed && replica->node == NULL) continue;
         if (child_assigned_spec(replica) == previous) continue;
         previous = child_assigned_spec(replica);
@@ -248,7 +214,7 @@ static GPtrArray *running_releases(const struct state *state, const struct workl
     }
     if (previous == NULL) {
         message_autofree Brood__ReleaseLabel *label =
-            label_of_spec(state, workload->name, workload->newest.spec);
+            label_of_spec(state, workload->name, workload->wanted->spec);
         add_label(labels, label);
     }
     return labels;
@@ -256,11 +222,11 @@ static GPtrArray *running_releases(const struct state *state, const struct workl
 
 static const char *kind_of(const struct workload *workload)
 {
-    if (workload->newest.spec->scheduled) return "scheduled_job";
-    if (workload->count == COUNT_ON_DEMAND) return "on_demand";
-    if (spec_is_job(workload->newest.spec)) return "job";
-    if (workload->count == COUNT_PER_NODE) return "per_node";
-    return workload->service != NULL ? "service" : "child";
+    if (workload->wanted->spec->scheduled) return "scheduled_job";
+    if (workload->wanted->count == COUNT_ON_DEMAND) return "on_demand";
+    if (spec_is_job(workload->wanted->spec)) return "job";
+    if (workload->wanted->count == COUNT_PER_NODE) return "per_node";
+    return workload->wanted->count != COUNT_SINGLE ? "service" : "child";
 }
 
 static Brood__ApplicationWorkload *describe_workload(const struct state *state,
@@ -270,15 +236,16 @@ static Brood__ApplicationWorkload *describe_workload(const struct state *state,
     Brood__ApplicationWorkload *shown = message_new(&brood__application_workload__descriptor);
     shown->name = g_strdup(workload->name);
     shown->kind = g_strdup(kind_of(workload));
+    const struct child_record *child = state_single_child(state, workload->name);
     shown->state =
-        g_strdup(workload->child != NULL
-                     ? json_enum_name(&brood__child_state__descriptor, (int)workload->child->state)
+        g_strdup(child != NULL && !service->mixed && service->single
+                     ? json_enum_name(&brood__child_state__descriptor, (int)child->state)
                      : json_enum_name(&brood__service__state__descriptor, (int)service->state));
     shown->ready = service->ready;
     shown->count = service->count;
     shown->sleeping = service->sleeping;
     shown->rollout = g_strdup(service->rollout);
-    shown->owner = g_strdup(workload->newest.spec->owner);
+    shown->owner = g_strdup(workload->wanted->spec->owner);
     GPtrArray *labels = running_releases(state, workload);
     shown->n_releases = labels->len;
     shown->releases = (Brood__ReleaseLabel **)g_ptr_array_free(labels, FALSE);
@@ -288,12 +255,10 @@ static Brood__ApplicationWorkload *describe_workload(const struct state *state,
 static void add_workloads(const struct application_view *view,
                           const struct application_query *query, Brood__Application *shown)
 {
-    g_autoptr(GPtrArray) names = list_workloads(view, query, WORKLOADS_LISTED);
+    g_autoptr(GPtrArray) workloads = list_workloads(view, query, WORKLOADS_LISTED);
     GPtrArray *running = g_ptr_array_new();
-    EACH_POINTER (const char, name, names) {
-        struct workload workload;
-        if (!find_member(view, name, &workload)) continue;
-        Brood__ApplicationWorkload *item = describe_workload(view->state, &workload);
+    EACH_POINTER (const struct workload, workload, workloads) {
+        Brood__ApplicationWorkload *item = describe_workload(view->state, workload);
         MESSAGE_APPEND(shown, workloads, item);
         if (shown->rollout == NULL) shown->rollout = g_strdup(item->rollout);
         if (strcmp(item->kind, "job") == 0) continue;
@@ -302,8 +267,8 @@ static void add_workloads(const struct application_view *view,
     }
     shown->n_running = running->len;
     shown->running = (Brood__ReleaseLabel **)g_ptr_array_free(running, FALSE);
-    if (names->len == WORKLOADS_LISTED)
-        shown->more_workloads_after = g_strdup(names->pdata[names->len - 1]);
+    if (shown->n_workloads == WORKLOADS_LISTED)
+        shown->more_workloads_after = g_strdup(shown->workloads[WORKLOADS_LISTED - 1]->name);
 }
 
 /* ------------------------------------------------------------------ secrets */

@@ -1,10 +1,11 @@
 #include "raft_fsm/store/applications.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/secret_store.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 /* ------------------------------------------------------------------ records */
@@ -36,23 +37,23 @@ static int compare_by_rollout(const void *a, const void *b)
     return order != 0 ? order : strcmp(left->application, right->application);
 }
 
-static struct release_entry *entry_copy(const struct release_entry *entry)
+/* Takes ownership of the shared string. The name follows the entry in its allocation. */
+static struct release_entry *entry_copy(const struct release_entry *entry, const char *git_sha)
 {
-    struct release_entry *copy = g_memdup2(entry, sizeof *entry);
-    copy->name = g_strdup(entry->name);
-    copy->git_sha = g_strdup(entry->git_sha);
-    if (entry->spec != NULL) spec_ref(entry->spec);
-    if (entry->rule != NULL) copy->rule = message_copy(&entry->rule->base);
+    size_t size = strlen(entry->name) + 1;
+    struct release_entry *copy = g_malloc(sizeof *copy + size);
+    *copy = *entry;
+    copy->name = memcpy(copy + 1, entry->name, size);
+    copy->git_sha = git_sha;
+    if (entry->revision != NULL) revision_ref(entry->revision);
     return copy;
 }
 
 static void entry_free(void *data)
 {
     struct release_entry *entry = data;
-    message_free(entry->rule);
-    spec_unref(entry->spec);
-    g_free(entry->git_sha);
-    g_free(entry->name);
+    revision_unref(entry->revision);
+    shared_string_unref(entry->git_sha);
     g_free(entry);
 }
 
@@ -130,9 +131,9 @@ bool application_is_single(const struct application *application)
 const struct spec *application_stored_spec(const struct state *state, const char *application,
                                            const char *workload)
 {
-    struct workload found;
-    if (!state_workload(state, workload, &found)) return NULL;
-    const struct spec *spec = found.newest.spec;
+    const struct workload *found = state_workload(state, workload);
+    if (found == NULL) return NULL;
+    const struct spec *spec = found->wanted->spec;
     return strcmp(application_name(workload, spec), application) == 0 ? spec : NULL;
 }
 
@@ -153,11 +154,17 @@ static bool is_node_of(GTreeNode *node, const char *workload)
     return strcmp(entry->name, workload) == 0;
 }
 
+const struct release_entry *application_entry(const struct application *application,
+                                              const char *workload, uint64_t number)
+{
+    GTreeNode *node = find_last_node(application, workload, number);
+    return is_node_of(node, workload) ? g_tree_node_key(node) : NULL;
+}
+
 static const struct release_entry *last_entry(const struct application *application,
                                               const char *workload)
 {
-    GTreeNode *node = find_last_node(application, workload, RELEASE_NOW);
-    return is_node_of(node, workload) ? g_tree_node_key(node) : NULL;
+    return application_entry(application, workload, RELEASE_NOW);
 }
 
 GPtrArray *applications_listing(const struct state *state, const char *workload)
@@ -175,15 +182,15 @@ GPtrArray *applications_listing(const struct state *state, const char *workload)
 
 const struct application *state_application_of(const struct state *state, const char *workload)
 {
-    struct workload found;
-    if (state_workload(state, workload, &found))
-        return state_application(state, application_name(workload, found.newest.spec));
+    const struct workload *found = state_workload(state, workload);
+    if (found != NULL)
+        return state_application(state, application_name(workload, found->wanted->spec));
     g_autoptr(GPtrArray) candidates = applications_listing(state, workload);
     const struct application *latest = NULL;
     uint64_t latest_rollout = 0;
     EACH_POINTER (const struct application, application, candidates) {
         const struct release_entry *entry = last_entry(application, workload);
-        if (entry == NULL || entry->moved || entry->rollout < latest_rollout) continue;
+        if (entry == NULL || entry_has_left(entry) || entry->rollout < latest_rollout) continue;
         latest = application;
         latest_rollout = entry->rollout;
     }
@@ -191,17 +198,6 @@ const struct application *state_application_of(const struct state *state, const 
 }
 
 /* ------------------------------------------------------------------ entries */
-
-const struct release_entry *application_entry(const struct application *application,
-                                              const char *workload, uint64_t number)
-{
-    for (GTreeNode *at = find_last_node(application, workload, number); is_node_of(at, workload);
-         at = g_tree_node_previous(at)) {
-        const struct release_entry *entry = g_tree_node_key(at);
-        if (entry->undone_by == 0 || number <= entry->undone_by) return entry;
-    }
-    return NULL;
-}
 
 GPtrArray *workload_entries(const struct application *application, const char *workload)
 {
@@ -282,9 +278,9 @@ static bool has_workloads(const struct application *application, uint64_t number
 {
     EACH_TREE_KEY (const struct release_entry, entry, application->by_release) {
         if (entry->release > number) break;
-        if (entry->spec == NULL) continue;
+        if (entry->revision == NULL) continue;
         const struct release_entry *in_force = application_entry(application, entry->name, number);
-        if (in_force != NULL && in_force->spec != NULL) return true;
+        if (in_force != NULL && in_force->revision != NULL) return true;
     }
     return false;
 }
@@ -303,11 +299,6 @@ static const Brood__ReleaseRecord *find_release(const struct application *applic
     return NULL;
 }
 
-const Brood__ReleaseRecord *application_current(const struct application *application)
-{
-    return find_release(application, RELEASE_NOW, false);
-}
-
 const Brood__ReleaseRecord *application_last_good(const struct application *application,
                                                   uint64_t below)
 {
@@ -316,7 +307,7 @@ const Brood__ReleaseRecord *application_last_good(const struct application *appl
 
 const Brood__ReleaseRecord *application_rollback_target(const struct application *application)
 {
-    const Brood__ReleaseRecord *current = application_current(application);
+    const Brood__ReleaseRecord *current = application_newest(application);
     if (current == NULL) return NULL;
     if (current->returns_to != 0) {
         /* Repeating an incomplete rollback must not bring back the release that it was leaving. */
@@ -345,28 +336,10 @@ GPtrArray *rollout_releases(const struct state *state, uint64_t rollout)
     return releases;
 }
 
-Brood__ReleaseRecord *release_synthesize(const struct state *state,
-                                         const struct child_record *child)
-{
-    Brood__ReleaseRecord *release = message_new(&brood__release_record__descriptor);
-    release->application = child_application_name(child);
-    release->number = 1;
-    release->kind = RELEASE_KIND(PUT);
-    release->status = RELEASE_STATUS(SUCCEEDED);
-    release->worked = true;
-    release->created_at = child->lineage.at_ms;
-    release->create_index = child->create_index;
-    const struct supervisor_record *supervisor = state_supervisor(state, child->spec->supervisor);
-    if (supervisor != NULL && strcmp(supervisor->name, "default") != 0)
-        release->supervisor = message_copy(&supervisor->spec->base);
-    return release;
-}
-
 /* A workload that a release only lists keeps its earlier number until that release succeeds. */
 static bool has_taken_effect(const struct application *application,
                              const struct release_entry *entry)
 {
-    if (entry->undone_by != 0) return false;
     if (entry->changed) return true;
     const Brood__ReleaseRecord *release = application_release(application, entry->release);
     return release == NULL ||
@@ -383,7 +356,7 @@ struct release_label workload_release(const struct state *state, const char *wor
     for (GTreeNode *at = find_last_node(application, workload, RELEASE_NOW);
          is_node_of(at, workload); at = g_tree_node_previous(at)) {
         const struct release_entry *entry = g_tree_node_key(at);
-        if (entry->spec == NULL || !spec_equal(entry->spec, spec)) continue;
+        if (entry->revision == NULL || !spec_equal(entry_spec(entry), spec)) continue;
         struct release_label label = {entry->release, entry->git_sha};
         if (has_taken_effect(application, entry)) return label;
         if (fallback.number == 0) fallback = label;
@@ -422,7 +395,7 @@ struct application *application_edit(struct state *state, const char *name)
     EACH_POINTER (const Brood__ReleaseRecord, release, old->releases)
         insert_release(state, copy, message_copy(&release->base));
     EACH_TREE_KEY (const struct release_entry, entry, old->entries)
-        insert_entry(copy, entry_copy(entry));
+        insert_entry(copy, entry_copy(entry, shared_string_ref(entry->git_sha)));
     g_tree_replace(state->applications->all, copy->name, copy);
     return copy;
 }
@@ -448,7 +421,7 @@ struct application *application_add_release(struct state *state, Brood__ReleaseR
 void application_remove_entry(struct state *state, struct application *application,
                               const struct release_entry *entry)
 {
-    blobs_count_spec(state->blobs, entry->spec, -1);
+    blobs_count_spec(state->blobs, entry_spec(entry), -1);
     g_tree_remove(application->by_release, entry);
     g_tree_remove(application->entries, entry);
 }
@@ -456,10 +429,11 @@ void application_remove_entry(struct state *state, struct application *applicati
 void application_put_entry(struct state *state, struct application *application,
                            const struct release_entry *entry)
 {
-    struct release_entry *copy = entry_copy(entry);
+    struct release_entry *copy =
+        entry_copy(entry, string_cache_get(state->strings, entry->git_sha));
     const struct release_entry *old = g_tree_lookup(application->entries, copy);
     if (old != NULL) application_remove_entry(state, application, old);
-    blobs_count_spec(state->blobs, copy->spec, 1);
+    blobs_count_spec(state->blobs, entry_spec(copy), 1);
     insert_entry(application, copy);
 }
 
@@ -470,7 +444,7 @@ void application_drop(struct state *state, const char *name)
     EACH_POINTER (const Brood__ReleaseRecord, release, application->releases)
         g_tree_remove(state->applications->by_rollout, release);
     EACH_TREE_KEY (const struct release_entry, entry, application->entries)
-        blobs_count_spec(state->blobs, entry->spec, -1);
+        blobs_count_spec(state->blobs, entry_spec(entry), -1);
     g_autofree char *dropped = g_strdup(name); /* `name` may belong to the record */
     g_tree_remove(state->applications->all, dropped);
     secrets_drop_workload(state, dropped);
@@ -480,7 +454,7 @@ static bool was_removed_before(const struct application *application, const char
                                uint64_t rollout)
 {
     const struct release_entry *last = last_entry(application, workload);
-    return last != NULL && last->spec == NULL && !last->moved && last->rollout < rollout;
+    return last != NULL && last->revision == NULL && !last->moved && last->rollout < rollout;
 }
 
 void applications_erase_workload(struct state *state, const char *workload, uint64_t last_rollout)
@@ -494,7 +468,8 @@ void applications_erase_workload(struct state *state, const char *workload, uint
         g_autoptr(GPtrArray) entries = workload_entries(application, workload);
         EACH_POINTER (const struct release_entry, entry, entries) {
             if (entry->rollout > last_rollout) continue;
-            g_autoptr(spec_scope) spec = entry->spec != NULL ? spec_ref(entry->spec) : NULL;
+            g_autoptr(spec_scope) spec =
+                entry->revision != NULL ? spec_ref(entry_spec(entry)) : NULL;
             application_remove_entry(state, application, entry);
             if (spec != NULL) secrets_drop_spec(state, workload, spec);
         }
@@ -512,10 +487,9 @@ static bool is_needed(const struct state *state, const struct application *appli
     const Brood__ReleaseRecord *user = first_release_from(application, entry->release);
     if (user == NULL || user->number >= replaced_by) return false;
     if (user->number == entry->release) return true;
-    if (entry->undone_by != 0) return user->number <= entry->undone_by;
     /* Children that were deleted when they had ended, such as jobs, must not accumulate. */
-    return replaced_by != RELEASE_NOW || entry->spec == NULL ||
-           entry->spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
+    return replaced_by != RELEASE_NOW || entry->revision == NULL ||
+           entry->revision->spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
            state_change(state, entry->name) != NULL ||
            application_stored_spec(state, application->name, entry->name) != NULL;
 }
@@ -528,13 +502,11 @@ void application_trim_workload(struct state *state, struct application *applicat
     const struct release_entry *oldest = NULL;
     EACH_POINTER (const struct release_entry, entry, entries) {
         bool stays = is_needed(state, application, entry, replaced_by);
-        const Brood__ReleaseRecord *release = application_release(application, entry->release);
-        bool may_be_undone = release != NULL && release->status == RELEASE_STATUS(RUNNING);
-        if (entry->undone_by == 0 && !may_be_undone) replaced_by = entry->release;
+        replaced_by = entry->release;
         if (stays) oldest = entry;
         else application_remove_entry(state, application, entry);
     }
-    if (oldest == NULL || oldest->spec != NULL) return;
+    if (oldest == NULL || oldest->revision != NULL) return;
     /* A removal with nothing before it says no more than a missing entry. A move does, once the
      * workload has returned: a rollback must not delete it. */
     if (oldest->moved && last_entry(application, oldest->name) != oldest) return;
@@ -562,10 +534,9 @@ static bool is_pinned(const struct application *application, const Brood__Releas
 {
     if (release->status == RELEASE_STATUS(RUNNING)) return true;
     const Brood__ReleaseRecord *good = application_last_good(application, RELEASE_NOW);
-    /* This is the rollback target if the releases after `good` are reversed. */
+    /* This is the rollback target once the releases after `good` have been rolled back. */
     if (good != NULL && release == application_last_good(application, good->number)) return true;
     return release == good || release == application_newest(application) ||
-           release == application_current(application) ||
            release == application_rollback_target(application);
 }
 

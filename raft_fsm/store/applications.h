@@ -3,13 +3,15 @@
  *
  * An application is a supervisor, or a single workload of the default supervisor. A release has an
  * *entry* for each workload that it lists. The *content* of a release consists of its own entries
- * and, for every other workload, the last earlier entry that was not undone.
+ * and, for every other workload, the last earlier entry. The history is only appended
+ * to: a rollback is a new release whose entries have earlier revisions.
  *
  * A child that a PUT has created has no entry until a release changes it, and its application may
  * have no record. Functions that read a `const struct application *` therefore accept NULL. */
 #ifndef BROOD_RAFT_FSM_STORE_APPLICATIONS_H
 #define BROOD_RAFT_FSM_STORE_APPLICATIONS_H
 
+#include "raft_fsm/store/revision.h"
 #include "raft_fsm/store/state.h"
 
 #define RELEASE_KIND(kind) BROOD__RELEASE_RECORD__KIND__##kind
@@ -22,20 +24,15 @@
  * it is part of the content of another. */
 struct release_entry {
     char *name;
-    /* 0: the workload already existed when it entered this history. If it was moved here, `spec`
+    /* 0: the workload already existed when it entered this history. If it was moved here, its spec
      * names its former supervisor. */
     uint64_t release;
-    uint64_t rollout;       /* of that release, or 0; the key of the states that it has removed */
-    struct spec *spec;      /* NULL: the workload was removed or moved */
-    Brood__EntryRule *rule; /* its update policy, start_first and after; or NULL */
-    char *git_sha;          /* the commit that `spec` comes from, or NULL */
-    /* Not 0: the entry was reversed, or never took effect. It is not part of the content of the
-     * releases after this number. */
-    uint64_t undone_by;
-    int32_t count; /* as in struct change; for a removal, the count that the workload had */
+    uint64_t rollout; /* of that release, or 0; the key of the states that it has removed */
+    struct revision *revision; /* NULL: the workload was removed, or has left */
+    const char *git_sha;       /* the commit that its spec comes from, or NULL; a shared string */
     Brood__ReleaseRecord__JobResult job; /* without `changed`, the job ran in an earlier release */
     bool changed;                        /* false: the release only lists the workload */
-    bool moved;                          /* to another application */
+    bool moved;                          /* to another application; with a revision, from another */
     bool was_stopped;                    /* for a removal: the workload returns stopped */
 };
 
@@ -70,9 +67,8 @@ struct record_walk walk_applications(const struct state *state, const char *afte
 
 const Brood__ReleaseRecord *application_release(const struct application *application,
                                                 uint64_t number);
+/* The current release. It may be unfinished, or may have failed. */
 const Brood__ReleaseRecord *application_newest(const struct application *application);
-/* The newest release that has not been rolled back. It may be unfinished, or may have failed. */
-const Brood__ReleaseRecord *application_current(const struct application *application);
 /* The newest release below the number `below` that has worked, has not been rolled back, and has
  * at least one workload. */
 const Brood__ReleaseRecord *application_last_good(const struct application *application,
@@ -84,11 +80,6 @@ const Brood__ReleaseRecord *application_rollback_target(const struct application
 /* The releases (Brood__ReleaseRecord *) that a rollout carries out, by application. The caller
  * unrefs the array, which borrows them. */
 GPtrArray *rollout_releases(const struct state *state, uint64_t rollout);
-/* Release 1 of an application that consists of children that a PUT has created, such as `child`.
- * For message_free. */
-Brood__ReleaseRecord *release_synthesize(const struct state *state,
-                                         const struct child_record *child);
-
 /* ---- Entries. The caller unrefs each array, which borrows its struct release_entry. */
 
 /* The workload's entry in the content of a kept release, or of RELEASE_NOW. NULL if it had none. */
@@ -98,8 +89,20 @@ const struct release_entry *application_entry(const struct application *applicat
 GPtrArray *application_content(const struct application *application, uint64_t number);
 /* The entries that the release itself lists, by name. */
 GPtrArray *release_entries(const struct application *application, uint64_t number);
-/* All kept entries of a workload, newest first, including those that were undone. */
+/* All kept entries of a workload, newest first. */
 GPtrArray *workload_entries(const struct application *application, const char *workload);
+
+/* The entry's spec, or NULL. Accepts NULL. */
+static inline struct spec *entry_spec(const struct release_entry *entry)
+{
+    return entry != NULL ? revision_spec(entry->revision) : NULL;
+}
+
+/* Whether the entry says that its workload has moved to another application. */
+static inline bool entry_has_left(const struct release_entry *entry)
+{
+    return entry->moved && entry->revision == NULL;
+}
 
 /* Which release a spec belongs to. */
 struct release_label {

@@ -78,12 +78,6 @@ static void count_child(struct blobs *blobs, const struct child_record *child, i
     blobs_count_parameters(blobs->uses, PARAMETERS_OF(child->rare), change);
 }
 
-void blobs_count_service(struct blobs *blobs, const struct service_record *service, int change)
-{
-    if (service == NULL) return;
-    blobs_count_spec(blobs, service->spec, change);
-}
-
 void blobs_record_child(struct blobs *blobs, const struct child_record *old,
                         const struct child_record *next)
 {
@@ -98,8 +92,8 @@ void blobs_record_child(struct blobs *blobs, const struct child_record *old,
 void blobs_count_rollout(struct blobs *blobs, const struct rollout *rollout, int change)
 {
     for (size_t i = 0; i < rollout->change_count; i++) {
-        blobs_count_spec(blobs, rollout->changes[i].target, change);
-        blobs_count_spec(blobs, rollout->changes[i].before, change);
+        blobs_count_spec(blobs, revision_spec(rollout->changes[i].to), change);
+        blobs_count_spec(blobs, revision_spec(rollout->changes[i].from), change);
     }
 }
 
@@ -114,13 +108,13 @@ const char *blobs_check_invariants(const struct state *state)
     struct blobs *again = blobs_new();
     EACH_CHILD (child, walk_children(state, NULL))
         count_child(again, child, 1);
-    EACH_SERVICE (service, state, NULL)
-        blobs_count_service(again, service, 1);
+    EACH_WORKLOAD (workload, walk_workloads(state, NULL))
+        blobs_count_spec(again, workload->wanted->spec, 1);
     EACH_ROLLOUT (rollout, state, UINT64_MAX)
         if (rollout_keeps_blobs(rollout)) blobs_count_rollout(again, rollout, 1);
     EACH_APPLICATION(application, state, NULL)
     EACH_TREE_KEY (const struct release_entry, entry, application->entries)
-        blobs_count_spec(again, entry->spec, 1);
+        blobs_count_spec(again, entry_spec(entry), 1);
     bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses) &&
                 g_hash_table_find(again->uses, differs, uses) == NULL;
     blobs_free(again);

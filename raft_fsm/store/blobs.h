@@ -30,8 +30,6 @@ void blobs_insert(struct blobs *blobs, const Brood__Blob *blob);
 /* Updates the uses when `next` takes the place of `old`; either may be NULL. */
 void blobs_record_child(struct blobs *blobs, const struct child_record *old,
                         const struct child_record *next);
-/* Adds `change`, 1 or -1, to the uses of the blobs of a service's revisions. Accepts NULL. */
-void blobs_count_service(struct blobs *blobs, const struct service_record *service, int change);
 /* The same for one spec. */
 void blobs_count_spec(struct blobs *blobs, const struct spec *spec, int change);
 /* The same for a key's parameters, in a table like `blobs.uses`. Every value that has the form of a

@@ -4,7 +4,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts_internal.h"
-#include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
 void place_touch(struct state *state, const char *node, enum place_change change)
@@ -17,10 +17,10 @@ void place_touch(struct state *state, const char *node, enum place_change change
 
 void per_node_touch(struct state *state, const char *node)
 {
-    EACH_TREE_VALUE (const struct service_record, service, state->services->per_node)
+    EACH_WORKLOAD (service, workload_set_walk(state->workloads->per_node, NULL))
         service_set_converged(service, false);
-    if (g_tree_nnodes(state->services->per_node) > 0)
-        g_tree_insert(state->services->touched_nodes, g_strdup(node), NULL);
+    if (name_set_count(state->workloads->per_node) > 0)
+        g_tree_insert(state->workloads->touched_nodes, g_strdup(node), NULL);
 }
 
 /* Marks the nodes on which this change can make a child misplaced, or no longer misplaced. */
@@ -140,7 +140,7 @@ void rollouts_record_write(struct state *state, const char *service)
 bool stop_aborts_rollout(const struct state *state, const char *workload)
 {
     const struct change *change = state_change(state, workload);
-    return change != NULL && change->before == NULL && !change_is_job(change);
+    return change != NULL && change->from == NULL && !change_is_job(change);
 }
 
 void rollouts_record_stop(struct state *state, const char *workload)
@@ -230,7 +230,7 @@ void changes_record_child(struct state *state, const struct child_record *old,
 bool changes_are_pending(const struct state *state)
 {
     return g_tree_nnodes(state->rollouts->touched) > 0 ||
-           g_tree_nnodes(state->services->touched_nodes) > 0 ||
+           g_tree_nnodes(state->workloads->touched_nodes) > 0 ||
            g_tree_nnodes(state->touched_sidecars) > 0 || g_tree_nnodes(state->restarting) > 0 ||
            g_tree_nnodes(state->touched_surges) > 0 || g_tree_nnodes(state->touched_watches) > 0 ||
            waiting_moves_are_touched(state->waiting_moves);
@@ -246,11 +246,12 @@ void changes_discard(struct state *state)
         if (rollout->changed) rollout_announce(state, rollout, "progress");
     }
     g_tree_remove_all(touched);
-    g_tree_remove_all(state->services->touched_nodes);
+    g_tree_remove_all(state->workloads->touched_nodes);
     g_tree_remove_all(state->touched_sidecars);
     g_tree_remove_all(state->touched_places);
     g_tree_remove_all(state->touched_surges);
     g_tree_remove_all(state->touched_watches);
     g_tree_remove_all(state->restarting);
+    g_ptr_array_set_size(state->workloads->retired, 0);
     g_ptr_array_unref(waiting_moves_take_touched(state->waiting_moves));
 }

@@ -70,7 +70,7 @@ static void find_claims(const struct state *state, const char *path, GArray *fou
 {
     find_in_index(state->claims, NULL, path, found);
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
-        const struct spec *spec = state_service(state, table->head->workload)->spec;
+        const struct spec *spec = state_service(state, table->head->workload)->wanted->spec;
         if (spec->bound) find_in_index(table->claims, spec, path, found);
     }
 }
@@ -277,7 +277,7 @@ char *claims_describe_node(const struct state *state, const char *node)
         if (is_bound) describe_location(text, &count, location, is_removed);
     }
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
-        const struct spec *spec = state_service(state, table->head->workload)->spec;
+        const struct spec *spec = state_service(state, table->head->workload)->wanted->spec;
         if (spec->bound) describe_keys(text, &count, table, node);
         else if (spec->saved) describe_unsaved_keys(text, &count, table, node);
     }

@@ -296,7 +296,7 @@ static const char *storage_warning(const struct child_record *child,
 /* Files that are being saved are not tied to the node. */
 static bool keeps_unsaved_files(const struct child_record *child, const Brood__ChildStatus *status)
 {
-    return status->keeps_files && child->assigned->saves_revision == 0;
+    return status->keeps_files && child->assigned->saves_release == 0;
 }
 
 bool data_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
@@ -314,7 +314,7 @@ void data_apply_status(struct child_record *next, const Brood__ChildStatus *stat
     g_autofree char *warning = g_strdup(storage_warning(next, status));
     string_set(&next->assigned->storage_warning, warning);
     if (data != NULL && status->has_started_at) data->provisional = false;
-    if (next->assigned->saves_revision == 0 && (status->keeps_files || status->ended))
+    if (next->assigned->saves_release == 0 && (status->keeps_files || status->ended))
         string_set(&next->rare->files_on, status->keeps_files ? next->node : NULL);
 }
 
@@ -514,7 +514,7 @@ const char *data_check_invariants(const struct state *state)
             return "a child that is being removed owns saved files";
         if ((child->copy_epoch != 0) != (child->rare->copy_on != NULL))
             return "a copy epoch was issued to no node";
-        if (child->assigned->saves_revision != 0 && child->assigned->files == NULL)
+        if (child->assigned->saves_release != 0 && child->assigned->files == NULL)
             return "an assignment saves files, but has no copy";
         if (g_hash_table_contains(state->retained->by_name, child->name))
             return "an existing child is also listed as a removed child that left data";

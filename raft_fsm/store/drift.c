@@ -6,8 +6,8 @@
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
-#include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/worker_health.h"
+#include "raft_fsm/store/workloads_internal.h"
 
 #define CHILD(state) BROOD__CHILD_STATE__##state
 #define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name

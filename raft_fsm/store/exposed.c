@@ -90,15 +90,15 @@ void exposed_record_child(struct state *state, const struct child_record *old,
         state->routes_index = state->index;
 }
 
-void exposed_record_service(struct state *state, const struct service_record *old,
-                            const struct service_record *next)
+void exposed_record_service(struct state *state, const struct workload *old,
+                            const struct workload *next)
 {
-    const struct service_record *either = next != NULL ? next : old;
+    const struct workload *either = next != NULL ? next : old;
     g_assert(either != NULL);
-    if (next != NULL && next->spec->exposed) count_record(state, next->name, 1);
-    if (old != NULL && old->spec->exposed) count_record(state, old->name, -1);
-    bool keeps_route = old != NULL && next != NULL && old->spec == next->spec &&
-                       old->stopped == next->stopped && old->count == next->count;
+    if (next != NULL && next->wanted->spec->exposed) count_record(state, next->name, 1);
+    if (old != NULL && old->wanted->spec->exposed) count_record(state, old->name, -1);
+    bool keeps_route = old != NULL && next != NULL && old->wanted->spec == next->wanted->spec &&
+                       old->stopped == next->stopped && old->wanted->count == next->wanted->count;
     if (!keeps_route && record_count(state, either->name) > 0) state->routes_index = state->index;
 }
 
@@ -126,14 +126,16 @@ void exposed_record_node(struct state *state, const struct node_record *old,
 static void add_workload(Brood__Routes *routes, const struct state *state,
                          const Brood__Token *token, const char *name)
 {
-    const struct service_record *service = state_service(state, name);
     const struct child_record *child = state_child(state, name);
+    /* Replicas serve until the single child that replaces them exists. */
+    const struct workload *service =
+        child != NULL ? state_service(state, name) : state_workload(state, name);
     Brood__RouteWorkload route = BROOD__ROUTE_WORKLOAD__INIT;
     const char *supervisor = NULL;
     if (service != NULL) {
         if (!access_service(token, BROOD__RULE__RIGHT__CALL, service, NULL)) return;
-        supervisor = service->spec->supervisor;
-        route.on_demand = service->count == COUNT_ON_DEMAND;
+        supervisor = service->wanted->spec->supervisor;
+        route.on_demand = service->wanted->count == COUNT_ON_DEMAND;
         route.stopped = service->stopped;
     } else if (child != NULL && child->spec->service == NULL) {
         if (!access_child(token, BROOD__RULE__RIGHT__CALL, child, NULL)) return;

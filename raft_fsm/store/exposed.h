@@ -10,7 +10,7 @@
 #ifndef BROOD_RAFT_FSM_STORE_EXPOSED_H
 #define BROOD_RAFT_FSM_STORE_EXPOSED_H
 
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 
 /* Returns the exposed workloads that `token` (NULL: unrestricted) may call, and the nodes that have
  * not left, both sorted by name. Free it with message_free. The cost is linear in these two. */
@@ -34,8 +34,8 @@ char *child_workload_name(const struct child_record *child);
  * for one that is removed. */
 void exposed_record_child(struct state *state, const struct child_record *old,
                           const struct child_record *next);
-void exposed_record_service(struct state *state, const struct service_record *old,
-                            const struct service_record *next);
+void exposed_record_service(struct state *state, const struct workload *old,
+                            const struct workload *next);
 void exposed_record_node(struct state *state, const struct node_record *old,
                          const struct node_record *next);
 

@@ -130,6 +130,8 @@ static bool audit_child(const struct child_record *child, struct audit *audit)
     } else if (child->spec->service != NULL && !child->removing &&
                state_service_of(state, child) == NULL) {
         audit->broken = "a replica belongs to a service that does not exist";
+    } else if (child_is_single(child) && state_workload(state, child->name) == NULL) {
+        audit->broken = "a child has no workload";
     } else if (child->ordered != child_is_ordered_by(child, supervisor->record)) {
         audit->broken = "a child does not match its supervisor's strategy";
     } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {

@@ -24,7 +24,7 @@ struct key_record *key_copy(const struct key_record *key)
 {
     struct key_record *copy = key_record_new(key->name);
     /* Another thread may be changing the reference count. */
-    size_t first = offsetof(struct key_record, revision);
+    size_t first = offsetof(struct key_record, release);
     memcpy((char *)copy + first, (const char *)key + first,
            offsetof(struct key_record, name) - first);
     stored_state_ref(copy->stored);

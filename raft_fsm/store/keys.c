@@ -63,9 +63,9 @@ static struct key_table *table_of_worker(const struct state *state, const char *
     return service != NULL ? state_key_table(state, service) : NULL;
 }
 
-void keys_follow_service(struct state *state, const struct service_record *service)
+void keys_follow_service(struct state *state, const struct workload *service)
 {
-    if (service->count != COUNT_ON_DEMAND) return;
+    if (service->wanted->count != COUNT_ON_DEMAND) return;
     struct key_table *table = state_key_table(state, service->name);
     if (table == NULL) {
         Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
@@ -75,7 +75,7 @@ void keys_follow_service(struct state *state, const struct service_record *servi
         g_tree_insert(state->keys->tables, table->head->workload, table);
     }
     const Brood__OnDemand defaults = BROOD__ON_DEMAND__INIT;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     const Brood__OnDemand *limits = spec->on_demand != NULL ? spec->on_demand : &defaults;
     table->expire_ms = (uint64_t)limits->expire_ms;
     table->max_running = limits->max_running;
@@ -161,7 +161,7 @@ void sleeper_store(struct state *state, const struct child_record *worker)
 {
     struct key_record *key = key_record_new(worker->name);
     bool is_asleep = child_is_asleep(worker);
-    key->revision = (uint32_t)child_revision(worker);
+    key->release = (uint32_t)worker->release;
     key->create_index = worker->create_index;
     key->modify_index = is_asleep ? worker->modify_index : state->index;
     key->used_ms = is_asleep ? worker->since_ms : state->steady_ms;
@@ -170,7 +170,7 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     key->incarnation = worker->incarnation;
     key->restarts = worker->restarts;
     key->number = worker->rare->key_number;
-    key->worked_revision = worker->rare->worked_revision;
+    key->worked_release = worker->rare->worked_release;
     key->exits_at_once = worker->rare->exits_at_once;
     key->has_run = worker->has_run;
     key->stored = stored_state_ref(worker->stored);
@@ -219,12 +219,11 @@ static void follow_recovery(const struct state *state, const struct key_table *t
 struct child_record *key_as_child(const struct state *state, const struct key_record *key)
 {
     const struct key_table *table = table_of_worker(state, key->name);
-    const struct service_record *service = state_service(state, table->head->workload);
-    struct child_record *next = child_record_new(key->name, spec_ref(service->spec));
+    const struct workload *service = state_service(state, table->head->workload);
+    struct child_record *next = child_record_new(key->name, spec_ref(service->wanted->spec));
     if (key->rare != NULL) child_set_rare(next, message_copy(&key->rare->base));
     next->generation = next->assigned_generation = 1;
-    next->lineage.at_ms = service->lineage.at_ms;
-    child_set_revision(next, service->revision);
+    next->release = service->wanted->release;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     next->state = next->reported_state = BROOD__CHILD_STATE__STOPPED;
     const char *failure = key_failure(key);
@@ -241,9 +240,9 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     next->incarnation = key->incarnation;
     next->restarts = key->restarts;
     next->rare->key_number = key->number;
-    next->rare->worked_revision = key->worked_revision;
+    next->rare->worked_release = key->worked_release;
     next->rare->exits_at_once = key->exits_at_once;
-    next->has_run = key->has_run && key->revision == service->revision;
+    next->has_run = key->has_run && key->release == service->wanted->release;
     next->stored = stored_state_ref(key_table_stored(table, key));
     if (key->modify_index < table->head->discarded_index)
         g_clear_pointer(&next->rare->conflict_state, message_free);
@@ -265,8 +264,8 @@ const struct child_record *sleeper_load(struct state *state, const char *name)
     struct key_table *table = table_of_worker(state, name);
     const struct key_record *key = key_table_get(table, name);
     if (key == NULL) return NULL;
-    const struct service_record *service = state_service(state, table->head->workload);
-    if (state_supervisor(state, service->spec->supervisor) == NULL) return NULL;
+    const struct workload *service = state_service(state, table->head->workload);
+    if (state_supervisor(state, service->wanted->spec->supervisor) == NULL) return NULL;
     struct child_record *loaded = key_as_child(state, key);
     key_table_remove(table, key);
     data_forget(state, loaded->name); /* the name was free while its service was removed */
@@ -279,11 +278,11 @@ const struct child_record *sleeper_load(struct state *state, const char *name)
 void sleeper_delete(struct state *state, const struct key_record *key, const char *reason)
 {
     struct key_table *table = table_of_worker(state, key->name);
-    const struct service_record *service = state_service(state, table->head->workload);
+    const struct workload *service = state_service(state, table->head->workload);
     struct event event = {.topic = BROOD__EVENT__TOPIC__CHILD,
                           .type = "removed",
                           .name = key->name,
-                          .supervisor = service->spec->supervisor,
+                          .supervisor = service->wanted->spec->supervisor,
                           .reason = reason,
                           .state = -1,
                           .previous_state = BROOD__CHILD_STATE__STOPPED,
@@ -314,7 +313,7 @@ const struct key_record *state_sleeper(const struct state *state, const char *na
     return key_table_get(table_of_worker(state, name), name);
 }
 
-const struct service_record *state_sleeper_service(const struct state *state, const char *name)
+const struct workload *state_sleeper_service(const struct state *state, const char *name)
 {
     const struct key_table *table = table_of_worker(state, name);
     return key_table_get(table, name) != NULL ? state_service(state, table->head->workload) : NULL;
@@ -426,8 +425,8 @@ bool sleepers_use_blob(const struct state *state, const char *sum)
 
 static const char *check_table(const struct state *state, const struct key_table *table)
 {
-    const struct service_record *service = state_service(state, table->head->workload);
-    if (service == NULL || service->count != COUNT_ON_DEMAND)
+    const struct workload *service = state_service(state, table->head->workload);
+    if (service == NULL || service->wanted->count != COUNT_ON_DEMAND)
         return "there are keys without an on-demand service";
     struct key_totals counted = {0};
     uint32_t holders = 0;
@@ -467,7 +466,7 @@ const char *keys_check_invariants(const struct state *state)
     EACH_TREE_KEY (const Brood__KeyTable, head, state->keys->removed) {
         if (head->removed_by == KEPT_BY_RECOVERY) continue;
         if (head->removed_by == KEPT_BY_SERVICE) {
-            if (state_service(state, head->workload) != NULL) continue;
+            if (state_workload(state, head->workload) != NULL) continue;
             return "the files of replicas are kept for a service that does not exist";
         }
         const struct rollout *removal = state_rollout(state, head->removed_by);

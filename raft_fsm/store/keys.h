@@ -10,14 +10,14 @@
 #define BROOD_RAFT_FSM_STORE_KEYS_H
 
 #include "lib/model/stored_state.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 
 #define REASON_ASLEEP "asleep until it is requested"
 
 /* Immutable once stored. The fields without a comment are those of the worker's child record. */
 struct key_record {
     gatomicrefcount references;
-    uint32_t revision; /* of the service, when the worker was last awake */
+    uint32_t release; /* of its spec, when the worker was last awake */
     uint64_t create_index, modify_index;
     uint64_t epoch, started_at_ms;
     uint64_t used_ms;            /* steady time: when it fell asleep, or its state was replaced */
@@ -29,7 +29,7 @@ struct key_record {
     Brood__DataLocation *data; /* or NULL */
     Brood__ChildRare *rare;    /* only the fields that outlast a process; usually NULL */
     uint32_t incarnation, restarts;
-    uint32_t worked_revision;
+    uint32_t worked_release;
     uint32_t number; /* see dynamic_users.h */
     bool exits_at_once;
     bool has_run;
@@ -46,7 +46,7 @@ const struct stored_state *key_stored(const struct state *state, const struct ke
 /* The sleeper with this worker name (see worker_name), or NULL. */
 const struct key_record *state_sleeper(const struct state *state, const char *name);
 /* The service of the sleeper with this name, or NULL if there is no such sleeper. */
-const struct service_record *state_sleeper_service(const struct state *state, const char *name);
+const struct workload *state_sleeper_service(const struct state *state, const char *name);
 /* A sleeper as a stopped child with its service's newest spec, for child_unref. The record is not
  * part of the state. Its since_ms is the key's used_ms. */
 struct child_record *key_as_child(const struct state *state, const struct key_record *key);

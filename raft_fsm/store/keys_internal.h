@@ -28,7 +28,7 @@ const char *keys_check_invariants(const struct state *state);
 /* NULL unless it is an on-demand service. */
 struct key_table *state_key_table(const struct state *state, const char *service);
 /* Call when a service's record is stored. Creates its table if it needs one. */
-void keys_follow_service(struct state *state, const struct service_record *service);
+void keys_follow_service(struct state *state, const struct workload *service);
 /* Adds a child to the totals or takes it out, if it is a worker. */
 void keys_count_child(struct state *state, const struct child_record *child, bool one_more);
 

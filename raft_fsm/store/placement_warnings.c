@@ -7,7 +7,7 @@
 #include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/records.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 /* Bounds the work for each spec. A running child is reported as a problem in any case. */
@@ -206,14 +206,14 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
     if (spec_has_shared_state(spec) && spec->partition == BROOD__PARTITION_POLICY__FENCE)
         add_once(found, g_strdup("after a failover, delayed writes of the old node can overwrite "
                                  "the shared directory, unless the program locks its files"));
-    struct workload current;
+    const struct workload *current = state_workload(survey->state, spec->name);
     EACH_REPEATED (const char, name, spec, stop_before)
         if (state_child(survey->state, name) == NULL &&
-            !state_workload(survey->state, name, &current) && !is_planned(survey, name))
+            state_workload(survey->state, name) == NULL && !is_planned(survey, name))
             add_once(found, g_strdup_printf("'%s' in stop_before does not exist", name));
-    if (state_workload(survey->state, spec->name, &current)) {
-        check_dropped_paths(current.newest.spec, spec, found);
-        check_disposal(current.newest.spec, spec, found);
+    if (current != NULL) {
+        check_dropped_paths(current->wanted->spec, spec, found);
+        check_disposal(current->wanted->spec, spec, found);
     } else {
         check_sharing(survey->state, spec, found);
     }

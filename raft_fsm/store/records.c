@@ -306,7 +306,7 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
     child->prefetch = g_new(struct prefetch, 1);
     *child->prefetch =
         (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index, g_strdup(prefetch->error),
-                          prefetch->done, prefetch->revision};
+                          prefetch->done, prefetch->release};
 }
 
 struct child_record *child_copy_with_spec(const struct child_record *child, struct spec *spec)
@@ -396,28 +396,9 @@ Brood__ChildSpec *child_unpack_spec(const struct child_record *child, const stru
     return message;
 }
 
-void child_set_policy(struct child_record *child, const Brood__UpdatePolicy *update,
-                      bool start_first)
+uint32_t child_assigned_release(const struct child_record *child)
 {
-    message_free(child->rare->update);
-    child->rare->update = update != NULL ? message_copy(&update->base) : NULL;
-    child->rare->start_first = start_first;
-    child->deployed = true;
-}
-
-void child_set_revision(struct child_record *child, uint64_t revision)
-{
-    child->lineage.revision = revision & G_MAXINT32;
-}
-
-uint64_t child_revision(const struct child_record *child)
-{
-    return child->lineage.revision != 0 ? child->lineage.revision : child->generation;
-}
-
-uint64_t child_assigned_revision(const struct child_record *child)
-{
-    return child->prefetch != NULL ? child->prefetch->revision : child_revision(child);
+    return child->prefetch != NULL ? child->prefetch->release : child->release;
 }
 
 struct spec *child_assigned_spec(const struct child_record *child)

@@ -29,11 +29,6 @@ void child_set_rare(struct child_record *child, Brood__ChildRare *rare);
 void child_copy_status(struct child_record *child, const Brood__ChildStatus *status);
 /* Takes ownership of the reference, which may be NULL. */
 void child_set_stored(struct child_record *child, struct stored_state *stored);
-/* Marks a child that is no replica as deployed, with a copy of `update`, which may be NULL. */
-void child_set_policy(struct child_record *child, const Brood__UpdatePolicy *update,
-                      bool start_first);
-/* Of a replica. */
-void child_set_revision(struct child_record *child, uint64_t revision);
 /* Sets a copy of `prefetch`; NULL ends it. */
 void child_set_prefetch(struct child_record *child, const struct prefetch *prefetch);
 /* A child has at most one overlap per node; a new one replaces it. */

@@ -11,13 +11,10 @@
 const struct release_entry *entry_predecessor(const struct application *application,
                                               const struct release_entry *entry)
 {
-    g_autoptr(GPtrArray) entries = workload_entries(application, entry->name);
-    EACH_POINTER (const struct release_entry, earlier, entries) {
-        bool was_undone = earlier->undone_by != 0 && earlier->undone_by < entry->release;
-        if (earlier->release < entry->release && !was_undone)
-            return earlier->spec != NULL ? earlier : NULL;
-    }
-    return NULL;
+    if (entry->release == 0) return NULL;
+    const struct release_entry *earlier =
+        application_entry(application, entry->name, entry->release - 1);
+    return entry_spec(earlier) != NULL ? earlier : NULL;
 }
 
 /* ------------------------------------------------------------------ scopes */
@@ -28,9 +25,9 @@ bool entry_is_readable(const struct application *application, const struct relea
     if (token_allows_all(token, READ)) return true;
     /* A removal has the scope of what it has removed. */
     const struct release_entry *scope =
-        entry->spec != NULL ? entry : entry_predecessor(application, entry);
+        entry->revision != NULL ? entry : entry_predecessor(application, entry);
     struct subject subject = {.name = entry->name};
-    if (scope != NULL) subject = access_subject(entry->name, scope->spec, NULL);
+    if (scope != NULL) subject = access_subject(entry->name, entry_spec(scope), NULL);
     return token_allows(token, READ, &subject);
 }
 
@@ -59,6 +56,11 @@ static Brood__ReleaseLabel *label_new(const char *application, struct release_la
     if (release != NULL && g_strcmp0(release->git_sha, found.git_sha) == 0)
         label->message = g_strdup(release->message);
     return label;
+}
+
+char *release_name(const Brood__ReleaseRecord *release)
+{
+    return g_strdup_printf("%s@%" G_GUINT64_FORMAT, release->application, release->number);
 }
 
 Brood__ReleaseLabel *label_of_release(const Brood__ReleaseRecord *release)
@@ -106,7 +108,8 @@ char *rollout_releases_text(const struct state *state, uint64_t rollout)
 
 static const char *status_of(const Brood__ReleaseRecord *release)
 {
-    if (release->rolled_back_by != 0 && !release->reversal_incomplete) return "rolled_back";
+    if (release->rolled_back_by != 0 && release->status == RELEASE_STATUS(SUCCEEDED))
+        return "rolled_back";
     if (release->status == RELEASE_STATUS(RUNNING)) return "in_progress";
     return json_enum_name(&brood__release_record__status__descriptor, (int)release->status);
 }
@@ -124,7 +127,7 @@ static Brood__ReleaseChange *describe_change(const struct application *applicati
 {
     Brood__ReleaseChange *change = message_new(&brood__release_change__descriptor);
     change->name = g_strdup(entry->name);
-    if (entry->spec == NULL) change->action = g_strdup("delete");
+    if (entry->revision == NULL) change->action = g_strdup("delete");
     else if (is_creation(application, entry)) change->action = g_strdup("create");
     else change->action = g_strdup("update");
     return change;
@@ -151,6 +154,7 @@ static void add_entries(Brood__ApplicationRelease *shown, const struct applicati
         if (shown->n_changes < limit)
             MESSAGE_APPEND(shown, changes, describe_change(application, entry));
         if (entry->job == JOB_RESULT(NO_JOB) || shown->n_jobs == limit) continue;
+        if (release->kind == RELEASE_KIND(ROLLBACK)) continue; /* it runs none */
         Brood__ReleaseJob *job = message_new(&brood__release_job__descriptor);
         job->name = g_strdup(entry->name);
         job->result = result_of(release, entry);
@@ -171,14 +175,17 @@ Brood__ApplicationRelease *release_describe(const struct state *state,
     shown->by = g_strdup(release->by);
     shown->caller = g_strdup(release->caller);
     if (release->created_at != 0) MESSAGE_SET(shown, created_at, release->created_at);
-    if (release->rollout != 0) shown->rollout = rollout_id(release->rollout);
+    if (state_rollout(state, release->rollout) != NULL)
+        shown->rollout = rollout_id(state, release->rollout);
+    else if (release->rollout != 0) shown->rollout = release_name(release);
     shown->kind =
         g_strdup(json_enum_name(&brood__release_record__kind__descriptor, (int)release->kind));
     if (release->returns_to != 0) MESSAGE_SET(shown, returns_to, release->returns_to);
     MESSAGE_SET(shown, partial, release->partial);
+    MESSAGE_SET(shown, automatic, release->automatic);
     shown->status = g_strdup(status_of(release));
     shown->worked = application != NULL ? release_has_worked(state, release) : release->worked;
-    shown->current = application == NULL || release == application_current(application);
+    shown->current = application == NULL || release == application_newest(application);
     if (application != NULL) add_entries(shown, application, release, token, limit);
     return shown;
 }

@@ -13,6 +13,8 @@ bool entry_is_readable(const struct application *application, const struct relea
 bool release_is_readable(const struct application *application, const Brood__ReleaseRecord *release,
                          const Brood__Token *token);
 
+/* Such as "shop@9", for g_free. */
+char *release_name(const Brood__ReleaseRecord *release);
 Brood__ReleaseLabel *label_of_release(const Brood__ReleaseRecord *release);
 /* These describe workload_release and child_release_label. They return NULL if there is no release.
  */
@@ -29,7 +31,7 @@ const struct release_entry *entry_predecessor(const struct application *applicat
                                               const struct release_entry *entry);
 
 /* Lists at most `limit` changes, without their diffs, and at most `limit` jobs. `application` is
- * NULL for a synthesized release. */
+ * NULL for the first release of one that has no record. */
 Brood__ApplicationRelease *release_describe(const struct state *state,
                                             const struct application *application,
                                             const Brood__ReleaseRecord *release,

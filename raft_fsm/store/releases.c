@@ -1,11 +1,12 @@
 #include "raft_fsm/store/releases.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/serving.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 /* What an entry costs besides its spec and rule. No sizeof: all servers must count alike. */
@@ -26,9 +27,10 @@ static bool has_supervisor(const struct spec *spec)
 /* The part of a request that concerns one application. It borrows its strings and specs. */
 struct part {
     const char *application;
-    GArray *entries; /* struct release_entry */
-    uint64_t returns_to;
-    bool is_supervisor, changes_supervisor, changes_workload;
+    GArray *entries;                     /* struct release_entry */
+    const Brood__RollbackTarget *target; /* of a rollback; or NULL */
+    bool is_supervisor, changes_supervisor;
+    bool is_release; /* even if it leaves the supervisor as it is */
 };
 
 static void part_free(void *data)
@@ -52,31 +54,26 @@ static struct part *part_named(GTree *parts, const char *application, bool is_su
 }
 
 /* Adds the entry to the application of `spec`. */
-static void parts_add(GTree *parts, const struct release_entry *entry, const struct spec *spec,
-                      uint64_t returns_to)
+static void parts_add(GTree *parts, const struct release_entry *entry, const struct spec *spec)
 {
     struct part *part =
         part_named(parts, application_name(entry->name, spec), has_supervisor(spec));
     g_array_append_vals(part->entries, entry, 1);
-    if (entry->changed) part->changes_workload = true;
-    part->returns_to = MAX(part->returns_to, returns_to);
+    if (entry->changed) part->is_release = true;
 }
 
 /* The same for the workload's application; a workload that moves concerns two. */
-static void parts_add_workload(const struct state *state, GTree *parts,
-                               const struct release_entry *entry, uint64_t returns_to)
+static void parts_add_workload(const struct state *state, GTree *parts, struct release_entry entry)
 {
-    struct workload old;
-    const struct spec *stored = state_workload(state, entry->name, &old) ? old.newest.spec : NULL;
-    const struct spec *spec = entry->spec != NULL ? entry->spec : stored;
+    const struct workload *workload = state_workload(state, entry.name);
+    const struct spec *stored = workload != NULL ? workload->wanted->spec : NULL;
+    const struct spec *spec = entry_spec(&entry) ?: stored;
     if (spec == NULL) return;
-    bool moves = stored != NULL && strcmp(application_name(entry->name, stored),
-                                          application_name(entry->name, spec)) != 0;
-    /* If a rollback moves it back, the number is a release of the application that it leaves. */
-    parts_add(parts, entry, spec, moves ? 0 : returns_to);
-    if (!moves) return;
-    struct release_entry departure = {.name = entry->name, .changed = true, .moved = true};
-    parts_add(parts, &departure, stored, returns_to);
+    entry.moved = stored != NULL && strcmp(application_name(entry.name, stored),
+                                           application_name(entry.name, spec)) != 0;
+    parts_add(parts, &entry, spec);
+    struct release_entry departure = {.name = entry.name, .changed = true, .moved = true};
+    if (entry.moved) parts_add(parts, &departure, stored);
 }
 
 /* A new supervisor must not inherit the history of a removed workload that had its name. */
@@ -93,105 +90,25 @@ static uint64_t next_number(const struct state *state, const char *application)
     return newest != NULL ? newest->number + 1 : 1;
 }
 
-/* Stores what a workload has at present as its entry of the release `number`. */
-static void put_stored_entry(struct state *state, struct application *application,
-                             const struct workload *workload, uint64_t number)
-{
-    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
-    rule.name = (char *)workload->name;
-    rule.update = (Brood__UpdatePolicy *)workload->update;
-    MESSAGE_SET(&rule, start_first, workload->start_first);
-    if (workload->keep_count) MESSAGE_SET(&rule, keep_count, true);
-    struct spec *spec = workload->newest.spec;
-    struct release_entry entry = {.name = rule.name,
-                                  .release = number,
-                                  .spec = spec,
-                                  .rule = workload->deployed ? &rule : NULL,
-                                  .count = workload->count,
-                                  .changed = true};
-    entry.git_sha = (char *)workload_release(state, workload->name, spec).git_sha;
-    application_put_entry(state, application, &entry);
-}
-
-/* A PUT that creates a child records nothing. Its release is written now if the application has
- * none, or if its history says that the child does not exist. */
-static void record_creations(struct state *state, const struct part *part)
-{
-    uint64_t number = next_number(state, part->application);
-    struct application *application = NULL;
-    EACH_ELEMENT (const struct release_entry, entry, part->entries) {
-        struct workload workload;
-        if (!state_workload(state, entry->name, &workload) || workload.deployed) continue;
-        if (application_stored_spec(state, part->application, entry->name) == NULL) continue;
-        const struct release_entry *last = application_entry(
-            state_application(state, part->application), entry->name, RELEASE_NOW);
-        if (number > 1 && (last == NULL || last->spec != NULL)) continue;
-        if (application == NULL) {
-            Brood__ReleaseRecord *release = release_synthesize(state, workload.child);
-            release->number = number;
-            application = application_add_release(state, release);
-        }
-        put_stored_entry(state, application, &workload, number);
-    }
-}
-
-/* A workload that exists, but not in this history, must survive a rollback of the new release. */
-static void record_arrival(struct state *state, struct application *application, const char *name)
-{
-    struct workload workload;
-    if (!state_workload(state, name, &workload)) return;
-    const struct release_entry *last = application_entry(application, name, RELEASE_NOW);
-    if (last == NULL) put_stored_entry(state, application, &workload, 0);
-    else if (last->spec == NULL) ((struct release_entry *)last)->moved = true;
-}
-
-static void record_entry(struct state *state, struct application *application,
-                         Brood__ReleaseRecord *release, struct release_entry entry,
-                         bool keeps_commit)
-{
-    record_arrival(state, application, entry.name);
-    const struct release_entry *last = application_entry(application, entry.name, RELEASE_NOW);
-    bool repeats = last != NULL && spec_equal(last->spec, entry.spec);
-    entry.release = release->number;
-    entry.rollout = release->rollout;
-    entry.git_sha = keeps_commit && last != NULL ? last->git_sha : release->git_sha;
-    if (release->kind == RELEASE_KIND(ROLLBACK) && entry.spec != NULL) {
-        const struct release_entry *source =
-            application_entry(application, entry.name, release->returns_to);
-        if (source != NULL && spec_equal(source->spec, entry.spec)) entry.git_sha = source->git_sha;
-        else entry.git_sha = (char *)workload_release(state, entry.name, entry.spec).git_sha;
-    }
-    if (is_one_off_job(entry.spec)) entry.job = JOB_RESULT(NOT_RUN);
-    bool is_retry = repeats && entry.changed && last->job == JOB_RESULT(UNSUCCESSFUL);
-    if (repeats && !is_retry && last->job != JOB_RESULT(NO_JOB) &&
-        application_stored_spec(state, application->name, entry.name) != NULL)
-        entry.job = last->job;
-
-    release->size_bytes += ENTRY_BYTES;
-    if (entry.rule != NULL) release->size_bytes += brood__entry_rule__get_packed_size(entry.rule);
-    if (repeats) entry.spec = last->spec;
-    else if (entry.spec != NULL) release->size_bytes += entry.spec->size;
-    application_put_entry(state, application, &entry);
-}
-
-/* `model` has the fields that all releases of the request share. For message_free. */
+/* `model` has the fields that all releases of the request share. With `keeps_commit`, the request
+ * brings no new code. For message_free. */
 static Brood__ReleaseRecord *release_new(const struct state *state, const struct part *part,
                                          Brood__ReleaseRecord model, bool keeps_commit)
 {
     const struct application *application = state_application(state, part->application);
     model.application = (char *)part->application;
     model.number = next_number(state, part->application);
-    model.caller = state->caller != NULL ? state->caller->name : NULL;
     model.created_at = state->stamp_ms;
     model.create_index = state->index;
     model.changes_supervisor = part->changes_supervisor;
-
-    const Brood__ReleaseRecord *current = application_current(application);
-    if (keeps_commit && current != NULL) model.git_sha = current->git_sha;
-    const Brood__ReleaseRecord *target = application_release(application, part->returns_to);
+    if (keeps_commit && application != NULL)
+        model.git_sha = application_newest(application)->git_sha;
+    const Brood__ReleaseRecord *target =
+        part->target != NULL ? application_release(application, part->target->release) : NULL;
     if (target != NULL) {
-        model.git_sha = target->partial ? NULL : target->git_sha;
-        model.message = target->partial ? NULL : target->message;
+        model.git_sha = part->target->git_sha;
+        model.message = part->target->message;
+        model.partial = part->target->n_kept > 0;
         model.returns_to = target->number;
         model.origin = target->origin != 0 && !target->partial ? target->origin : target->number;
     }
@@ -203,12 +120,101 @@ static Brood__ReleaseRecord *release_new(const struct state *state, const struct
     return message_copy(&model.base);
 }
 
-/* With `keeps_commit`, the request brings no new code. */
+static Brood__ReleaseRecord model_of_put(bool worked)
+{
+    Brood__ReleaseRecord model = BROOD__RELEASE_RECORD__INIT;
+    model.kind = RELEASE_KIND(PUT);
+    model.status = RELEASE_STATUS(SUCCEEDED);
+    model.worked = worked;
+    return model;
+}
+
+/* Stores what a workload has at present as its entry of the release `number`. */
+static void put_wanted(struct state *state, struct application *application,
+                       const struct workload *workload, uint64_t number)
+{
+    struct release_entry entry = {
+        .name = (char *)workload->name,
+        .release = number,
+        .revision = workload->wanted,
+        .git_sha = workload_release(state, workload->name, workload->wanted->spec).git_sha,
+        .changed = true};
+    application_put_entry(state, application, &entry);
+}
+
+/* A PUT that creates a workload records nothing. Its release is written now if the application has
+ * none, or if its history says that the workload does not exist. */
+static void record_creations(struct state *state, const struct part *part)
+{
+    uint64_t number = next_number(state, part->application);
+    struct application *application = NULL;
+    EACH_ELEMENT (const struct release_entry, entry, part->entries) {
+        const struct workload *workload = state_workload(state, entry->name);
+        const struct child_record *child = state_child(state, entry->name);
+        if (workload == NULL || workload->deployed || child == NULL) continue;
+        if (application_stored_spec(state, part->application, entry->name) == NULL) continue;
+        const struct release_entry *last = application_entry(
+            state_application(state, part->application), entry->name, RELEASE_NOW);
+        if (number > 1 && (last == NULL || last->revision != NULL)) continue;
+        if (application == NULL) {
+            struct part put = {part->application, .is_supervisor = part->is_supervisor};
+            Brood__ReleaseRecord *release = release_new(state, &put, model_of_put(true), false);
+            release->created_at = state_date_of(state, child->spec_ms);
+            release->create_index = workload->create_index;
+            application = application_add_release(state, release);
+        }
+        put_wanted(state, application, workload, number);
+    }
+}
+
+/* A rollback restores the commit and the job's result together with a spec. */
+static void restore_entry(const struct state *state, const struct application *application,
+                          uint64_t target, struct release_entry *entry)
+{
+    const struct spec *spec = entry_spec(entry);
+    const struct release_entry *source = application_entry(application, entry->name, target);
+    if (source == NULL || !spec_equal(entry_spec(source), spec)) {
+        entry->git_sha = workload_release(state, entry->name, spec).git_sha;
+        return;
+    }
+    entry->git_sha = source->git_sha;
+    if (source->job == JOB_RESULT(COMPLETED)) entry->job = source->job;
+}
+
+static void record_entry(struct state *state, struct application *application,
+                         Brood__ReleaseRecord *release, struct release_entry entry,
+                         bool keeps_commit)
+{
+    /* A workload that exists, but not in this history, must survive a rollback of the release. */
+    const struct workload *workload = state_workload(state, entry.name);
+    if (workload != NULL && application_entry(application, entry.name, RELEASE_NOW) == NULL)
+        put_wanted(state, application, workload, 0);
+    const struct release_entry *last = application_entry(application, entry.name, RELEASE_NOW);
+    const struct spec *spec = entry_spec(&entry);
+    bool repeats = last != NULL && spec_equal(entry_spec(last), spec);
+    entry.release = release->number;
+    entry.rollout = release->rollout;
+    entry.git_sha = keeps_commit && last != NULL ? last->git_sha : release->git_sha;
+    if (is_one_off_job(spec)) entry.job = JOB_RESULT(NOT_RUN);
+    if (release->kind == RELEASE_KIND(ROLLBACK) && spec != NULL)
+        restore_entry(state, application, release->returns_to, &entry);
+    bool is_retry = repeats && entry.changed && last->job == JOB_RESULT(UNSUCCESSFUL);
+    if (repeats && !is_retry && last->job != JOB_RESULT(NO_JOB) && workload != NULL)
+        entry.job = last->job;
+    release->size_bytes += ENTRY_BYTES;
+    if (spec != NULL) {
+        if (entry.revision->release == 0) entry.revision->release = (uint32_t)release->number;
+        release->size_bytes += entry.revision->rule->n_after * LIMIT_NAME_SIZE;
+        if (!repeats) release->size_bytes += spec->size;
+    }
+    application_put_entry(state, application, &entry);
+}
+
 static void record_parts(struct state *state, GTree *parts, const Brood__ReleaseRecord *model,
                          bool keeps_commit)
 {
     EACH_TREE_VALUE (const struct part, part, parts) {
-        if (!part->changes_workload && !part->changes_supervisor) continue;
+        if (!part->is_release && !part->changes_supervisor) continue;
         if (part->is_supervisor) drop_namesake(state, part->application);
         record_creations(state, part);
         application_evaluate_current(state, part->application);
@@ -216,42 +222,47 @@ static void record_parts(struct state *state, GTree *parts, const Brood__Release
         struct application *application = application_add_release(state, release);
         EACH_ELEMENT (const struct release_entry, entry, part->entries)
             record_entry(state, application, release, *entry, keeps_commit);
-        application_trim(state, application);
+        if (model->rollout == 0) application_trim(state, application);
     }
-}
-
-static bool has_same_policy(const struct change *change)
-{
-    const Brood__EntryRule *rule = change->rule;
-    const Brood__UpdatePolicy *update = rule != NULL ? rule->update : NULL;
-    if (change->start_first_before != (rule != NULL && rule->start_first)) return false;
-    if (change->keep_count_before != (rule != NULL && rule->keep_count)) return false;
-    if (update == NULL || change->update_before == NULL) return update == change->update_before;
-    return message_equal(&update->base, &change->update_before->base);
 }
 
 /* Whether the change alters its workload, or resumes a release that did not succeed. */
 static bool alters_workload(const struct state *state, const struct change *change)
 {
-    struct workload now;
-    if (change->target == NULL || !state_workload(state, change->name, &now)) return true;
-    if (!spec_equal(now.newest.spec, change->target)) return true;
+    const struct workload *workload = state_workload(state, change->name);
+    const struct revision *to = change->to;
+    if (to == NULL || workload == NULL || !spec_equal(workload->wanted->spec, to->spec))
+        return true;
     if (change->rollout->head->kind == ROLLOUT_KIND(SECRETS)) return false;
-    if (now.service != NULL && now.count != change->count) return true;
-    if (!has_same_policy(change)) return true;
+    if (workload->wanted->count != to->count || !revision_has_policy_of(workload->wanted, to))
+        return true;
     const struct application *application =
-        state_application(state, application_name(change->name, change->target));
+        state_application(state, application_name(change->name, to->spec));
     const struct release_entry *last = application_entry(application, change->name, RELEASE_NOW);
-    if (last == NULL || !spec_equal(last->spec, change->target)) return true;
+    if (last == NULL || !spec_equal(entry_spec(last), to->spec)) return true;
     if (change->unchanged) return false;
-    if (change->rollout->head->kind == ROLLOUT_KIND(ROLLBACK)) return true;
+    if (rollout_is_rollback(change->rollout)) return true;
     const Brood__ReleaseRecord *release = application_release(application, last->release);
     return release != NULL && release->status != RELEASE_STATUS(SUCCEEDED);
 }
 
-void releases_begin(struct state *state, const struct rollout *rollout)
+/* A rollback of a release in progress is always recorded, even if that had changed nothing yet. */
+static void parts_add_targets(const struct state *state, GTree *parts, const GPtrArray *targets)
 {
-    const Brood__Rollout *head = rollout->head;
+    EACH_POINTER (const Brood__RollbackTarget, target, targets) {
+        const struct application *application = state_application(state, target->application);
+        struct part *part =
+            part_named(parts, target->application, !application_is_single(application));
+        part->target = target;
+        if (application_release(application, target->from_release)->status ==
+            RELEASE_STATUS(RUNNING))
+            part->is_release = true;
+    }
+}
+
+void releases_begin(struct state *state, const struct rollout *draft, const GPtrArray *targets)
+{
+    const Brood__Rollout *head = draft->head;
     Brood__ReleaseRecord model = BROOD__RELEASE_RECORD__INIT;
     switch (head->kind) {
     case ROLLOUT_KIND(APPLY): model.kind = RELEASE_KIND(APPLY); break;
@@ -263,55 +274,64 @@ void releases_begin(struct state *state, const struct rollout *rollout)
     model.git_sha = head->git_sha;
     model.message = head->message;
     model.by = head->by;
+    model.caller = head->caller;
+    model.automatic = head->automatic;
     model.rollout = head->create_index;
 
     g_autoptr(GTree) parts = g_tree_new_full(compare_keys, NULL, NULL, part_free);
-    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+    EACH_IN (const struct change, change, draft->changes, draft->change_count) {
         if (change->only_rotates) continue;
-        bool removes = change->target == NULL;
         struct release_entry entry = {.name = change->name,
-                                      .spec = change->target,
-                                      .rule = change->rule,
-                                      .count = removes ? change->count_before : change->count,
+                                      .revision = change->to,
                                       .changed = alters_workload(state, change),
-                                      .was_stopped = removes && change->was_stopped};
-        parts_add_workload(state, parts, &entry, change->returns_to);
+                                      .was_stopped = change->to == NULL && change->was_stopped};
+        parts_add_workload(state, parts, entry);
     }
-    EACH_POINTER (const Brood__SupervisorSpec, settings, rollout->supervisors_before) {
+    EACH_POINTER (const Brood__SupervisorSpec, settings, draft->supervisors_before) {
         if (strcmp(settings->name, "default") != 0)
             part_named(parts, settings->name, true)->changes_supervisor = true;
     }
+    if (targets != NULL) parts_add_targets(state, parts, targets);
     bool keeps_commit = model.kind == RELEASE_KIND(REMOVE) || model.kind == RELEASE_KIND(PUT);
     record_parts(state, parts, &model, keeps_commit);
 }
 
-void releases_record_put(struct state *state, const struct child_record *child, struct spec *spec)
+void releases_trim(struct state *state, uint64_t rollout)
 {
-    /* Running another command under the name of an earlier one is a job run, not a release. */
-    if (is_one_off_job(child->spec) && is_one_off_job(spec) &&
-        application_entry(state_application_of(state, child->name), child->name, RELEASE_NOW) ==
-            NULL)
+    g_autoptr(GPtrArray) releases = rollout_releases(state, rollout);
+    EACH_POINTER (const Brood__ReleaseRecord, release, releases)
+        application_trim(state, application_edit(state, release->application));
+}
+
+/* Running another command under the name of an earlier one is a job run, not a release. */
+static bool is_job_run(const struct state *state, const struct workload *workload,
+                       const struct spec *spec)
+{
+    return is_one_off_job(workload->wanted->spec) && is_one_off_job(spec) &&
+           application_entry(state_application_of(state, workload->name), workload->name,
+                             RELEASE_NOW) == NULL;
+}
+
+void releases_record_put(struct state *state, const char *name, struct revision *revision)
+{
+    const struct workload *workload = state_workload(state, name);
+    const struct spec *spec = revision->spec;
+    if (workload == NULL || is_job_run(state, workload, spec)) {
+        uint64_t newest = next_number(state, application_name(name, spec)) - 1;
+        if (revision->release == 0) revision->release = (uint32_t)MAX(newest, 1);
         return;
-    Brood__ReleaseRecord model = BROOD__RELEASE_RECORD__INIT;
-    model.kind = RELEASE_KIND(PUT);
-    model.status = RELEASE_STATUS(SUCCEEDED);
-    model.worked = !child->deployed;
-    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
-    rule.name = child->name;
-    rule.update = child->rare->update;
-    MESSAGE_SET(&rule, start_first, child->rare->start_first);
-    struct release_entry entry = {.name = child->name,
-                                  .spec = spec,
-                                  .rule = child->deployed ? &rule : NULL,
-                                  .count = 1,
-                                  .changed = true};
+    }
+    Brood__ReleaseRecord model = model_of_put(!workload->deployed);
+    model.caller = state->caller != NULL ? state->caller->name : NULL;
     g_autoptr(GTree) parts = g_tree_new_full(compare_keys, NULL, NULL, part_free);
-    parts_add_workload(state, parts, &entry, 0);
+    parts_add_workload(
+        state, parts,
+        (struct release_entry){.name = (char *)name, .revision = revision, .changed = true});
     record_parts(state, parts, &model, false);
     /* No rollout will expire, and take the history that the child leaves behind with it. */
-    if (!has_supervisor(child->spec) && has_supervisor(spec) &&
-        application_is_single(state_application(state, child->name)))
-        application_drop(state, child->name);
+    if (!has_supervisor(workload->wanted->spec) && has_supervisor(spec) &&
+        application_is_single(state_application(state, name)))
+        application_drop(state, name);
 }
 
 void releases_record_supervisor(struct state *state, const struct supervisor_record *supervisor)
@@ -320,8 +340,7 @@ void releases_record_supervisor(struct state *state, const struct supervisor_rec
     drop_namesake(state, supervisor->name);
     const Brood__ReleaseRecord *newest =
         application_newest(state_application(state, supervisor->name));
-    if (newest == NULL || newest->create_index != state->index || newest->rolled_back_by != 0)
-        return;
+    if (newest == NULL || newest->create_index != state->index) return;
     Brood__ReleaseRecord *release = release_edit(state, newest);
     message_free(release->supervisor);
     release->supervisor = message_copy(&supervisor->spec->base);
@@ -329,141 +348,20 @@ void releases_record_supervisor(struct state *state, const struct supervisor_rec
 
 /* ----------------------------------------------------------------- outcomes */
 
-/* Whether the entry describes its workload as it is stored, or a job that has been started. */
-static bool is_in_place(const struct state *state, const struct application *application,
-                        const struct release_entry *entry)
-{
-    if (entry->job != JOB_RESULT(NO_JOB) && entry->job != JOB_RESULT(NOT_RUN)) return true;
-    return spec_equal(entry->spec, application_stored_spec(state, application->name, entry->name));
-}
-
-/* Puts the workload's last entry with this spec in force, by undoing the later ones as of the
- * release `number`. A NULL spec needs no entry. Nothing changes if any other spec has none.
- */
-static void return_to_entry(struct application *application, const char *workload,
-                            const struct spec *spec, uint64_t number)
-{
-    g_autoptr(GPtrArray) entries = workload_entries(application, workload);
-    struct release_entry *target = NULL;
-    EACH_POINTER (struct release_entry, entry, entries) {
-        if (!spec_equal(entry->spec, spec)) continue;
-        if (entry->undone_by == 0 || (target == NULL && spec != NULL)) target = entry;
-        if (entry->undone_by == 0) break;
-    }
-    if (target == NULL && spec != NULL) return;
-    EACH_POINTER (struct release_entry, entry, entries) {
-        if (entry == target) {
-            entry->undone_by = 0;
-            break;
-        }
-        if (entry->undone_by != 0) continue;
-        /* A workload can vanish while its `count` is being removed. Its past remains valid. */
-        const Brood__ReleaseRecord *release = application_release(application, entry->release);
-        bool has_succeeded =
-            release != NULL ? release->status == RELEASE_STATUS(SUCCEEDED) : entry->release != 0;
-        if (spec == NULL && has_succeeded) break;
-        entry->undone_by = MAX(entry->release, number);
-    }
-}
-
-/* A reversal can restore a workload that a superseded rollout has removed or moved, so that the
- * reversed release has no entry for it in that application. */
-static void record_restored(struct state *state, const char *workload, const struct spec *spec)
-{
-    struct application *application = application_edit(state, application_name(workload, spec));
-    if (application == NULL) return;
-    return_to_entry(application, workload, spec, application_newest(application)->number);
-}
-
-/* A reversal also undoes the unfinished releases that lie between its release and its target. */
-static void undo_superseded(struct state *state, struct application *application,
-                            const struct change *change, uint64_t number)
-{
-    bool moves_away =
-        change->target != NULL &&
-        strcmp(application_name(change->name, change->target), application->name) != 0;
-    return_to_entry(application, change->name, moves_away ? NULL : change->target, number);
-    g_autoptr(GPtrArray) entries = workload_entries(application, change->name);
-    EACH_POINTER (const struct release_entry, entry, entries) {
-        if (entry->undone_by != number) continue;
-        const Brood__ReleaseRecord *release = application_release(application, entry->release);
-        if (release != NULL && release->rolled_back_by == 0)
-            release_edit(state, release)->rolled_back_by = number;
-    }
-}
-
-/* Jobs and adopted processes keep their new spec. */
-static void reverse_entry(struct state *state, struct application *application,
-                          struct release_entry *entry)
-{
-    const struct change *change = state_change(state, entry->name);
-    if (change == NULL || change->rollout->head->create_index != entry->rollout) {
-        entry->undone_by = entry->release;
-    } else if (!spec_equal(change->target, entry->spec)) {
-        entry->undone_by = entry->release;
-        undo_superseded(state, application, change, entry->release);
-    } else if (is_one_off_job(entry->spec)) {
-        if (!is_in_place(state, application, entry)) entry->undone_by = entry->release;
-    } else {
-        const struct release_entry *before =
-            application_entry(application, entry->name, entry->release - 1);
-        if (before != NULL && spec_equal(before->spec, entry->spec))
-            entry->undone_by = entry->release;
-    }
-}
-
-void releases_record_reversal(struct state *state, const struct rollout *rollout)
-{
-    g_autoptr(GPtrArray) releases = rollout_releases(state, rollout->head->create_index);
-    EACH_POINTER (const Brood__ReleaseRecord, found, releases) {
-        Brood__ReleaseRecord *release = release_edit(state, found);
-        release->status =
-            rollout->head->n_failing > 0 ? RELEASE_STATUS(FAILED) : RELEASE_STATUS(ABORTED);
-        release->rolled_back_by = release->number;
-        struct application *application = application_edit(state, release->application);
-        g_autoptr(GPtrArray) entries = release_entries(application, release->number);
-        EACH_POINTER (struct release_entry, entry, entries)
-            reverse_entry(state, application, entry);
-    }
-    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        if (change->target == NULL || change_is_job(change)) continue;
-        const char *application = application_name(change->name, change->target);
-        bool stays =
-            state_change(state, change->name) == NULL &&
-            spec_equal(application_stored_spec(state, application, change->name), change->target);
-        if (!change->unchanged || stays) record_restored(state, change->name, change->target);
-    }
-}
-
-static void record_success(struct application *application, Brood__ReleaseRecord *release)
+static void record_success(struct state *state, const struct rollout *rollout,
+                           Brood__ReleaseRecord *release)
 {
     release->status = RELEASE_STATUS(SUCCEEDED);
     release->worked = true;
-    if (release->returns_to == 0 || release->partial) return;
-    EACH_POINTER (Brood__ReleaseRecord, skipped, application->releases) {
-        if (skipped->number > release->returns_to && skipped->number < release->number &&
-            skipped->rolled_back_by == 0)
-            skipped->rolled_back_by = release->number;
-    }
-}
-
-/* A rollout that has ended early, forwards or backwards, has not reached all of its workloads. The
- * content that is in force must say what they have. */
-static void settle_entries(const struct state *state, struct application *application,
-                           uint64_t number)
-{
-    g_autoptr(GPtrArray) entries = release_entries(application, number);
-    EACH_POINTER (const struct release_entry, own, entries) {
-        if (state_change(state, own->name) != NULL) continue;
-        const struct release_entry *last = application_entry(application, own->name, RELEASE_NOW);
-        if (last != NULL && is_in_place(state, application, last)) continue;
-        /* A PUT may have created a child with the name that the release has freed. */
-        const struct child_record *child = state_child(state, own->name);
-        if (own->spec == NULL && child != NULL && !child->deployed &&
-            child->create_index > own->rollout)
-            continue;
-        const struct spec *stored = application_stored_spec(state, application->name, own->name);
-        return_to_entry(application, own->name, stored, number);
+    release->worked = release_has_worked(state, release);
+    if (!rollout_is_rollback(rollout)) return;
+    bool is_whole = release->returns_to != 0 && !release->partial;
+    const struct application *application = state_application(state, release->application);
+    EACH_POINTER (Brood__ReleaseRecord, earlier, application->releases) {
+        bool is_undone = (is_whole && earlier->number > release->returns_to) ||
+                         (rollout->undoes != 0 && earlier->rollout == rollout->undoes);
+        if (is_undone && earlier->number < release->number && earlier->rolled_back_by == 0)
+            earlier->rolled_back_by = release->number;
     }
 }
 
@@ -473,28 +371,9 @@ void releases_record_end(struct state *state, const struct rollout *rollout)
     g_autoptr(GPtrArray) releases = rollout_releases(state, rollout->head->create_index);
     EACH_POINTER (const Brood__ReleaseRecord, found, releases) {
         Brood__ReleaseRecord *release = release_edit(state, found);
-        struct application *application = application_edit(state, release->application);
-        if (end == ROLLOUT(SUCCEEDED)) {
-            record_success(application, release);
-            release->worked = release_has_worked(state, release);
-        } else if (end == ROLLOUT(FAILED)) {
-            release->status = RELEASE_STATUS(FAILED);
-        } else if (release->status == RELEASE_STATUS(RUNNING)) {
-            release->status = RELEASE_STATUS(ABORTED);
-        }
-        if (release->rolled_back_by == release->number && end != ROLLOUT(ROLLED_BACK))
-            MESSAGE_SET(release, reversal_incomplete, true);
-        settle_entries(state, application, release->number);
-    }
-}
-
-void releases_record_undo(struct state *state, uint64_t rollout)
-{
-    g_autoptr(GPtrArray) releases = rollout_releases(state, rollout);
-    EACH_POINTER (const Brood__ReleaseRecord, found, releases) {
-        if (!found->reversal_incomplete) continue;
-        Brood__ReleaseRecord *release = release_edit(state, found);
-        MESSAGE_SET(release, reversal_incomplete, false);
+        if (end == ROLLOUT(SUCCEEDED)) record_success(state, rollout, release);
+        else if (end == ROLLOUT(FAILED)) release->status = RELEASE_STATUS(FAILED);
+        else release->status = RELEASE_STATUS(ABORTED);
     }
 }
 
@@ -519,24 +398,17 @@ void releases_record_expiry(struct state *state, uint64_t rollout)
         drop_if_abandoned(state, release->application);
 }
 
-static bool is_workload(const struct child_record *child)
+void releases_record_departure(struct state *state, const struct workload *workload, bool is_final)
 {
-    return child != NULL && child->spec->service == NULL && !child->rare->surge && !child->removing;
-}
-
-/* With `is_final`, no rollback may bring the child back, unless a release has removed it. */
-static void record_departure(struct state *state, const struct child_record *child, bool is_final)
-{
-    if (state_service(state, child->name) != NULL) return;
-    const char *name = application_name(child->name, child->spec);
+    const char *name = application_name(workload->name, workload->wanted->spec);
     struct application *application = application_edit(state, name);
     if (application == NULL) return;
-    g_autoptr(GPtrArray) entries = workload_entries(application, child->name);
+    g_autoptr(GPtrArray) entries = workload_entries(application, workload->name);
     EACH_POINTER (const struct release_entry, entry, entries) {
-        if (!is_final || (entry->spec == NULL && entry->undone_by == 0)) break;
+        if (!is_final || entry->revision == NULL) break;
         application_remove_entry(state, application, entry);
     }
-    application_trim_workload(state, application, child->name);
+    application_trim_workload(state, application, workload->name);
     drop_if_abandoned(state, name);
 }
 
@@ -564,7 +436,7 @@ static Brood__ReleaseRecord__JobResult result_of_replicas(const struct state *st
     if (own != JOB_RESULT(COMPLETED))
         return entry->job == JOB_RESULT(UNSUCCESSFUL) ? entry->job : own;
     EACH_CHILD (replica, walk_replicas(state, entry->name, NULL)) {
-        if (!replica->removing && result_of(replica, entry->spec, entry->job) != own)
+        if (!replica->removing && result_of(replica, entry_spec(entry), entry->job) != own)
             return entry->job;
     }
     return own;
@@ -582,9 +454,8 @@ static void record_job(struct state *state, const struct child_record *job,
     g_autoptr(GPtrArray) entries = workload_entries(application, name);
     bool is_older = false;
     EACH_POINTER (struct release_entry, entry, entries) {
-        if (entry->job == JOB_RESULT(NO_JOB) || !spec_equal(entry->spec, spec)) continue;
-        bool is_closed = is_older || entry->undone_by != 0;
-        if (is_closed && entry->job != JOB_RESULT(STARTED)) continue;
+        if (entry->job == JOB_RESULT(NO_JOB) || !spec_equal(entry_spec(entry), spec)) continue;
+        if (is_older && entry->job != JOB_RESULT(STARTED)) continue;
         if (entry->job == JOB_RESULT(COMPLETED)) return;
         Brood__ReleaseRecord__JobResult result = outcome;
         if (outcome == JOB_RESULT(NO_JOB)) result = result_of(job, spec, entry->job);
@@ -605,20 +476,13 @@ static void record_replaced_job(struct state *state, const struct child_record *
     else if (old->node != NULL) record_job(state, old, JOB_RESULT(UNSUCCESSFUL));
 }
 
-void releases_record_child(struct state *state, const struct child_record *old,
-                           const struct child_record *next)
+void releases_record_job(struct state *state, const struct child_record *old,
+                         const struct child_record *next)
 {
-    if (old == NULL) return;
     const struct spec *before = child_assigned_spec(old);
     const struct spec *after = next != NULL ? child_assigned_spec(next) : NULL;
     if (is_one_off_job(before) && !spec_equal(before, after)) record_replaced_job(state, old, next);
     if (next != NULL && is_one_off_job(after) &&
         (old->state != next->state || !spec_equal(before, after)))
         record_job(state, next, JOB_RESULT(NO_JOB));
-    if (!is_workload(old) || is_workload(next)) return;
-    bool becomes_replica = next != NULL && !next->removing;
-    /* Its retain_ms has passed. Unlike a job, a rollback would create and run it again. */
-    bool has_expired = old->rare->ended_at_ms != 0 && !spec_is_job(old->spec) &&
-                       old->spec->retain_ms >= 0 && state->rollouts->acting == 0;
-    record_departure(state, old, !old->deployed || becomes_replica || has_expired);
 }

@@ -5,23 +5,26 @@
 
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/store/workloads.h"
 
-/* Adds a release to each application that a new rollout changes. Call after the rollouts that it
- * supersedes have ended, and before any workload is changed. Cost: O(changes). */
-void releases_begin(struct state *state, const struct rollout *rollout);
-/* Adds a release for a PUT, before it gives the stored child a different spec. */
-void releases_record_put(struct state *state, const struct child_record *child, struct spec *spec);
-/* Call after an active rollout has been reversed. */
-void releases_record_reversal(struct state *state, const struct rollout *rollout);
+/* Adds a release to each application that a draft changes, and gives its number to the revisions
+ * that have none. Call before any workload is changed. `targets` has the Brood__RollbackTarget * of
+ * a rollback, and is otherwise NULL. Cost: O(changes). */
+void releases_begin(struct state *state, const struct rollout *draft, const GPtrArray *targets);
+/* Call once that rollout is stored: deletes what exceeds the limits of its applications. */
+void releases_trim(struct state *state, uint64_t rollout);
+/* Adds a release for a PUT, before it gives a workload a different spec, and numbers the revision
+ * likewise. Creating a workload, or running another job under a name, is not recorded. */
+void releases_record_put(struct state *state, const char *name, struct revision *revision);
 /* Call after a rollout has ended. */
 void releases_record_end(struct state *state, const struct rollout *rollout);
-/* Call after a later rollout has rolled back the one with this number. */
-void releases_record_undo(struct state *state, uint64_t rollout);
 /* Call after the rollout with this number has been deleted. */
 void releases_record_expiry(struct state *state, uint64_t rollout);
-/* Call after a child's record was stored. `old` is NULL if it is new, and `next` if it is gone. */
-void releases_record_child(struct state *state, const struct child_record *old,
-                           const struct child_record *next);
+/* Call after a workload was removed. With `is_final`, no rollback may bring it back. */
+void releases_record_departure(struct state *state, const struct workload *workload, bool is_final);
+/* Call after `next` has replaced a child's record, or with NULL before that is deleted. */
+void releases_record_job(struct state *state, const struct child_record *old,
+                         const struct child_record *next);
 /* Call after a supervisor's settings were stored. */
 void releases_record_supervisor(struct state *state, const struct supervisor_record *supervisor);
 

@@ -63,7 +63,7 @@ static void copy_files_of_child(struct key_record *record, const struct child_re
     const Brood__ChildRare *rare = child->rare;
     record->files =
         child->files != NULL ? saved_files_ref(child->files) : saved_files_new(child->create_index);
-    record->revision = (uint32_t)child_revision(child);
+    record->release = child->release;
     record->epoch = child->epoch;
     record->copy_epoch = child->copy_epoch;
     record->has_files = child_has_unsaved_files(child);

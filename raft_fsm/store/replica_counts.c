@@ -1,7 +1,7 @@
 #include "raft_fsm/store/replica_counts.h"
 #include "raft_fsm/store/defect.h"
-#include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
 struct tally {
@@ -80,18 +80,19 @@ void replica_counts_update(GHashTable *counts, const struct child_record *child,
 
 GHashTable *state_replicas_by_node(const struct state *state, const char *service)
 {
-    const struct tally *tally = g_hash_table_lookup(state->services->replica_counts, service);
+    const struct tally *tally = g_hash_table_lookup(state->workloads->replica_counts, service);
     return tally != NULL ? tally->by_node : NULL;
 }
 
 struct replica_totals state_replica_totals(const struct state *state,
-                                           const struct service_record *service)
+                                           const struct workload *service)
 {
-    const struct tally *tally = g_hash_table_lookup(state->services->replica_counts, service->name);
+    const struct tally *tally =
+        g_hash_table_lookup(state->workloads->replica_counts, service->name);
     if (tally == NULL) return (struct replica_totals){0};
     struct replica_totals totals = tally->totals;
     EACH_HASH_KEY (const struct spec, spec, tally->by_spec) {
-        if (!spec_equal(spec, service->spec))
+        if (!spec_equal(spec, service->wanted->spec))
             totals.outdated += GPOINTER_TO_UINT(g_hash_table_lookup(tally->by_spec, spec));
     }
     return totals;
@@ -108,7 +109,7 @@ static bool are_equal(GHashTable *counts, GHashTable *others)
 
 bool replica_counts_are_current(const struct state *state)
 {
-    GHashTable *counts = state->services->replica_counts;
+    GHashTable *counts = state->workloads->replica_counts;
     g_autoptr(GHashTable) recounted = replica_counts_new();
     EACH_CHILD (child, walk_children(state, NULL))
         replica_counts_update(recounted, child, true);

@@ -3,7 +3,7 @@
 #ifndef BROOD_RAFT_FSM_STORE_REPLICA_COUNTS_H
 #define BROOD_RAFT_FSM_STORE_REPLICA_COUNTS_H
 
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 
 /* The name of the node on which a replica counts for placement: the target of its move, or else its
  * own. NULL for a surge replica, one that has no node, and one that is to stay stopped. */
@@ -20,7 +20,7 @@ struct replica_totals {
 };
 /* Cost: O(specs that its replicas have). */
 struct replica_totals state_replica_totals(const struct state *state,
-                                           const struct service_record *service);
+                                           const struct workload *service);
 
 /* ---- Maintenance, private to raft_fsm/store/. */
 /* An empty table of counts, for g_hash_table_unref. */

@@ -15,7 +15,7 @@
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/stop_settings.h"
 #include "raft_fsm/store/tokens.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 /* What a change, a step or a spec costs beside its bytes. No sizeof: all servers must count
@@ -90,12 +90,9 @@ struct change *rollout_add_change(struct rollout *rollout, const struct change *
     copy->step_count = 0;
     copy->canary_state = canary_state_copy(&change->canary_state);
     change_set_update(copy, change->update);
-    if (change->target != NULL) spec_ref(change->target);
-    if (change->before != NULL) spec_ref(change->before);
-    if (change->forward_steps != NULL) g_ptr_array_ref(change->forward_steps);
-    if (change->rule != NULL) copy->rule = message_copy(&change->rule->base);
-    if (change->update_before != NULL)
-        copy->update_before = message_copy(&change->update_before->base);
+    if (change->to != NULL) revision_ref(change->to);
+    if (change->from != NULL) revision_ref(change->from);
+    if (change->initial != NULL) copy->initial = message_copy(&change->initial->base);
     return copy;
 }
 
@@ -103,11 +100,9 @@ static void rollout_drop_change(struct rollout *rollout)
 {
     struct change *change = &rollout->changes[--rollout->change_count];
     g_clear_pointer(&change->canary_state.canaries, g_tree_unref);
-    g_clear_pointer(&change->forward_steps, g_ptr_array_unref);
-    spec_unref(change->target);
-    spec_unref(change->before);
-    message_free(change->rule);
-    message_free(change->update_before);
+    revision_unref(change->to);
+    revision_unref(change->from);
+    message_free(change->initial);
 }
 
 struct step *change_add_step(struct change *change, const struct step *step)
@@ -153,7 +148,9 @@ static struct rollout *rollout_copy(const struct rollout *old, GHashTable *omitt
     copy->digest = old->digest;
     copy->progress_index = old->progress_index;
     copy->ended_steady_ms = old->ended_steady_ms;
-    copy->forward_end_index = old->forward_end_index;
+    copy->end_index = old->end_index;
+    copy->successor = old->successor;
+    copy->undoes = old->undoes;
     copy->blocked_by = old->blocked_by;
     copy->is_deferred = old->is_deferred;
     return copy;
@@ -178,7 +175,8 @@ void rollout_unref(struct rollout *rollout)
 
 bool change_is_job(const struct change *change)
 {
-    return change->target != NULL && spec_is_job(change->target) && !change->target->scheduled;
+    return change->to != NULL && spec_is_job(revision_spec(change->to)) &&
+           !change->to->spec->scheduled;
 }
 
 bool change_starts_no_run(const struct change *change)
@@ -186,47 +184,61 @@ bool change_starts_no_run(const struct change *change)
     return change->rollout->head->kind == ROLLOUT_KIND(SECRETS) && change_is_job(change);
 }
 
+bool spec_is_irreversible(const struct spec *spec, const struct spec *goal)
+{
+    return spec != NULL && spec_is_job(spec) && !spec->scheduled &&
+           (goal == NULL ||
+            (!goal->scheduled && goal->restart != BROOD__RESTART_POLICY__PERMANENT));
+}
+
 bool change_is_irreversible(const struct change *change)
 {
-    const struct spec *before = change->before;
-    return change_is_job(change) &&
-           (before == NULL ||
-            (!before->scheduled && before->restart != BROOD__RESTART_POLICY__PERMANENT));
+    return spec_is_irreversible(revision_spec(change->to), revision_spec(change->from));
+}
+
+bool change_follows_order(const struct change *change)
+{
+    return change->rollout->head->kind == ROLLOUT_KIND(APPLY) && change->to != NULL &&
+           !change->only_rotates;
+}
+
+bool change_starts_first(const struct change *change)
+{
+    return revision_starts_first(change->to) ||
+           (change->rollout->undoes != 0 && revision_starts_first(change->from));
 }
 
 Brood__InitialState__Kind change_initial_state(const struct change *change, const char *name)
 {
-    return change->before == NULL ? entry_initial_state(change->rule, name) : INITIALLY(RUNNING);
+    return change->from == NULL ? entry_initial_state(change->initial, name) : INITIALLY(RUNNING);
 }
 
 bool change_expects_idle(const struct change *change, const struct child_record *child)
 {
     return !child_wants_to_run(child) &&
-           entry_initial_state(change->rule, child->name) != INITIALLY(RUNNING);
+           entry_initial_state(change->initial, child->name) != INITIALLY(RUNNING);
 }
 
 bool change_has_stopped_job(const struct change *change, const struct child_record *child)
 {
     if (change_expects_idle(change, child)) return false;
     return change_is_job(change) && change->rollout->head->kind == ROLLOUT_KIND(APPLY) &&
-           !change->rollout->head->rolling_back &&
            child->desired == BROOD__DESIRED__DESIRED_STOPPED &&
            child->state != BROOD__CHILD_STATE__COMPLETED;
 }
 
 struct spec *step_target(const struct step *step)
 {
-    return step->action != STEP_ACTION(DELETE) ? step->change->target : NULL;
+    return step->action != STEP_ACTION(DELETE) ? revision_spec(step->change->to) : NULL;
 }
 
 bool step_is_testing(const struct step *step, const struct spec *spec)
 {
     const struct change *change = step->change;
-    if (rollout_is_rollback(change->rollout) || step->trusted || change->target == NULL)
-        return false;
-    if (change->canary_state.has_begun && spec_equal(spec, change->target)) return true;
-    return (change->before == NULL || !spec_equal(spec, change->before)) &&
-           spec_equal(spec, change->target);
+    if (rollout_is_rollback(change->rollout) || step->trusted || change->to == NULL) return false;
+    if (change->canary_state.has_begun && spec_equal(spec, revision_spec(change->to))) return true;
+    return (change->from == NULL || !spec_equal(spec, revision_spec(change->from))) &&
+           spec_equal(spec, revision_spec(change->to));
 }
 
 bool step_is_open(const struct step *step)
@@ -237,7 +249,7 @@ bool step_is_open(const struct step *step)
 
 bool step_is_of_worker(const struct step *step)
 {
-    return step->change->count == COUNT_ON_DEMAND && step_target(step) != NULL;
+    return revision_count(step->change->to) == COUNT_ON_DEMAND && step_target(step) != NULL;
 }
 
 const char *step_service(const struct step *step)
@@ -258,7 +270,13 @@ bool rollout_keeps_blobs(const struct rollout *rollout)
 
 bool rollout_is_rollback(const struct rollout *rollout)
 {
-    return rollout->head->rolling_back || rollout->head->kind == ROLLOUT_KIND(ROLLBACK);
+    return rollout->head->kind == ROLLOUT_KIND(ROLLBACK);
+}
+
+const struct rollout *rollout_rollback(const struct state *state, const struct rollout *rollout)
+{
+    const struct rollout *next = state_rollout(state, rollout->successor);
+    return next != NULL && next->undoes == rollout->head->create_index ? next : NULL;
 }
 
 bool rollout_token_has_ended(const struct state *state, const struct rollout *rollout,
@@ -269,17 +287,51 @@ bool rollout_token_has_ended(const struct state *state, const struct rollout *ro
     return record == NULL || (record->token->has_expires_at && at_ms >= record->token->expires_at);
 }
 
-char *rollout_id(uint64_t number)
+char *rollout_plain_id(const Brood__Rollout *head)
 {
-    return g_strdup_printf("d-%" G_GUINT64_FORMAT, number);
+    return g_strdup_printf("%s-%" G_GUINT64_FORMAT,
+                           json_enum_name(&brood__rollout__kind__descriptor, (int)head->kind),
+                           head->create_index);
 }
 
-uint64_t rollout_number(const char *id)
+char *rollout_id(const struct state *state, uint64_t number)
 {
+    const struct rollout *rollout = state_rollout(state, number);
+    if (rollout != NULL) return g_strdup(rollout->head->id);
+    return g_strdup_printf("rollout-%" G_GUINT64_FORMAT, number);
+}
+
+uint64_t rollout_number(const struct state *state, const char *id)
+{
+    const uint64_t *known = g_hash_table_lookup(state->rollouts->numbers, id);
+    if (known != NULL) return *known;
+    const char *mark = strrchr(id, '@') ?: strrchr(id, '-');
     guint64 number = 0;
-    if (g_str_has_prefix(id, "d-") && id[2] != '0')
-        g_ascii_string_to_unsigned(id + 2, 10, 1, G_MAXINT64, &number, NULL);
-    return number;
+    if (mark == NULL || !g_ascii_string_to_unsigned(mark + 1, 10, 1, G_MAXINT64, &number, NULL))
+        return 0;
+    if (*mark == '-') {
+        const struct rollout *rollout = state_rollout(state, number);
+        return rollout != NULL && strcmp(rollout->head->id, id) == 0 ? number : 0;
+    }
+    g_autofree char *name = g_strndup(id, (gsize)(mark - id));
+    const Brood__ReleaseRecord *release =
+        application_release(state_application(state, name), number);
+    return release != NULL && state_rollout(state, release->rollout) != NULL ? release->rollout : 0;
+}
+
+void rollout_name_after_releases(struct state *state, struct rollout *draft)
+{
+    g_autoptr(GPtrArray) releases = rollout_releases(state, draft->head->create_index);
+    EACH_POINTER (const Brood__ReleaseRecord, release, releases) {
+        g_autofree char *name = release_name(release);
+        if (release == releases->pdata[0]) string_set(&draft->head->id, name);
+        const uint64_t *number = g_hash_table_lookup(state->rollouts->numbers, name);
+        if (number == NULL) continue;
+        Brood__Rollout *namesake = rollout_edit(state, state_rollout(state, *number))->head;
+        g_free(namesake->id);
+        namesake->id = rollout_plain_id(namesake);
+        g_hash_table_remove(state->rollouts->numbers, name);
+    }
 }
 
 char *step_surge_name(const struct step *step)
@@ -341,7 +393,7 @@ static bool matches(const char *wanted, const char *value)
 bool rollout_concerns(const struct rollout *rollout, const char *owner, const char *supervisor)
 {
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        const struct spec *spec = change->target != NULL ? change->target : change->before;
+        const struct spec *spec = change_spec(change);
         if (spec != NULL && matches(owner, spec->owner) && matches(supervisor, spec->supervisor))
             return true;
     }
@@ -351,7 +403,7 @@ bool rollout_concerns(const struct rollout *rollout, const char *owner, const ch
 bool rollout_only_watches(const struct rollout *rollout)
 {
     for (size_t i = 0; i < rollout->change_count; i++)
-        if (rollout->changes[i].before != NULL && !rollout->changes[i].unchanged) return false;
+        if (rollout->changes[i].from != NULL && !rollout->changes[i].unchanged) return false;
     return rollout->by_state[STEP(WAITING)] == 0;
 }
 
@@ -400,6 +452,7 @@ struct rollouts *rollouts_new(void)
     store->removals = g_tree_new_with_data(compare_ends, NULL);
     store->changes = g_hash_table_new(g_str_hash, g_str_equal);
     store->steps = g_hash_table_new(g_str_hash, g_str_equal);
+    store->numbers = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     return store;
 }
 
@@ -407,6 +460,7 @@ void rollouts_free(struct rollouts *rollouts)
 {
     g_hash_table_unref(rollouts->changes);
     g_hash_table_unref(rollouts->steps);
+    g_hash_table_unref(rollouts->numbers);
     g_tree_unref(rollouts->removals);
     g_tree_unref(rollouts->ended);
     g_tree_unref(rollouts->touched);
@@ -421,14 +475,11 @@ static size_t ended_bytes(const struct rollout *rollout)
 {
     size_t bytes = (1 + rollout->head->n_failing) * LIMIT_TEXT_BYTES;
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        if (change->rule != NULL)
-            bytes += (1 + change->rule->n_after + change->rule->n_initial) * OVERHEAD_BYTES;
-        if (change->target != NULL) bytes += OVERHEAD_BYTES + change->target->size;
-        if (change->before != NULL && !change->unchanged)
-            bytes += OVERHEAD_BYTES + change->before->size;
-        if (change->forward_steps == NULL) continue;
-        EACH_POINTER (const Brood__RolloutStep, step, change->forward_steps)
-            bytes += OVERHEAD_BYTES + strlen(step->reason);
+        if (change->initial != NULL) bytes += change->initial->n_initial * OVERHEAD_BYTES;
+        if (change->to != NULL)
+            bytes += (1 + change->to->rule->n_after) * OVERHEAD_BYTES + change->to->spec->size;
+        if (change->from != NULL && !change->unchanged)
+            bytes += OVERHEAD_BYTES + change->from->spec->size;
     }
     return bytes + (rollout->step_count + rollout->supervisors_before->len) * OVERHEAD_BYTES;
 }
@@ -563,6 +614,10 @@ void rollout_splice_steps(struct state *state, struct rollout *rollout, const GA
 void state_load_rollout(struct state *state, struct rollout *rollout)
 {
     rollout->changes = g_renew(struct change, rollout->changes, rollout->change_count);
+    const Brood__Rollout *head = rollout->head;
+    if (strchr(head->id, '@') != NULL)
+        g_hash_table_insert(state->rollouts->numbers, g_strdup(head->id),
+                            g_memdup2(&head->create_index, sizeof head->create_index));
     g_tree_replace(state->rollouts->all, rollout, rollout);
     rollout_attach(state, rollout);
 }
@@ -648,15 +703,11 @@ void rollout_enter(struct state *state, struct rollout *rollout, Brood__Rollout_
         g_clear_pointer(&rollout->index, step_index_free);
         MESSAGE_SET(head, ended_at, state->stamp_ms);
         rollout->ended_steady_ms = state->steady_ms;
-        if (rollout->forward_end_index == 0) rollout->forward_end_index = state->index;
-        head->rolling_back = false;
+        if (rollout->end_index == 0) rollout->end_index = state->index;
     }
     add_to_indexes(state, rollout);
     rollout_edit(state, rollout);
-    rollout_announce(state, rollout,
-                     head->rolling_back && next == ROLLOUT(RUNNING)
-                         ? "rolling_back"
-                         : json_enum_name(&brood__rollout__state__descriptor, (int)next));
+    rollout_announce(state, rollout, json_enum_name(&brood__rollout__state__descriptor, (int)next));
 }
 
 void rollout_set_blocked(struct state *state, struct rollout *rollout, uint64_t blocked_by)
@@ -739,7 +790,7 @@ static void expire_removal(struct state *state, const struct rollout *removal)
     g_autoptr(GHashTable) gone = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_autoptr(GHashTable) present = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     EACH_IN (const struct change, change, removal->changes, removal->change_count) {
-        bool exists = state_workload(state, change->name, &(struct workload){0});
+        bool exists = state_workload(state, change->name) != NULL;
         g_hash_table_add(exists ? present : gone, g_strdup(change->name));
         if (!exists) applications_erase_workload(state, change->name, number);
     }
@@ -767,6 +818,7 @@ void rollouts_trim(struct state *state)
             removed_states_drop(state, change->name, oldest->head->create_index);
         remove_from_indexes(state, oldest);
         uint64_t number = oldest->head->create_index;
+        g_hash_table_remove(store->numbers, oldest->head->id);
         g_tree_remove(store->all, oldest);
         releases_record_expiry(state, number);
     }
@@ -820,7 +872,7 @@ bool child_is_completed_server(const struct child_record *child)
 {
     if (child->state != BROOD__CHILD_STATE__COMPLETED || child->epoch == 0 ||
         child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
-        child->rare->ended_at_ms < child->lineage.steady_ms)
+        child->rare->ended_at_ms < child->spec_ms)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     return spec->n_ports > 0 || spec_checks_readiness(spec);
@@ -837,11 +889,13 @@ static const char *check_change(const struct state *state, const struct change *
 {
     if (change->unchanged) return change->step_count > 0 ? "an unchanged entry has steps" : NULL;
     if (state_change(state, change->name) != change) return "a name is in two active rollouts";
-    if (change->target == NULL || change->target->service == NULL) return NULL;
-    const struct service_record *service = state_service(state, change->name);
-    bool agrees = service != NULL && spec_equal(service->spec, change->target) &&
-                  service->count == change->count;
-    return agrees ? NULL : "a service's spec or count differs from that in its active rollout";
+    if (change->to == NULL) return NULL;
+    const struct workload *workload = state_workload(state, change->name);
+    /* A job that has completed may be removed. */
+    bool agrees = workload == NULL ? change->to->count == COUNT_SINGLE
+                                   : spec_equal(workload->wanted->spec, change->to->spec) &&
+                                         workload->wanted->count == change->to->count;
+    return agrees ? NULL : "a workload's spec or count differs from that in its active rollout";
 }
 
 static const char *check_step(const struct state *state, const struct step *step)

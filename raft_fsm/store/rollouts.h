@@ -1,9 +1,9 @@
 /* rollouts.h — what an apply, a rollback or a request to a service changes, and how far it has
  * come. docs/guides/rollouts.md has the rules. Pure.
  *
- * A rollout has a *change* for each service or child that it concerns, which says what should
+ * A rollout has a *change* for each workload that it concerns, which says what should
  * run there and what ran before. Its *steps*, one for each child that has to change or to be
- * watched, are derived from the changes, and derived again when one is amended or reversed.
+ * watched, are derived from the changes, and derived again when one is amended.
  *
  * A rollout's number is the index that made it. It is *active* while it is running or paused;
  * a name has a change, or a step, in at most one active rollout. */
@@ -11,7 +11,8 @@
 #define BROOD_RAFT_FSM_STORE_ROLLOUTS_H
 
 #include "lib/model/manifest/manifest.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/revision.h"
+#include "raft_fsm/store/workloads.h"
 
 #define ROLLOUT(state) BROOD__ROLLOUT__STATE__##state
 #define ROLLOUT_KIND(kind) BROOD__ROLLOUT__KIND__##kind
@@ -30,8 +31,8 @@ enum __attribute__((packed)) surge {
 struct step {
     struct change *change;
     char *name;
-    uint64_t revision;    /* the child's revision, once it has been given the target */
     uint64_t since_index; /* when it entered its state */
+    uint32_t release;     /* that of its child, once this has been given the target */
     uint32_t failures;    /* of processes that run the target */
     uint8_t action;       /* Brood__RolloutStep__Action */
     uint8_t state;        /* Brood__RolloutStep__State */
@@ -62,38 +63,28 @@ struct canary_state {
     uint32_t sleepers_tried;
 };
 
-/* One service of a rollout, or one child that is no replica. */
+/* One workload of a rollout. The spec of `to` is its *target*. */
 struct change {
     struct rollout *rollout;
     char *name;
-    struct spec *target;    /* NULL: it is removed */
-    struct spec *before;    /* what a rollback returns to; NULL: there was nothing of this name */
-    Brood__EntryRule *rule; /* for `after` and `start_first`; or NULL */
-    /* Governs its steps, and includes the rollout's pace. It belongs to the rollout. The
-     * policy that is stored with the target is `rule->update`. */
+    struct revision *to;   /* NULL: it is removed */
+    struct revision *from; /* what a rollback returns to; NULL: there was nothing of this name */
+    Brood__EntryRule *initial; /* for entry_initial_state; NULL if all children begin to run */
+    /* Governs its steps, and includes the rollout's pace. It belongs to the rollout. */
     const Brood__UpdatePolicy *update;
-    Brood__UpdatePolicy *update_before; /* the stored policy that a rollback restores; or NULL */
-    int32_t count, count_before;        /* where `target` or `before` is a template */
-    uint64_t revision_before;           /* the revision that `before` was */
-    uint64_t returns_to;                /* not 0: `target` is a return to this release */
     uint64_t restores; /* not 0: new children get the states that this rollout removed */
     size_t first_step, step_count; /* its part of the rollout's steps */
-    /* Brood__RolloutStep *: the steps that it had when its rollout was reversed; NULL until
-     * then. The array never changes, so copies of the rollout share it. */
-    GPtrArray *forward_steps;
     struct canary_state canary_state;
-    bool start_first_before, keep_count_before;
-    /* The release lists it, but changes at most its policy. It has no steps, and does not hold the
-     * name: state_change does not find it. */
+    /* The release lists it, but changes none of its children. It has no steps, and does not hold
+     * the name: state_change does not find it. */
     bool unchanged;
     /* Children with old secrets are restarted before the rollout ends: see
      * rollout/secret_rotation.h. */
     bool rotates;
-    bool only_rotates; /* it changes neither spec nor policy, and is not part of a release */
-    bool adopts;       /* other children that have its replicas' names become replicas */
-    /* It was stopped, so the service that it becomes, or what a rollback creates, is too. */
-    bool was_stopped;
-    bool has_no_fallback; /* it has failed with the very spec that a rollback returns to */
+    bool only_rotates;    /* it changes neither spec nor policy, and is not part of a release */
+    bool adopts;          /* other children that have its replicas' names become replicas */
+    bool was_stopped;     /* so what a rollback creates is stopped too */
+    bool has_no_fallback; /* a child has failed with the very spec that this rollback returns to */
 };
 
 /* Unlike other records it is changed in place, unless a snapshot shares it. */
@@ -112,18 +103,28 @@ struct rollout {
     char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
     uint64_t digest; /* of its manifest */
     char *token;     /* the id of the token that began or last resumed it; or NULL */
-    uint64_t progress_index;  /* the index from which its deadline counts */
-    uint64_t ended_steady_ms; /* head->ended_at in steady time */
-    /* The index at which it was reversed, or else first ended; 0 until then. */
-    uint64_t forward_end_index;
+    uint64_t progress_index;    /* the index from which its deadline counts */
+    uint64_t ended_steady_ms;   /* head->ended_at in steady time */
+    uint64_t end_index;         /* 0 while it is active */
+    uint64_t successor, undoes; /* the numbers of head->superseded_by and head->rollback_of; or 0 */
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */
     uint64_t blocked_by;
-    /* A command has done as much work as it may. Further steps wait for a RolloutTimeout, which
-     * the leader sends at its next tick. */
+    /* A command has done as much work as it may. Further steps, or its rollback, wait for a
+     * RolloutTimeout, which the leader sends at its next tick. */
     bool is_deferred;
     bool changed; /* visibly, by the current command */
 };
+
+/* The spec that decides whom the change belongs to; NULL if it has none. Borrowed. */
+static inline struct spec *change_spec(const struct change *change)
+{
+    return revision_spec(change->to ?: change->from);
+}
+
+/* Whether `after` governs its steps, and whether they begin with a surge replica. */
+bool change_follows_order(const struct change *change);
+bool change_starts_first(const struct change *change);
 
 /* What the step gives to its child; NULL if it deletes it. Borrowed. */
 struct spec *step_target(const struct step *step);
@@ -166,15 +167,17 @@ bool rollout_is_active(const struct rollout *rollout);
 bool rollout_keeps_blobs(const struct rollout *rollout);
 /* Its change for this workload, or NULL. Borrowed. Cost: O(changes). */
 const struct change *rollout_find_change(const struct rollout *rollout, const char *name);
-/* Whether the rollout is a rollback, of itself or of another rollout. */
 bool rollout_is_rollback(const struct rollout *rollout);
+/* The rollback that has superseded the rollout in order to undo it, or NULL. Borrowed. */
+const struct rollout *rollout_rollback(const struct state *state, const struct rollout *rollout);
 /* Whether the rollout's token has been revoked, or has expired by `at_ms` (since 1970). */
 bool rollout_token_has_ended(const struct state *state, const struct rollout *rollout,
                              uint64_t at_ms);
-/* Formats an id such as "d-17", for g_free. rollout_number parses one, and returns 0 if
- * invalid. */
-char *rollout_id(uint64_t number);
-uint64_t rollout_number(const char *id);
+/* The id of a rollout, such as "shop@9" or "restart-1148", for g_free. One that is not kept has
+ * only its number. */
+char *rollout_id(const struct state *state, uint64_t number);
+/* The number of the kept rollout that has this id, or carries out this release; otherwise 0. */
+uint64_t rollout_number(const struct state *state, const char *id);
 /* The name that its surge replica has, if it has one. For g_free. */
 char *step_surge_name(const struct step *step);
 /* The name of the child by which the step is evaluated now: its own or its surge replica's. For

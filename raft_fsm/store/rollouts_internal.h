@@ -14,6 +14,7 @@ struct rollouts {
     GTree *touched;  /* those that the current command may have allowed to advance */
     /* Of active ones, hashed by name; the iteration order is never used. */
     GHashTable *changes, *steps;
+    GHashTable *numbers; /* the ids that name a release → uint64_t */
     size_t ended_bytes;
     uint64_t acting; /* the one that is changing children just now; 0: none */
 };
@@ -22,6 +23,11 @@ void rollouts_free(struct rollouts *rollouts);
 
 /* A rollout that is not stored yet is a *draft*. This one takes ownership of `head`. */
 struct rollout *rollout_new(Brood__Rollout *head);
+/* The id of a rollout that is not a release, for g_free. */
+char *rollout_plain_id(const Brood__Rollout *head);
+/* Names a draft after the first of its releases, if it has any. A kept rollout of a removed
+ * application that had such a name gets its plain id. */
+void rollout_name_after_releases(struct state *state, struct rollout *draft);
 /* Appends a copy of `change` to a draft, with its own name, messages and references. Invalidates
  * pointers to the draft's other changes. `update` may be NULL for the defaults. */
 struct change *rollout_add_change(struct rollout *rollout, const struct change *change);
@@ -82,8 +88,10 @@ void rollouts_trim(struct state *state);
 bool change_is_job(const struct change *change);
 /* Whether it only stores new secrets for the next run of such a job. */
 bool change_starts_no_run(const struct change *change);
-/* A job is not rolled back, because that would run the previous job again. The exception is a job
- * that had a schedule or was a permanent child, because restoring those repeats no work. */
+/* Whether the spec is a job that a rollback must leave in place of `goal`, because it would
+ * otherwise run or remove a job. Restoring a schedule or a permanent child repeats no work. Either
+ * may be NULL. */
+bool spec_is_irreversible(const struct spec *spec, const struct spec *goal);
 bool change_is_irreversible(const struct change *change);
 /* Does an apply need `child` to complete, although it is stopped? */
 bool change_has_stopped_job(const struct change *change, const struct child_record *child);

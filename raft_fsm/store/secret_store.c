@@ -8,7 +8,7 @@
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 /* ------------------------------------------------------------------- scopes */
@@ -25,9 +25,9 @@ bool state_secret_scope(const struct state *state, const char *name, struct secr
         *scope = secret_scope_of(supervisor->name, "");
         return true;
     }
-    struct workload workload;
-    if (!state_workload(state, name, &workload)) return false;
-    *scope = secret_scope_of(workload.newest.spec->supervisor, workload.name);
+    const struct workload *workload = state_workload(state, name);
+    if (workload == NULL) return false;
+    *scope = secret_scope_of(workload->wanted->spec->supervisor, workload->name);
     return true;
 }
 
@@ -159,7 +159,7 @@ void secrets_erase(struct state *state, struct secret_scope scope)
 void secrets_drop_workload(struct state *state, const char *name)
 {
     if (g_tree_nnodes(state->secrets) == 0) return;
-    if (state_child(state, name) != NULL || state_service(state, name) != NULL) return;
+    if (state_child(state, name) != NULL || state_workload(state, name) != NULL) return;
     if (state_change(state, name) != NULL || state_application(state, name) != NULL) return;
     secrets_erase(state, secret_scope_of("default", name));
 }
@@ -198,14 +198,14 @@ static void visit_child(struct user_walk *walk, const struct child_record *child
 static void visit_change(struct user_walk *walk, const struct change *change)
 {
     if (change == NULL || change->unchanged) return;
-    visit_spec(walk, change->name, change->target);
-    visit_spec(walk, change->name, change->before);
+    visit_spec(walk, change->name, revision_spec(change->to));
+    visit_spec(walk, change->name, revision_spec(change->from));
 }
 
 static void visit_workload(struct user_walk *walk, const struct state *state, const char *name)
 {
-    const struct service_record *service = state_service(state, name);
-    if (service != NULL) visit_spec(walk, name, service->spec);
+    const struct workload *workload = state_workload(state, name);
+    if (workload != NULL) visit_spec(walk, name, workload->wanted->spec);
     g_autoptr(GPtrArray) children = workload_children(state, name);
     EACH_POINTER (const struct child_record, child, children)
         visit_child(walk, child);
@@ -221,8 +221,8 @@ void state_each_secret_user(const struct state *state, struct secret_scope scope
         return;
     }
     if (state_supervisor(state, scope.supervisor) == NULL) return;
-    EACH_SERVICE (service, state, NULL)
-        visit_spec(&walk, service->name, service->spec);
+    EACH_WORKLOAD (workload, walk_workloads_of(state, scope.supervisor, NULL))
+        visit_spec(&walk, workload->name, workload->wanted->spec);
     EACH_CHILD (child, walk_supervised(state, scope.supervisor))
         visit_child(&walk, child);
     EACH_ACTIVE_ROLLOUT (rollout, state)
@@ -254,7 +254,7 @@ static bool is_needed(const struct state *state, struct secret_scope scope, cons
     const struct application *application = state_application(state, secret_scope_name(scope));
     if (application != NULL)
         EACH_TREE_KEY (const struct release_entry, entry, application->entries)
-            if (spec_uses_secret(entry->spec, name)) return true;
+            if (spec_uses_secret(entry_spec(entry), name)) return true;
     g_autoptr(GTree) users = state_secret_users(state, scope, name);
     return g_tree_nnodes(users) > 0;
 }

@@ -6,10 +6,12 @@
 static bool exists(const struct state *state, int kind, const char *name)
 {
     switch (kind) {
-    case SELECTS(SERVICE): return state_service(state, name) != NULL;
+    case SELECTS(SERVICE):
+        return state_child(state, name) != NULL ? state_service(state, name) != NULL
+                                                : state_workload(state, name) != NULL;
     case SELECTS(CHILD):
         return state_child(state, name) != NULL || state_sleeper(state, name) != NULL;
-    case SELECTS(ROLLOUT): return state_rollout(state, rollout_number(name)) != NULL;
+    case SELECTS(ROLLOUT): return state_rollout(state, rollout_number(state, name)) != NULL;
     case SELECTS(SUPERVISOR): return state_supervisor(state, name) != NULL;
     default: return state_node(state, name) != NULL;
     }
@@ -27,13 +29,14 @@ struct selection *selection_new(const struct state *state, const char *text)
     /* As in /v1/services, a workload without a count may be called a service. */
     if (kind == SELECTS(SERVICE) && !exists(state, kind, name) && state_child(state, name) != NULL)
         kind = SELECTS(CHILD);
+    const struct rollout *rollout =
+        kind == SELECTS(ROLLOUT) ? state_rollout(state, rollout_number(state, name)) : NULL;
+    if (rollout != NULL) name = rollout->head->id; /* it may have other names too */
     struct selection found = {kind < 0 ? SELECTS(SERVICE) : (Brood__Selection__Kind)kind,
                               g_strdup(name),
                               g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL)};
     if (found.kind == SELECTS(SERVICE) || found.kind == SELECTS(CHILD))
         g_hash_table_add(found.workloads, g_strdup(name));
-    const struct rollout *rollout =
-        kind == SELECTS(ROLLOUT) ? state_rollout(state, rollout_number(name)) : NULL;
     for (size_t i = 0; rollout != NULL && i < rollout->change_count; i++)
         g_hash_table_add(found.workloads, g_strdup(rollout->changes[i].name));
     return g_memdup2(&found, sizeof found);
@@ -64,7 +67,8 @@ bool selection_is_readable(const struct selection *selection, const struct state
     switch (selection->kind) {
     case SELECTS(NODE): return true;
     case SELECTS(SUPERVISOR): return access_supervisor(token, right, name, fault);
-    case SELECTS(ROLLOUT): return access_rollout(state, token, right, rollout_number(name), fault);
+    case SELECTS(ROLLOUT):
+        return access_rollout(state, token, right, rollout_number(state, name), fault);
     default: return access_name(state, token, right, name, fault);
     }
 }
@@ -110,10 +114,10 @@ bool selection_has_child(const struct selection *selection, const struct child_r
                         child->node != NULL ? child->node : child->previous_node);
 }
 
-bool selection_has_service(const struct selection *selection, const struct service_record *service)
+bool selection_has_service(const struct selection *selection, const struct workload *service)
 {
     return has_workload(selection, service->name) ||
-           selection_is(selection, SELECTS(SUPERVISOR), service->spec->supervisor);
+           selection_is(selection, SELECTS(SUPERVISOR), service->wanted->spec->supervisor);
 }
 
 bool selection_has_supervisor(const struct selection *selection, const struct state *state,
@@ -167,7 +171,7 @@ bool selection_has_event(const struct selection *selection, const struct state *
         /* There is one for each step, and the events of the children say more. */
         if (selection->kind != SELECTS(ROLLOUT) && strcmp(event->type, "progress") == 0)
             return false;
-        rollout = state_rollout(state, rollout_number(event->name));
+        rollout = state_rollout(state, rollout_number(state, event->name));
         return rollout != NULL && selection_has_rollout(selection, rollout);
     case BROOD__EVENT__TOPIC__CHILD:
     case BROOD__EVENT__TOPIC__SERVICE:
@@ -175,7 +179,7 @@ bool selection_has_event(const struct selection *selection, const struct state *
     default: return false;
     }
     if (selection->kind == SELECTS(ROLLOUT)) {
-        rollout = state_rollout(state, rollout_number(selection->name));
+        rollout = state_rollout(state, rollout_number(state, selection->name));
         if (rollout == NULL || event->index < rollout->head->create_index ||
             (!rollout_is_active(rollout) && event->index > rollout->head->modify_index))
             return false;

@@ -34,7 +34,7 @@ GPtrArray *selection_children(const struct selection *selection, const struct st
 bool selection_is(const struct selection *selection, Brood__Selection__Kind kind, const char *name);
 /* A child without a node belongs to the node on which it last ran. */
 bool selection_has_child(const struct selection *selection, const struct child_record *child);
-bool selection_has_service(const struct selection *selection, const struct service_record *service);
+bool selection_has_service(const struct selection *selection, const struct workload *service);
 /* Whether it is that supervisor, or includes one of its children. */
 bool selection_has_supervisor(const struct selection *selection, const struct state *state,
                               const char *name);

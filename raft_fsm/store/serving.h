@@ -3,24 +3,23 @@
  *
  * A workload's current spec *ran well* once its children have passed a rollout with it, or have all
  * been ready with it for update.stable_ms. A crash loop in its first ten minutes takes that back.
- * Earlier specs are evaluated by the `worked` flag of their releases. */
+ * When another spec replaces one that ran well, that revision becomes the workload's `last_good`.
+ */
 #ifndef BROOD_RAFT_FSM_STORE_SERVING_H
 #define BROOD_RAFT_FSM_STORE_SERVING_H
 
 #include "raft_fsm/store/applications.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
 /* Whether the workload's current spec has run well. Cost: O(its children) at worst. */
 bool workload_ran_well(const struct state *state, const struct workload *workload);
 /* Whether it is recorded that the child's spec has run well. */
 bool child_ran_well(const struct state *state, const struct child_record *child);
 
-/* Returns the spec to which a failed release would return the workload, without a lineage. That is
- * the current one, unless its release is unfinished or it is failing without having run well. It is
- * then the spec that other replicas still serve, or else that of the last release that worked. The
- * spec is borrowed until the state changes. Cost: O(children + kept releases). */
-struct revision workload_serving(const struct state *state, const struct workload *workload);
-
+/* The revision to which a failed release would return the workload. That is the wanted one, unless
+ * its release is unfinished or it is failing without having run well, and `last_good` can take its
+ * place. Borrowed from the workload. Cost: O(children). */
+const struct revision *workload_serving(const struct state *state, const struct workload *workload);
 /* Whether a kept release has worked. The application's current release is evaluated by its
  * workloads, at a cost of O(their children); for the others, this returns the stored flag. */
 bool release_has_worked(const struct state *state, const Brood__ReleaseRecord *release);
@@ -30,12 +29,15 @@ bool release_has_worked(const struct state *state, const Brood__ReleaseRecord *r
 /* Records whether the workload's current spec has run well, if `spec` is that spec. */
 void workload_set_ran_well(struct state *state, const char *name, const struct spec *spec,
                            bool ran_well);
+/* Sets `last_good` and `ran_well` in `next`, a copy of `old` that has been given another spec. */
+void serving_follow_spec(const struct state *state, const struct workload *old,
+                         struct workload *next);
 /* Stores the result of release_has_worked in the application's current release, if it has one.
  * Call this before the next release replaces the evidence. */
 void application_evaluate_current(struct state *state, const char *name);
 /* Call before `next` replaces a child's record `old`, which may be NULL. Records what the old
  * record proves about the workload's spec. */
 void serving_record_child(struct state *state, const struct child_record *old,
-                          struct child_record *next);
+                          const struct child_record *next);
 
 #endif

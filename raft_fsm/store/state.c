@@ -15,9 +15,9 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/secret_store.h"
-#include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
+#include "raft_fsm/store/workloads_internal.h"
 #include <glib.h>
 #include <string.h>
 
@@ -44,7 +44,6 @@ static void supervisor_slot_free(void *data)
 {
     struct supervisor_slot *slot = data;
     name_set_free(slot->children);
-    name_set_free(slot->unowned);
     g_hash_table_unref(slot->by_node);
     supervisor_unref(slot->record);
     g_free(slot);
@@ -55,13 +54,6 @@ static void idempotency_free(struct idempotency *record)
     g_free(record->key);
     g_free(record->name);
     g_free(record);
-}
-
-static int compare_owned(const void *a, const void *b)
-{
-    const struct child_record *left = a, *right = b;
-    int order = strcmp(left->spec->owner, right->spec->owner);
-    return order != 0 ? order : strcmp(left->name, right->name);
 }
 
 static int compare_sessions(const void *a, const void *b)
@@ -109,12 +101,11 @@ struct state *state_new(void)
     state->keys = keys_new();
     state->files_journal = files_journal_new();
     state->retained = retained_locations_new(state->claims);
-    state->services = services_new();
+    state->workloads = workloads_new();
     state->waiting_moves = waiting_moves_new();
     state->dependents = dependents_new();
     state->rollouts = rollouts_new();
     state->applications = applications_new();
-    state->owned = g_tree_new(compare_owned);
     state->penalised =
         g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_hash_table_unref);
     state->exposed = g_tree_new_full(compare_keys, NULL, g_free, NULL);
@@ -159,8 +150,7 @@ void state_free(struct state *state)
     waiting_moves_free(state->waiting_moves);
     applications_free(state->applications);
     rollouts_free(state->rollouts);
-    services_free(state->services);
-    g_tree_unref(state->owned);
+    workloads_free(state->workloads);
     g_hash_table_unref(state->penalised);
     g_tree_unref(state->exposed);
     g_tree_unref(state->sidecars);
@@ -278,20 +268,6 @@ struct record_walk walk_children(const struct state *state, const char *after)
     return child_map_walk(state->children, after);
 }
 
-static const void *next_owned(struct record_walk *walk)
-{
-    const struct child_record *child = walk_next_key(walk);
-    return child != NULL && strcmp(child->spec->owner, walk->key) == 0 ? child : NULL;
-}
-
-struct record_walk walk_owned(const struct state *state, const char *owner)
-{
-    struct spec spec = {.owner = (char *)owner};
-    const struct child_record before = {.name = (char *)"", .spec = &spec};
-    return (struct record_walk){next_owned, g_tree_upper_bound(state->owned, &before),
-                                .key = owner};
-}
-
 static const void *next_supervised(struct record_walk *walk)
 {
     const char *name = name_cursor_next(&walk->names);
@@ -309,14 +285,6 @@ struct record_walk walk_supervised_after(const struct state *state, const char *
     const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
     struct record_walk walk = {.next = next_supervised};
     if (slot != NULL) walk.names = name_set_after(slot->children, after);
-    return walk;
-}
-
-struct record_walk walk_unowned(const struct state *state, const char *supervisor)
-{
-    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
-    struct record_walk walk = {.next = next_supervised};
-    if (slot != NULL) walk.names = name_set_after(slot->unowned, NULL);
     return walk;
 }
 

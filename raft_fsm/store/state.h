@@ -69,15 +69,6 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 
 #define CHILD_STATES 11
 
-/* Where the spec of a child or service comes from. */
-struct lineage {
-    uint64_t at_ms;         /* when this generation was made */
-    uint64_t steady_ms;     /* the same in steady time; only for a child's newest generation */
-    uint64_t rollout;       /* by which; 0: by none */
-    uint32_t revision : 31; /* see child_revision */
-    bool ran_well : 1;      /* see serving.h; never set for a replica */
-};
-
 /* An older generation keeps running while its node fetches the newest artifacts, or while a job
  * finishes its run. Owned by the child's record. */
 struct prefetch {
@@ -85,7 +76,7 @@ struct prefetch {
     uint64_t index;        /* when the fetch was requested */
     char *error;           /* why its last attempt failed, or NULL */
     bool done;             /* the node has the artifacts; a rollout decides when the child stops */
-    uint64_t revision;     /* of `outgoing` */
+    uint32_t release;      /* of `outgoing` */
 };
 
 struct saved_files; /* lib/model/saved_files.h */
@@ -110,16 +101,17 @@ struct child_record {
     struct saved_files *files;   /* its versions; NULL: none */
     uint64_t copy_epoch;         /* see child_files.h */
     uint64_t generation;
-    struct lineage lineage;
+    uint64_t spec_ms; /* steady time at which this generation was made */
     uint64_t create_index, modify_index;
     uint64_t since_ms;  /* steady time of its last exit or change of child_drift */
     const char *reason; /* "" or a sentence */
+    uint32_t release;   /* of the revision from which `spec` comes */
     Brood__Desired desired;
     Brood__ChildState state;
     bool removing;     /* deleted; the record stays until its processes are gone */
     bool ordered;      /* the state machine restarts it, not its agent */
     bool has_run;      /* with this spec, so a start failure may be transient */
-    bool deployed;     /* it is no replica, and a rollout has given it an update policy */
+    bool paced;        /* a rollout has made this generation */
     bool no_node_fits; /* it is pending because the scheduler has refused every node */
     bool is_worker;    /* of an on-demand service: see child_key */
 
@@ -166,10 +158,8 @@ const char *child_key(const struct child_record *child);
 bool child_is_asleep(const struct child_record *child);
 /* epoch · 65536 + incarnation; 0 before the first start. */
 uint64_t child_fencing_token(const struct child_record *child);
-/* The revision of its workload that the child has, and the one that its node is to run. These are
- * the version numbers that users see; `generation` counts the specs of this record. */
-uint64_t child_revision(const struct child_record *child);
-uint64_t child_assigned_revision(const struct child_record *child);
+/* The `release` of the spec that its node is to run. */
+uint32_t child_assigned_release(const struct child_record *child);
 uint32_t child_restarts(const struct child_record *child);
 /* Whether no node fits it, or it waits for its data. */
 bool child_is_unplaced(const struct child_record *child);

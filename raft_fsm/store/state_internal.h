@@ -35,7 +35,6 @@ struct node_slot {
 struct supervisor_slot {
     struct supervisor_record *record;
     struct name_set *children; /* the names inside their child_slot */
-    struct name_set *unowned;  /* those of them that walk_unowned visits */
     GHashTable *by_node;       /* shared name → how many of its children are assigned there */
     uint32_t by_state[CHILD_STATES];
     uint32_t waiting;  /* children that have a turn */
@@ -130,11 +129,10 @@ struct state {
     size_t overlapping;         /* children that may live twice */
     struct groups *groups;
     struct availability *availability;
-    struct services *services;
+    struct workloads *workloads;
     struct keys *keys;
     struct rollouts *rollouts;
     struct applications *applications;
-    GTree *owned;                    /* the records that walk_owned visits, by owner and name */
     GHashTable *penalised;           /* child → set of the nodes on which it has had a penalty */
     GTree *sidecars;                 /* see sidecars_new */
     GTree *touched_surges;           /* names; empty between two commands */
@@ -205,11 +203,7 @@ struct supervisor_slot *state_supervisor_slot(const struct state *state, const c
 size_t supervisor_load(const struct supervisor_slot *slot);
 /* Whether one child's failure can stop all, so that LIMIT_COUPLED_CHILDREN applies. */
 bool supervisor_is_coupled(const Brood__SupervisorSpec *spec);
-/* The children that are not replicas, by name: those of an owner, and those of a supervisor that
- * have no owner. */
-struct record_walk walk_owned(const struct state *state, const char *owner);
-struct record_walk walk_unowned(const struct state *state, const char *supervisor);
-/* Removes a supervisor that is being deleted, if it has neither children nor services. */
+/* Removes a supervisor that is being deleted, if it has neither children nor workloads. */
 void state_remove_supervisor_if_empty(struct state *state, const char *name);
 
 /* Each store takes ownership of the record, stamps modify_index, keeps the secondary indexes, and

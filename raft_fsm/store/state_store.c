@@ -14,12 +14,11 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
-#include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/replica_counts.h"
 #include "raft_fsm/store/secret_store.h"
-#include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/step_index.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
+#include "raft_fsm/store/workloads_internal.h"
 
 #include <string.h>
 
@@ -98,7 +97,7 @@ bool supervisor_is_coupled(const Brood__SupervisorSpec *spec)
            spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
 }
 
-/* Updates the counters and the indexes of owners, sidecars and waiting moves for one child, and
+/* Updates the counters and the indexes of sidecars and waiting moves for one child, and
  * marks a restart of siblings as able to advance. */
 static void count_child(struct state *state, struct supervisor_slot *supervisor,
                         const struct child_record *child, bool one_more)
@@ -109,14 +108,11 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (child->rare->turn != TURN(NONE)) supervisor->waiting += step;
     if (child->removing) supervisor->removing += step;
     if (child->rare->awaits_place || child_is_asleep(child)) supervisor->dormant += step;
-    bool is_owned = child->spec->owner != NULL && child->spec->service == NULL;
-    if (is_owned && one_more) g_tree_insert(state->owned, (void *)child, NULL);
-    else if (is_owned) g_tree_remove(state->owned, child);
     if (child->spec->follows != NULL && one_more)
         g_tree_insert(state->sidecars, (void *)child, NULL);
     else if (child->spec->follows != NULL) g_tree_remove(state->sidecars, child);
     availability_count(state->availability, child, one_more);
-    replica_counts_update(state->services->replica_counts, child, one_more);
+    replica_counts_update(state->workloads->replica_counts, child, one_more);
     memory_sums_count(state->memory, child, one_more);
     claims_count(state->claims, child->name, child->spec, claims_of(child), one_more);
     keys_count_child(state, child, one_more);
@@ -130,11 +126,6 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
     if (supervisor->record->step != SIBLINGS_IDLE)
         g_tree_insert(state->restarting, g_strdup(supervisor->record->name), NULL);
-}
-
-static bool is_unowned(const struct child_record *child)
-{
-    return child->spec->owner == NULL && child->spec->service == NULL;
 }
 
 static void unindex_assignment(struct state *state, struct child_slot *slot)
@@ -151,7 +142,6 @@ static void unindex_child(struct state *state, struct child_slot *slot)
     count_child(state, supervisor, child, false);
     count_on_node(supervisor, child->node, false);
     name_set_remove(supervisor->children, slot->name);
-    if (is_unowned(child)) name_set_remove(supervisor->unowned, slot->name);
     supervisor->used_ms = state->steady_ms;
     groups_remove(state->groups, child);
     if (child->node != NULL) unindex_assignment(state, slot);
@@ -173,7 +163,6 @@ static void index_child(struct state *state, struct child_slot *slot)
     count_child(state, supervisor, child, true);
     count_on_node(supervisor, child->node, true);
     name_set_put(supervisor->children, slot->name);
-    if (is_unowned(child)) name_set_put(supervisor->unowned, slot->name);
     groups_add(state->groups, child);
     index_assignment(state, slot);
 }
@@ -201,8 +190,6 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
     struct supervisor_slot *supervisor = state_supervisor_slot(state, next->spec->supervisor);
     count_child(state, supervisor, old, false);
     count_child(state, supervisor, next, true);
-    if (is_unowned(old) && !is_unowned(next)) name_set_remove(supervisor->unowned, slot->name);
-    if (!is_unowned(old) && is_unowned(next)) name_set_put(supervisor->unowned, slot->name);
     if (g_strcmp0(old->node, next->node) != 0) {
         count_on_node(supervisor, old->node, false);
         count_on_node(supervisor, next->node, true);
@@ -318,9 +305,7 @@ void state_store_child(struct state *state, struct child_record *next, const cha
     }
     drift_track(state, old, next);
     changes_record_child(state, old, next);
-    g_autoptr(child_scope) replaced = old != NULL ? child_ref(old) : NULL;
     state_load_child(state, next);
-    releases_record_child(state, replaced, next);
 }
 
 void state_remove_child(struct state *state, const char *name)
@@ -352,7 +337,6 @@ void state_unload_child(struct state *state, const char *name)
     name_set_remove(state->children, old->name);
     step_index_update_child(state, old->name);
     penalties_forget(state, name);
-    releases_record_child(state, old, NULL);
     child_unref(old);
     if (slot->record->removing) state_remove_supervisor_if_empty(state, slot->record->name);
 }
@@ -455,7 +439,6 @@ void state_load_supervisor(struct state *state, struct supervisor_record *superv
     if (slot == NULL) {
         slot = g_new0(struct supervisor_slot, 1);
         slot->children = name_set_new(NULL, NULL);
-        slot->unowned = name_set_new(NULL, NULL);
         slot->by_node = g_hash_table_new_full(g_str_hash, g_str_equal,
                                               (GDestroyNotify)shared_string_unref, NULL);
     } else {
@@ -473,7 +456,6 @@ void state_store_supervisor(struct state *state, struct supervisor_record *next,
     state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, NULL);
     state_load_supervisor(state, next);
     state_supervisor_slot(state, next->name)->used_ms = state->steady_ms;
-    releases_record_supervisor(state, next);
 }
 
 void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,
@@ -489,9 +471,8 @@ void state_remove_supervisor_if_empty(struct state *state, const char *name)
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, name);
     if (slot == NULL || name_set_count(slot->children) > 0) return;
-    EACH_SERVICE (service, state, NULL)
-        if (strcmp(service->spec->supervisor, name) == 0) return;
-    state_remove_supervisor(state, name);
+    if (!g_hash_table_contains(state->workloads->by_supervisor, name))
+        state_remove_supervisor(state, name);
 }
 
 void state_remove_supervisor(struct state *state, const char *name)

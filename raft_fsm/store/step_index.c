@@ -43,13 +43,13 @@ static bool stops_replica(const struct step *step, const struct child_record *ch
     if (!step->disrupts || child->is_worker) return false;
     if (g_strcmp0(child->spec->service, step->change->name) != 0) return false;
     return step->action == STEP_ACTION(RESTART) || step->action == STEP_ACTION(RELOAD) ||
-           !spec_equal(child_assigned_spec(child), step->change->target);
+           !spec_equal(child_assigned_spec(child), revision_spec(step->change->to));
 }
 
 static uint32_t queue_of(const struct step *step, const struct child_record *child)
 {
     bool is_up = step->failures == 0 && child_is_up(child);
-    if (step->change->target == NULL) return is_up ? STEPS_UP_PRUNE : STEPS_DOWN_PRUNE;
+    if (step->change->to == NULL) return is_up ? STEPS_UP_PRUNE : STEPS_DOWN_PRUNE;
     if (step->action == STEP_ACTION(DELETE)) return is_up ? STEPS_UP_SURPLUS : STEPS_DOWN_OTHER;
     if (step->wakes || canary_includes(step->change, step->name))
         return is_up ? STEPS_UP_OTHER : STEPS_DOWN_OTHER;
@@ -119,9 +119,10 @@ static struct step_summary summarise(const struct state *state, const struct ste
 static bool may_have_canaries(const struct change *change)
 {
     const struct canary_state *canary_state = &change->canary_state;
-    if (change->count == COUNT_ON_DEMAND || canary_state->is_limited || canary_state->uses_sleeper)
+    if (revision_count(change->to) == COUNT_ON_DEMAND || canary_state->is_limited ||
+        canary_state->uses_sleeper)
         return true;
-    if (change->update->canary > 0 && change->target != NULL && change->target->service != NULL)
+    if (change->update->canary > 0 && change->to != NULL && change->to->count != COUNT_SINGLE)
         return true;
     if (!canary_state->has_begun) return false;
     for (size_t i = 0; i < change->step_count; i++)

@@ -88,14 +88,14 @@ static void add_if_in_doubt(GPtrArray *found, const struct state *state,
     g_ptr_array_add(found, g_memdup2(&keys, sizeof keys));
 }
 
-GPtrArray *service_stranded_keys(const struct state *state, const struct service_record *service)
+GPtrArray *service_stranded_keys(const struct state *state, const struct workload *service)
 {
     GPtrArray *found = g_ptr_array_new_with_free_func(stranded_keys_free);
-    if (service->count != COUNT_ON_DEMAND || service->stopped) return found;
+    if (service->wanted->count != COUNT_ON_DEMAND || service->stopped) return found;
     const struct key_table *table = state_key_table(state, service->name);
-    if (!service->spec->bound) {
+    if (!service->wanted->spec->bound) {
         add_if_stranded(found, state, table->keys, false);
-        if (!service->spec->saved) return found;
+        if (!service->wanted->spec->saved) return found;
         EACH_TREE_VALUE (const struct name_set, keys, table->unsaved)
             add_if_stranded(found, state, keys, true);
         return found;

@@ -18,6 +18,6 @@ struct stranded_keys {
 };
 /* Returns an array of struct stranded_keys, for g_ptr_array_unref, which is valid until the state
  * changes. It is empty unless the service is on demand and started. Cost: O(nodes). */
-GPtrArray *service_stranded_keys(const struct state *state, const struct service_record *service);
+GPtrArray *service_stranded_keys(const struct state *state, const struct workload *service);
 
 #endif

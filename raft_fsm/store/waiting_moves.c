@@ -4,10 +4,10 @@
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/stop_settings.h"
 #include "raft_fsm/store/worker_health.h"
+#include "raft_fsm/store/workloads.h"
 
 /* Allows for the leader's tick, the commit, and delivery to the agent. */
 #define DUE_MARGIN_MS 1000

@@ -40,7 +40,7 @@ bool worker_is_failing(const struct child_record *worker, uint64_t now_ms)
 bool worker_is_healthy(const struct child_record *worker, uint64_t now_ms)
 {
     if (worker_is_sound(worker, now_ms)) return true;
-    return worker->rare->worked_revision != 0 && !has_failed_before(worker) &&
+    return worker->rare->worked_release != 0 && !has_failed_before(worker) &&
            !worker_is_failing(worker, now_ms);
 }
 
@@ -131,7 +131,7 @@ static bool has_working_sleeper(struct record_walk sleepers, uint64_t revision)
 {
     unsigned examined = 0;
     EACH_KEY (key, sleepers) {
-        if (matches_revision(key->worked_revision, revision)) return true;
+        if (matches_revision(key->worked_release, revision)) return true;
         examined += 1;
         if (examined == SLEEPERS_EXAMINED_MAX) break;
     }
@@ -142,8 +142,8 @@ bool service_has_working_key(const struct state *state, const char *service, uin
 {
     EACH_CHILD (worker, walk_replicas(state, service, NULL)) {
         uint64_t worked = worker_is_sound(worker, state_steady_ms(state))
-                              ? child_assigned_revision(worker)
-                              : worker->rare->worked_revision;
+                              ? child_assigned_release(worker)
+                              : worker->rare->worked_release;
         if (!worker->removing && matches_revision(worked, revision)) return true;
     }
     return has_working_sleeper(walk_healthy_sleepers(state, service), revision) ||
@@ -175,7 +175,7 @@ const struct key_record *service_recent_failure(const struct state *state, const
         examined += 1;
         if (key_failure(key) == NULL) continue;
         failures += 1;
-        if (key->worked_revision != 0 || failures == NEW_KEY_FAILURES_MIN) return key;
+        if (key->worked_release != 0 || failures == NEW_KEY_FAILURES_MIN) return key;
     }
     return NULL;
 }

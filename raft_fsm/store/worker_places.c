@@ -148,7 +148,7 @@ static bool has_too_many_workers(const struct key_table *table)
 static uint32_t supervisor_room(const struct state *state, const char *service)
 {
     const struct supervisor_slot *slot =
-        state_supervisor_slot(state, state_service(state, service)->spec->supervisor);
+        state_supervisor_slot(state, state_service(state, service)->wanted->spec->supervisor);
     if (slot == NULL) return LIMIT_CHILDREN;
     const Brood__SupervisorSpec *spec = slot->record->spec;
     uint32_t limit = supervisor_is_coupled(spec) ? LIMIT_COUPLED_CHILDREN : LIMIT_CHILDREN;
@@ -192,9 +192,9 @@ bool service_is_saturated(const struct state *state, const char *service)
 }
 
 /* Only agents know the cause for each worker, so this names those that the spec allows. */
-static const char *explain_staying(const struct service_record *service)
+static const char *explain_staying(const struct workload *service)
 {
-    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     const Brood__OnDemand *policy = spec_on_demand(spec);
     if (policy->idle_ms == 0) return "no worker gives way, because on_demand.idle is 0";
     if (policy->busy != NULL && spec_hands_off(spec))
@@ -207,10 +207,10 @@ static const char *explain_staying(const struct service_record *service)
 char *service_explain_saturation(const struct state *state, const char *service)
 {
     const struct key_table *table = state_key_table(state, service);
-    const struct service_record *record = state_service(state, service);
+    const struct workload *record = state_service(state, service);
     if (table->places.holders < table->max_running && supervisor_room(state, service) == 0)
         return g_strdup_printf("the supervisor '%s' has reached its limit on children, and %s",
-                               record->spec->supervisor, explain_staying(record));
+                               record->wanted->spec->supervisor, explain_staying(record));
     return g_strdup_printf("the service '%s' has reached its on_demand.max_running of %u, and %s",
                            service, table->max_running, explain_staying(record));
 }

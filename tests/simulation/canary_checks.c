@@ -66,7 +66,7 @@ static void check_losses(const struct state *state, const struct change *change,
             state_child(state, change->rollout->steps[change->first_step + i].name);
         if (child == NULL || child->node == NULL ||
             child->assigned_generation != child->generation ||
-            release_of(child->spec) != release_of(change->target))
+            release_of(child->spec) != release_of(revision_spec(change->to)))
             continue;
         /* A held child stays on its lost node, which must count only once. */
         if (state_node(state, child->node)->state != BROOD__NODE_STATE__NODE_LOST)
@@ -91,7 +91,7 @@ static void check_steps(const struct state *state, const struct change *change,
     const Brood__Rollout *head = change->rollout->head;
     bool is_new = head->create_index == state_index(state);
     unsigned updates = 0;
-    if (change->count == COUNT_ON_DEMAND)
+    if (revision_count(change->to) == COUNT_ON_DEMAND)
         g_hash_table_foreach_remove(account->touched, has_given_way, (void *)state);
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = &change->rollout->steps[change->first_step + i];
@@ -110,7 +110,7 @@ static void check_steps(const struct state *state, const struct change *change,
     unsigned touched = g_hash_table_size(account->touched);
     /* Members that are down from the beginning all become canaries. */
     if (account->first_turn == 0) account->first_turn = touched;
-    if (change->target->bound) limit = MAX(limit, account->first_turn);
+    if (change->to->spec->bound) limit = MAX(limit, account->first_turn);
     if (account->replaces && !head->promoted && touched > limit)
         world_fail("%s has reached %u replicas of %s without a promotion", head->id, touched,
                    change->name);
@@ -118,7 +118,7 @@ static void check_steps(const struct state *state, const struct change *change,
     if (account->needs_promotion && !head->promoted)
         world_fail("%s has succeeded without a promotion", head->id);
     /* Either its outcome is not_tried, or there has never been a key that could evaluate it. */
-    if (change->count == COUNT_ON_DEMAND &&
+    if (revision_count(change->to) == COUNT_ON_DEMAND &&
         (change->canary_state.lacks_proof || !service_has_working_key(state, change->name, 0)))
         return;
     if (touched > 0 && !account->has_passed && head->supersedes == NULL)
@@ -129,12 +129,13 @@ static void check_rollout(const struct rollout *rollout, void *state)
 {
     const Brood__Rollout *head = rollout->head;
     if (head->modify_index != state_index(state) || head->kind != ROLLOUT_KIND(APPLY) ||
-        head->rolling_back || !(rollout_is_active(rollout) || head->state == ROLLOUT(SUCCEEDED)))
+        !(rollout_is_active(rollout) || head->state == ROLLOUT(SUCCEEDED)))
         return;
     for (size_t i = 0; i < rollout->change_count; i++) {
         const struct change *change = &rollout->changes[i];
-        if (change->target == NULL || change->target->service == NULL ||
-            (change->before != NULL && release_of(change->before) == release_of(change->target)))
+        if (change->to == NULL || change->to->spec->service == NULL ||
+            (change->from != NULL &&
+             release_of(revision_spec(change->from)) == release_of(revision_spec(change->to))))
             continue;
         check_losses(state, change, account_of(change));
         check_steps(state, change, account_of(change));

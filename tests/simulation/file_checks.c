@@ -206,7 +206,7 @@ void file_checks_started(const struct state *state, const struct task *task, uin
 {
     const struct child_record *child = state_child(state, task->name);
     if (child == NULL || child->node == NULL || child->want_down || child->epoch != task->epoch ||
-        child->assigned->saves_revision == 0)
+        child->assigned->saves_release == 0)
         return;
     Brood__FilesVersion newest = saved_files_newest(child->files);
     /* Unsaved files are all that there is, even after a loss of power. */

@@ -1,6 +1,7 @@
 #include "tests/simulation/release_checks.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/records.h"
 #include "raft_fsm/store/rollouts.h"
 #include "tests/simulation/rollout_checks.h"
 #include "tests/simulation/world.h"
@@ -12,7 +13,7 @@ static void check_commit(const char *name, const struct spec *spec, const char *
                    release_of(spec), git_sha != NULL ? git_sha : "(none)");
 }
 
-static void check_service(const struct state *state, const struct service_record *service)
+static void check_service(const struct state *state, const struct workload *service)
 {
     const struct application *application = state_application_of(state, service->name);
     const Brood__ReleaseRecord *newest = application_newest(application);
@@ -25,20 +26,37 @@ static void check_service(const struct state *state, const struct service_record
     }
     if (service->modify_index != state_index(state)) return;
     const struct change *change = state_change(state, service->name);
-    if (change == NULL || change->target == NULL) return;
+    if (change == NULL || change->to == NULL) return;
     const struct release_entry *entry = application_entry(application, service->name, RELEASE_NOW);
-    check_commit(service->name, service->spec, entry != NULL ? entry->git_sha : NULL);
+    check_commit(service->name, service->wanted->spec, entry != NULL ? entry->git_sha : NULL);
     if (newest->create_index != state_index(state) || newest->returns_to == 0) return;
     const struct release_entry *target =
         application_entry(application, service->name, newest->returns_to);
-    if (target != NULL) check_commit(service->name, service->spec, target->git_sha);
+    if (target != NULL) check_commit(service->name, service->wanted->spec, target->git_sha);
+}
+
+/* Only a release changes a wanted spec, so no entry can have been rewritten, or left behind. */
+static void check_history(const struct state *state, const struct workload *service)
+{
+    const struct application *application = state_application_of(state, service->name);
+    const struct release_entry *entry = application_entry(application, service->name, RELEASE_NOW);
+    if (entry_spec(entry) != NULL && !spec_equal(entry_spec(entry), service->wanted->spec))
+        world_fail("%s does not want the spec of its newest entry", service->name);
+    const Brood__ReleaseRecord *newest = application_newest(application);
+    if (newest == NULL || newest->create_index != state_index(state) || !newest->automatic) return;
+    const struct rollout *failed =
+        state_rollout(state, state_rollout(state, newest->rollout)->undoes);
+    if (failed != NULL && rollout_is_rollback(failed))
+        world_fail("the failed rollback %s has begun another", failed->head->id);
 }
 
 void release_checks_applied(const struct state *state)
 {
     static const char *const names[] = {SERVICE_COUNTED, SERVICE_PER_NODE};
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
-        const struct service_record *service = state_service(state, names[i]);
-        if (service != NULL) check_service(state, service);
+        const struct workload *service = state_service(state, names[i]);
+        if (service == NULL) continue;
+        check_service(state, service);
+        check_history(state, service);
     }
 }

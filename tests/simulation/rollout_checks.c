@@ -106,9 +106,10 @@ static bool is_told_to_stop(const struct child_record *child)
     return child_stop_has_begun(child);
 }
 
-static bool is_beyond_count(const struct service_record *service, const struct child_record *child)
+static bool is_beyond_count(const struct workload *service, const struct child_record *child)
 {
-    return service->count >= 0 && replica_index(service->name, child->name) >= service->count;
+    return service->wanted->count >= 0 &&
+           replica_index(service->name, child->name) >= service->wanted->count;
 }
 
 unsigned release_of(const struct spec *spec)
@@ -147,7 +148,7 @@ void rollout_checks_before(const struct state *state)
 /* A voluntary stop that the entry has decided. */
 struct stop {
     const struct child_record *child;
-    const struct service_record *service;
+    const struct workload *service;
     const struct step *step; /* NULL: it is a move */
     uint32_t limit;
     bool may_be_forced; /* by a drain with `force` or a deadline */
@@ -178,14 +179,14 @@ static const struct step *step_of(const struct state *state, const char *name)
     return search.found;
 }
 
-static uint32_t limit_of_service(const struct service_record *service)
+static uint32_t limit_of_service(const struct workload *service)
 {
-    return service->update != NULL ? service->update->max_parallel : 1;
+    return service->wanted->rule->update != NULL ? service->wanted->rule->update->max_parallel : 1;
 }
 
 static uint32_t limit_of_step(const struct step *step)
 {
-    if (step->change->target == NULL) return NO_LIMIT; /* the whole service is removed */
+    if (step->change->to == NULL) return NO_LIMIT; /* the whole service is removed */
     uint32_t limit = step->change->update->max_parallel;
     return limit > 0 ? limit : NO_LIMIT;
 }
@@ -221,7 +222,7 @@ static bool find_stop(const struct state *state, const Brood__Command *command,
                       const struct child_record *old, struct stop *stop)
 {
     const struct child_record *child = state_child(state, old->name);
-    const struct service_record *service = state_service(state, old->spec->service);
+    const struct workload *service = state_service(state, old->spec->service);
     if (child == NULL || service == NULL || child->epoch != old->epoch ||
         !has_process(state, child) || !is_told_to_stop(child) || child->rare->given_up != NULL)
         return false;
@@ -324,8 +325,8 @@ static void check_move_starts_first(const struct state *state, const struct stop
                                     struct peers peers)
 {
     const struct child_record *child = stop->child;
-    if (!stop->service->start_first || child->removing || child->rare->pinned_node != NULL ||
-        child->spec->bound || child->rare->recovery != NULL)
+    if (!revision_starts_first(stop->service->wanted) || child->removing ||
+        child->rare->pinned_node != NULL || child->spec->bound || child->rare->recovery != NULL)
         return;
     if (has_stand_in(state, child)) coverage_count(COVERED_SURGE_FOR_MOVE);
     else if (peers.serving == 0 && !stop->may_be_forced)
@@ -358,8 +359,7 @@ static void check_stop(const struct state *state, const GArray *stops, const str
         world_fail("%s stops %s, the last replica that serves", who, child->name);
     if (peers.stranded > 0) coverage_count(COVERED_STOP_BESIDE_STRANDED);
     if (change == NULL) check_move_starts_first(state, stop, peers);
-    if (stop->may_be_move || change->rule == NULL || !change->rule->start_first || child->removing)
-        return;
+    if (stop->may_be_move || !revision_starts_first(change->to) || child->removing) return;
     coverage_count(COVERED_SURGE_SERVED);
     if (!has_stand_in(state, child))
         world_fail("%s stops %s, and nothing stands in", who, child->name);
@@ -475,7 +475,7 @@ static void check_policy(const struct state *state, const struct change *change,
                          const Brood__Command *command)
 {
     const Brood__Rollout *head = change->rollout->head;
-    if (change->only_rotates) return; /* the request need not mention it */
+    if (change->only_rotates || head->automatic) return; /* the request need not mention it */
     uint32_t limit;
     if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
         const Brood__UpdatePolicy *update =
@@ -483,9 +483,9 @@ static void check_policy(const struct state *state, const struct change *change,
         limit = update != NULL ? update->max_parallel : 1;
     } else if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
         const Brood__ServiceRequest *request = command->service_request;
-        const struct service_record *service = state_service(state, request->name);
+        const struct workload *service = state_service(state, request->name);
         /* A removal stops everything at once, and its undo has nothing to stop. */
-        if (change->target == NULL || change->before == NULL) return;
+        if (change->to == NULL || change->from == NULL) return;
         limit = request->pace != NULL ? request->pace->max_parallel
 
                                       : limit_of_service(service);
@@ -536,7 +536,7 @@ static void check_step(const struct state *state, const struct step *step)
     const struct child_record *child = state_child(state, step->name);
     moment stable = (moment)step->change->update->stable_ms * MILLISECOND;
     bool passes = step->state == STEP(DONE) && step->since_index == state_index(state);
-    if (step->change->count == COUNT_ON_DEMAND &&
+    if (revision_count(step->change->to) == COUNT_ON_DEMAND &&
         (child == NULL || child->desired == BROOD__DESIRED__DESIRED_STOPPED))
         return; /* it was deleted, or sleeps */
     if (passes && step->action != STEP_ACTION(DELETE) &&
@@ -545,7 +545,7 @@ static void check_step(const struct state *state, const struct step *step)
     if (passes && step->action == STEP_ACTION(RELOAD) && child != NULL) check_reloaded(step, child);
 }
 
-static void check_replica(const Brood__Rollout *head, const struct service_record *service,
+static void check_replica(const Brood__Rollout *head, const struct workload *service,
                           const struct child_record *replica)
 {
     if (is_beyond_count(service, replica))
@@ -554,13 +554,13 @@ static void check_replica(const Brood__Rollout *head, const struct service_recor
         return; /* it leaves the revisions as they are */
     /* A rollout does not wait for the process of a worker that its user has deleted, even if the
      * key is in use again. The new worker starts with the target. */
-    if (service->count == COUNT_ON_DEMAND && replica->epoch < replica->create_index &&
-        is_same_spec(replica->spec, service->spec))
+    if (service->wanted->count == COUNT_ON_DEMAND && replica->epoch < replica->create_index &&
+        is_same_spec(replica->spec, service->wanted->spec))
         return;
     if (head->kind == ROLLOUT_KIND(RESTART)) {
         if (replica->epoch < head->create_index)
             world_fail("%s has ended well, and %s was not restarted", head->id, replica->name);
-    } else if (!is_same_spec(replica->spec, service->spec) ||
+    } else if (!is_same_spec(replica->spec, service->wanted->spec) ||
                (replica->node != NULL && replica->assigned_generation != replica->generation)) {
         world_fail("%s has ended well, and %s is not on its target", head->id, replica->name);
     }
@@ -580,24 +580,24 @@ static bool is_not_awaited(const struct state *state, const struct child_record 
 static void check_target(const struct state *state, const Brood__Rollout *head,
                          const struct change *change, unsigned release)
 {
-    const struct service_record *service = state_service(state, change->name);
+    const struct workload *service = state_service(state, change->name);
     g_autoptr(GPtrArray) replicas = replicas_of(state, change->name);
-    if (change->target == NULL || service == NULL) {
-        if (change->target != NULL || service != NULL || replicas->len > 0)
+    if (change->to == NULL || service == NULL) {
+        if (change->to != NULL || service != NULL || replicas->len > 0)
             world_fail("%s has ended well, and %s is neither there nor gone", head->id,
                        change->name);
         return;
     }
-    if (!is_same_spec(service->spec, change->target) ||
-        (release != 0 && release_of(service->spec) != release))
+    if (!is_same_spec(service->wanted->spec, revision_spec(change->to)) ||
+        (release != 0 && release_of(service->wanted->spec) != release))
         world_fail("%s has ended well, and %s has the release %u", head->id, service->name,
-                   release_of(service->spec));
-    if (service->count >= 0 && replicas->len != (guint)service->count)
+                   release_of(service->wanted->spec));
+    if (service->wanted->count >= 0 && replicas->len != (guint)service->wanted->count)
         world_fail("%s has ended well, and %s has %u replicas instead of %d", head->id,
-                   service->name, replicas->len, service->count);
+                   service->name, replicas->len, service->wanted->count);
     EACH_POINTER (const struct child_record, replica, replicas) {
         bool is_excused = replica->is_worker && is_not_awaited(state, replica) &&
-                          replica->want_down && is_same_spec(replica->spec, service->spec);
+                          replica->want_down && is_same_spec(replica->spec, service->wanted->spec);
         if (!is_excused) check_replica(head, service, replica);
     }
 }
@@ -635,27 +635,28 @@ static void check_end(const struct state *state, const struct rollout *rollout)
 {
     const Brood__Rollout *head = rollout->head;
     bool succeeded = head->state == ROLLOUT(SUCCEEDED);
-    if (head->create_index > checks.calm_index) {
+    if (head->create_index > checks.calm_index && !head->automatic) {
         coverage_count(COVERED_LAST_ROLLBACK);
         if (!succeeded && !has_stopped_at_recovered_spec(state, rollout))
             world_fail("the rollback %s has not succeeded: %s", head->id, head->reason);
     }
-    /* One that has ended earlier is only marked when a later rollout takes it back. */
-    bool has_returned = head->state == ROLLOUT(ROLLED_BACK) &&
-                        !g_str_has_prefix(head->reason, "it was rolled back by ");
-    if (!succeeded && !has_returned) return;
-    coverage_count(succeeded ? COVERED_ROLLED_OUT : COVERED_ROLLED_BACK);
-    if (succeeded && head->promoted) coverage_count(COVERED_PROMOTED);
-    if (succeeded && head->rollback_of != NULL) coverage_count(COVERED_ENDED_TAKEN_BACK);
+    if (!succeeded) return;
+    coverage_count(head->automatic ? COVERED_ROLLED_BACK : COVERED_ROLLED_OUT);
+    if (head->promoted) coverage_count(COVERED_PROMOTED);
+    if (head->rollback_of != NULL && head->supersedes == NULL)
+        coverage_count(COVERED_ENDED_TAKEN_BACK);
     unsigned requested = GPOINTER_TO_UINT(g_hash_table_lookup(checks.targets, head->id));
     for (size_t i = 0; i < rollout->change_count; i++) {
         const struct change *change = &rollout->changes[i];
         if (change->rotates) check_rotated(state, head, change->name);
         if (change->unchanged || change->only_rotates) continue;
-        check_target(state, head, change,
-                     succeeded                ? requested
-                     : change->before != NULL ? release_of(change->before)
-                                              : 0);
+        const struct rollout *undone =
+            head->automatic ? state_rollout(state, rollout->undoes) : NULL;
+        const struct change *failed =
+            undone != NULL ? rollout_find_change(undone, change->name) : NULL;
+        if (head->automatic)
+            requested = failed != NULL && failed->from != NULL ? release_of(failed->from->spec) : 0;
+        check_target(state, head, change, requested);
     }
 }
 
@@ -669,9 +670,8 @@ static void check_rollout(const struct rollout *rollout, const struct entry *ent
     const struct state *state = entry->state;
     const Brood__Rollout *head = rollout->head;
     if (head->modify_index != state_index(state)) return;
-    trace("%s: %s%s %s", head->id,
-          json_enum_name(&brood__rollout__state__descriptor, (int)head->state),
-          head->rolling_back ? " backwards" : "", head->reason);
+    trace("%s: %s %s", head->id,
+          json_enum_name(&brood__rollout__state__descriptor, (int)head->state), head->reason);
     if (head->create_index == state_index(state)) {
         for (size_t i = 0; i < rollout->change_count; i++)
             check_policy(state, &rollout->changes[i], entry->command);
@@ -698,7 +698,7 @@ static void observe_replica(const struct child_record *replica, void *state)
     if (child_move_waits(replica)) coverage_count(COVERED_MOVE_WAITED);
 }
 
-static void observe_service(const struct service_record *service, void *state)
+static void observe_service(const struct workload *service, void *state)
 {
     EACH_CHILD (child, walk_replicas(state, service->name, NULL))
         observe_replica(child, state);

@@ -215,7 +215,7 @@ static Brood__Command *draw_numbered_rollback(const struct state *state, const c
 static Brood__Command *draw_service_request(const struct state *state)
 {
     const char *name = rollouts.has_per_node && draw(3) == 0 ? SERVICE_PER_NODE : SERVICE_COUNTED;
-    const struct service_record *service = state_service(state, name);
+    const struct workload *service = state_service(state, name);
     Brood__Pace *pace = draw_pace();
     if (service == NULL) return rollback_command(name, 0, NULL, pace);
     if (draw(16) == 0) return service_command(name, SERVICE_REQUEST(REMOVE), 0, pace);
@@ -250,7 +250,8 @@ static void collect_rollout(const struct rollout *rollout, void *all)
 {
     /* Nobody would repair a return to a broken release of the callers' service. */
     if (!rollout_is_active(rollout) && rollout->change_count == 1 &&
-        rollout->changes[0].count == COUNT_ON_DEMAND && rollout->head->state != ROLLOUT(SUCCEEDED))
+        revision_count(rollout->changes[0].to) == COUNT_ON_DEMAND &&
+        rollout->head->state != ROLLOUT(SUCCEEDED))
         return;
     g_ptr_array_add(all, (void *)rollout);
 }
@@ -336,8 +337,9 @@ static Brood__Command *draw_command(void)
                                                                       : ROLLOUT_REQUEST(RESUME));
     if (rollouts.deadly_lease != 0) /* nothing cuts such a release short */
         return newest->head->state == ROLLOUT(RUNNING) ? draw_move() : draw_apply();
-    const struct service_record *service = state_service(server_state(leader), SERVICE_COUNTED);
-    if (service != NULL && service->start_first && draw(3) == 0) return draw_move();
+    const struct workload *service = state_service(server_state(leader), SERVICE_COUNTED);
+    if (service != NULL && revision_starts_first(service->wanted) && draw(3) == 0)
+        return draw_move();
     unsigned dice = draw(100);
     return dice < 30   ? draw_apply()
            : dice < 68 ? draw_service_request(server_state(leader))
@@ -471,12 +473,11 @@ void rollouts_assist(const struct state *state)
 static bool is_good_release(const struct application *application,
                             const Brood__ReleaseRecord *release)
 {
-    if (release->rolled_back_by == release->number) return false;
     bool has_service = false;
     g_autoptr(GPtrArray) content = application_content(application, release->number);
     EACH_POINTER (const struct release_entry, entry, content) {
-        if (entry->spec == NULL) continue;
-        message_autofree Brood__ChildSpec *spec = spec_unpack(entry->spec);
+        if (entry->revision == NULL) continue;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(entry_spec(entry));
         if (spec->service == NULL || strcmp(spec->command[0], "/bin/work") != 0) return false;
         has_service = true;
     }
@@ -490,10 +491,10 @@ static bool precedes_removed_states(const struct state *state,
 {
     g_autoptr(GPtrArray) content = application_content(application, release);
     EACH_POINTER (const struct release_entry, entry, content) {
-        if (entry->spec == NULL || state_service(state, entry->name) == NULL) continue;
+        if (entry->revision == NULL || state_service(state, entry->name) == NULL) continue;
         g_autoptr(GPtrArray) history = workload_entries(application, entry->name);
         EACH_POINTER (const struct release_entry, later, history)
-            if (later->release > release && later->spec == NULL &&
+            if (later->release > release && later->revision == NULL &&
                 removal_has_states(state, later->name, later->rollout))
                 return true;
     }

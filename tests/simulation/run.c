@@ -165,7 +165,7 @@ static bool is_rolling_back(void)
     const struct server *leader = servers_leader();
     if (leader == NULL) return false;
     EACH_ACTIVE_ROLLOUT (rollout, server_state(leader))
-        if (rollout->head->state == ROLLOUT(RUNNING) && rollout->head->rolling_back) return true;
+        if (rollout->head->state == ROLLOUT(RUNNING) && rollout->undoes != 0) return true;
     return false;
 }
 

@@ -133,7 +133,7 @@ static void keep_own_spec(const struct manager *manager, Brood__Assignment *assi
     MESSAGE_BORROW(assignment, parameters, own);
     if (own->has_key_index) MESSAGE_SET(assignment, key_index, own->key_index);
     MESSAGE_SET(assignment, spec_digest, own->spec_digest);
-    MESSAGE_SET(assignment, revision, own->revision);
+    MESSAGE_SET(assignment, release, own->release);
 }
 
 /* A process stays exposed until it has ended, although the servers omit its route after a recovery,

@@ -361,14 +361,14 @@ static void evaluate_stopped_workers(struct evaluation *evaluation, const char *
 }
 
 /* A rollout watches only the replicas that it changes, and there may have been none. */
-static void evaluate_service(struct evaluation *evaluation, const struct service_record *record)
+static void evaluate_service(struct evaluation *evaluation, const struct workload *record)
 {
     EACH_CHILD (child, walk_replicas(evaluation->state, record->name, NULL))
         evaluate_replica(child, evaluation);
     if (evaluation->expected->goal == GOAL_STOPPED)
         evaluate_stopped_workers(evaluation, record->name);
     if (!goal_is_of_rollout(evaluation->expected->goal)) return;
-    message_autofree Brood__Service *service = service_describe(evaluation->state, record);
+    message_autofree Brood__Service *service = workload_describe(evaluation->state, record);
     if (!service->mixed) return;
     g_autofree char *what = advice_describe_mixed_service(service);
     g_autofree char *advice = advice_for_mixed_service(service);
@@ -379,15 +379,15 @@ static void evaluate_service(struct evaluation *evaluation, const struct service
 /* A newer spec does not affect the run of a job that has begun. */
 static bool is_superseded(const struct expectation *expected, const struct child_record *child)
 {
-    if (expected->revision == 0 || expected->goal == GOAL_STOPPED) return false;
-    return child_revision(child) != expected->revision &&
+    if (expected->release == 0 || expected->goal == GOAL_STOPPED) return false;
+    return child->release != expected->release &&
            !(expected->goal == GOAL_COMPLETED && expected->run != 0 && spec_is_job(child->spec));
 }
 
 void evaluate_name(struct evaluation *evaluation)
 {
     const struct expectation *expected = evaluation->expected;
-    const struct service_record *service = state_service(evaluation->state, expected->name);
+    const struct workload *service = state_service(evaluation->state, expected->name);
     g_autoptr(child_scope) child = state_child_or_sleeper(evaluation->state, expected->name);
     if (expected->goal == GOAL_REMOVED) evaluate_removal(evaluation, expected->name);
     else if (service != NULL && expected->goal != GOAL_READY) evaluate_service(evaluation, service);

@@ -227,7 +227,7 @@ void evaluate_stranded_keys(struct evaluation *evaluation, const char *event, ui
     const struct state *state = evaluation->state;
     const char *node = evaluation->expected->name;
     EACH_SERVICE (service, state, NULL) {
-        if (service->count != COUNT_ON_DEMAND) continue;
+        if (service->wanted->count != COUNT_ON_DEMAND) continue;
         g_autoptr(GPtrArray) stranded = service_stranded_keys(state, service);
         EACH_POINTER (const struct stranded_keys, keys, stranded) {
             if (!have_needed_node(state, keys, node)) continue;

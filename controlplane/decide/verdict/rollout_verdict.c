@@ -7,32 +7,31 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/worker_health.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 
-/* A stopped workload accepts a new revision without running it, so that revision may be broken. */
+/* A stopped workload accepts a new spec without running it, so that spec may be broken. */
 static bool is_untried(const struct state *state, const struct change *change)
 {
-    if (change->count == COUNT_ON_DEMAND) return false; /* see lacks_proof */
-    struct workload workload;
-    if (change->target == NULL || change->target->scheduled ||
-        !state_workload(state, change->name, &workload) || workload.newest.lineage.ran_well ||
-        !spec_equal(workload.newest.spec, change->target))
+    if (revision_count(change->to) == COUNT_ON_DEMAND) return false; /* see lacks_proof */
+    const struct workload *workload = state_workload(state, change->name);
+    if (change->to == NULL || change->to->spec->scheduled || workload == NULL ||
+        workload->ran_well || !spec_equal(workload->wanted->spec, revision_spec(change->to)))
         return false;
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     EACH_POINTER (const struct child_record, child, children) {
         if (child->has_run || child->desired == BROOD__DESIRED__DESIRED_RUNNING) return false;
     }
     /* The first spec is exempt, because only its own manifest can have created it stopped. */
-    if (children->len == 0 || workload.newest.number == 1) return false;
-    return change->revision_before != 1 || change->before == NULL ||
-           spec_change_disrupts(change->before, change->target);
+    if (children->len == 0 || workload->spec_index == workload->create_index) return false;
+    return workload->last_good != NULL || change->from == NULL ||
+           spec_change_disrupts(revision_spec(change->from), revision_spec(change->to));
 }
 
-/* Whether it is a per-node service whose revision has never had a node. */
+/* Whether it is a per-node service whose spec has never had a node. */
 static bool has_no_node(const struct state *state, const struct change *change)
 {
-    const struct service_record *service = state_service(state, change->name);
-    return service != NULL && service->count == COUNT_PER_NODE && !service->lineage.ran_well &&
+    const struct workload *service = state_service(state, change->name);
+    return service != NULL && service->wanted->count == COUNT_PER_NODE && !service->ran_well &&
            change->step_count == 0 && state_service_counts(state, service).replicas == 0;
 }
 
@@ -70,6 +69,8 @@ Brood__Verdict__Outcome rollout_outcome(const struct state *state, const struct 
     const Brood__Rollout *head = rollout->head;
     if (head->state == ROLLOUT(RUNNING)) return OUTCOME(PENDING);
     if (head->state == ROLLOUT(ROLLED_BACK)) return OUTCOME(ROLLED_BACK);
+    const struct rollout *rollback = rollout_rollback(state, rollout);
+    if (rollback != NULL) return rollout_outcome(state, rollback);
     if (head->state == ROLLOUT(SUCCEEDED)) {
         if (head->state_lost == NULL && first_untried(state, rollout) != NULL)
             return OUTCOME(NOT_TRIED);
@@ -90,7 +91,7 @@ const char *rollout_status_text(const Brood__Rollout *head, Brood__Verdict__Outc
     if (outcome == OUTCOME(AWAITS_PROMOTION)) return "awaits promotion";
     if (outcome == OUTCOME(NOT_TRIED)) return "not tried";
     if (head->state == ROLLOUT(ROLLED_BACK)) return "rolled back";
-    if (head->state == ROLLOUT(RUNNING) && head->rolling_back) return "rolling back";
+    if (outcome == OUTCOME(PENDING) && head->superseded_by != NULL) return "rolling back";
     return json_enum_name(&brood__rollout__state__descriptor, (int)head->state);
 }
 
@@ -122,8 +123,8 @@ static char *explain(const struct state *state, const struct rollout *rollout,
         if (has_no_node(state, &(struct change){.name = (char *)name}))
             return g_strdup_printf("%s was stored, but has not run because no node matches it",
                                    name);
-        const struct service_record *service = state_service(state, name);
-        if (service != NULL && service->count == COUNT_ON_DEMAND && !service->stopped)
+        const struct workload *service = state_service(state, name);
+        if (service != NULL && service->wanted->count == COUNT_ON_DEMAND && !service->stopped)
             return g_strdup_printf("%s was updated, but the new release is unverified because its "
                                    "workers were already failing or cannot reach their data",
                                    name);
@@ -131,8 +132,13 @@ static char *explain(const struct state *state, const struct rollout *rollout,
                                "stopped; run 'brood start %s'",
                                name, name);
     }
-    return g_strdup_printf("%s: %s%s%s", head->id, rollout_status_text(head, outcome),
-                           head->reason[0] != '\0' ? ": " : "", head->reason);
+    GString *text = g_string_new(NULL);
+    g_string_printf(text, "%s: %s%s%s", head->id, rollout_status_text(head, outcome),
+                    head->reason[0] != '\0' ? ": " : "", head->reason);
+    const struct rollout *rollback = rollout_rollback(state, rollout);
+    if (rollback != NULL && outcome != OUTCOME(ROLLED_BACK) && rollback->head->reason[0] != '\0')
+        g_string_append_printf(text, "; %s: %s", rollback->head->id, rollback->head->reason);
+    return g_string_free(text, FALSE);
 }
 
 /* Notes what a successful apply has not verified, and evaluates its jobs if they are waited for. */
@@ -140,11 +146,11 @@ static void review_entries(struct evaluation *evaluation, const struct rollout *
 {
     unsigned unchecked = 0, jobs = 0;
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        if (change->target == NULL || change->target->scheduled) continue;
-        const struct service_record *service = state_service(evaluation->state, change->name);
+        if (change->to == NULL || change->to->spec->scheduled) continue;
+        const struct workload *service = state_service(evaluation->state, change->name);
         g_autoptr(GPtrArray) children = workload_children(evaluation->state, change->name);
-        if (change->count == COUNT_ON_DEMAND && service != NULL && !service->lineage.ran_well &&
-            !service_has_working_key(evaluation->state, change->name, 0) &&
+        if (revision_count(change->to) == COUNT_ON_DEMAND && service != NULL &&
+            !service->ran_well && !service_has_working_key(evaluation->state, change->name, 0) &&
             access_service(evaluation->expected->token, BROOD__RULE__RIGHT__READ, service, NULL))
             evaluation_note(evaluation,
                             "%s has no working key; the next request tries this release",
@@ -188,14 +194,14 @@ void evaluate_rollout(struct evaluation *evaluation)
     Brood__Verdict *verdict = evaluation->verdict;
     const struct rollout *rollout = state_rollout(state, expected->rollout);
     if (rollout == NULL) {
-        evaluation_find(evaluation, OUTCOME(NOT_FOUND), 0,
-                        "rollout 'd-%" G_GUINT64_FORMAT "' not found", expected->rollout);
+        evaluation_find(evaluation, OUTCOME(NOT_FOUND), 0, "the rollout is no longer kept");
         return;
     }
     const Brood__Rollout *head = rollout->head;
+    const struct rollout *last = rollout_rollback(state, rollout) ?: rollout;
     Brood__Verdict__Outcome outcome = rollout_outcome(state, rollout);
     if (outcome == OUTCOME(ROLLED_BACK) && expected->goal == GOAL_ROLLED_BACK)
-        outcome = outcome_of_stops(head);
+        outcome = outcome_of_stops(last->head);
     /* A repeated apply has stopped nothing. */
     bool is_repeated = head->kind != ROLLOUT_KIND(RESTART) && head->modify_index < expected->since;
     if (outcome_is_reached(outcome) && is_repeated)
@@ -206,19 +212,19 @@ void evaluate_rollout(struct evaluation *evaluation)
     g_autofree char *detail =
         is_visible ? explain(state, rollout, outcome) : g_strconcat("see rollout ", head->id, NULL);
     evaluation_find(evaluation, outcome, 0, "%s", detail);
-    if (is_visible && head->state_lost != NULL && !outcome_is_reached(outcome) &&
+    const char *state_lost = head->state_lost ?: last->head->state_lost;
+    if (is_visible && state_lost != NULL && !outcome_is_reached(outcome) &&
         outcome != OUTCOME(PENDING))
-        evaluation_note(evaluation, "the state of %s was lost", head->state_lost);
+        evaluation_note(evaluation, "the state of %s was lost", state_lost);
     if (outcome == OUTCOME(NOT_TRIED)) evaluation_warn(evaluation, "%s", detail);
     if (is_visible && head->killed != NULL && only_warns_of_kill(head) && !is_repeated)
         evaluation_warn(evaluation, "%s did not stop in time and was killed", head->killed);
     if (is_visible && head->stop_failure != NULL && !is_repeated)
         evaluation_warn(evaluation, "%s", head->stop_failure);
-    verdict->bounded = head->state == ROLLOUT(RUNNING); /* by its deadline_ms */
-    if (outcome == OUTCOME(PENDING) && only_lacks_nodes(state, rollout))
+    verdict->bounded = last->head->state == ROLLOUT(RUNNING); /* by its deadline_ms */
+    if (outcome == OUTCOME(PENDING) && only_lacks_nodes(state, last))
         verdict->on_timeout = OUTCOME(UNPLACED);
-    if (!outcome_is_reached(outcome) || head->kind != ROLLOUT_KIND(APPLY) || head->rolling_back)
-        return;
+    if (!outcome_is_reached(outcome) || head->kind != ROLLOUT_KIND(APPLY)) return;
     review_entries(evaluation, rollout);
     if (verdict->outcome == OUTCOME(FAILED) || verdict->outcome == OUTCOME(CONFLICT))
         verdict->outcome = OUTCOME(ROLLOUT_FAILED); /* a job is part of its release */

@@ -107,8 +107,7 @@ static Brood__FilesCopy *describe_copy(const struct state *state, const Brood__C
     copy.version = &version;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, commit->name);
     if (child != NULL) {
-        version.revision =
-            child->node != NULL ? child_assigned_revision(child) : child_revision(child);
+        version.release = child->node != NULL ? child_assigned_release(child) : child->release;
         MESSAGE_BORROW(&copy, parameters, child->rare);
         if (child->rare->key_number != 0) MESSAGE_SET(&copy, key_number, child->rare->key_number);
         if (child->is_worker) MESSAGE_SET(&copy, key_index, child->create_index);

@@ -45,7 +45,7 @@ void archive_transfer_clear(struct archive_transfer *transfer)
 /* Whether the child's assignment may have changed the valid copy of its files. */
 static bool may_be_writing(const struct child_record *child)
 {
-    return child->node != NULL && child->assigned->saves_revision != 0 &&
+    return child->node != NULL && child->assigned->saves_release != 0 &&
            child->assigned->files->copy_epoch == child->copy_epoch && !child_awaits_data(child);
 }
 

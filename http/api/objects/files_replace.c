@@ -236,7 +236,7 @@ static Brood__FilesCopy *header_new(const struct state *state, const Brood__Repl
     MESSAGE_BORROW(&copy, parameters, command);
     g_autoptr(child_scope) child = find_target(state, command->name);
     if (child != NULL) {
-        version.revision = child_revision(child);
+        version.release = child->release;
         MESSAGE_BORROW(&copy, parameters, child->rare);
         if (child->rare->key_number != 0) MESSAGE_SET(&copy, key_number, child->rare->key_number);
     }
@@ -334,11 +334,11 @@ static uint64_t find_max_bytes(struct request *request)
     g_autofree char *service_name = worker_name_service(name);
     const struct state *state = request_read_lock(request);
     g_autoptr(child_scope) child = find_target(state, name);
-    const struct service_record *service =
+    const struct workload *service =
         service_name != NULL ? state_service(state, service_name) : NULL;
     message_autofree Brood__ChildSpec *spec = NULL;
     if (child != NULL) spec = spec_unpack(child->spec);
-    else if (service != NULL) spec = spec_unpack(service->spec);
+    else if (service != NULL) spec = spec_unpack(service->wanted->spec);
     request_read_unlock(request);
     return spec != NULL ? spec_saves(spec)->max_size_bytes : LIMIT_FILES_BYTES;
 }

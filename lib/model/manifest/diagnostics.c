@@ -84,8 +84,8 @@ static const struct {
 } dependencies[] = {
     {"/type/", {"/port/", "/path/", "/host/", "/command/", "/start_period_ms/"}},
     {"/ports/", {"/port/"}},
-    {"/restart/", {"/time_limit_ms/", "/initial_state/", "/start_first/"}},
-    {"/schedule/", {"/time_limit_ms/", "/initial_state/", "/start_first/"}},
+    {"/restart/", {"/time_limit_ms/", "/initial_state/", "/update/start_first/"}},
+    {"/schedule/", {"/time_limit_ms/", "/initial_state/", "/update/start_first/"}},
     {"/count/", {"/on_demand/", "/service/", "/initial_state/", "/keep_count/"}},
     {"/channel/", {"/may_call/"}},
     {"/max_restarts/", {"/max_seconds/"}},

@@ -42,7 +42,7 @@ static cJSON *loose_children(cJSON *manifests)
 /* The API shows these beside the spec of a service, and a manifest has them in its entry. */
 static void add_settings(cJSON *entry, cJSON *service)
 {
-    static const char *const keys[] = {"count", "update", "start_first"};
+    static const char *const keys[] = {"count", "update"};
     for (size_t i = 0; i < G_N_ELEMENTS(keys); i++) {
         cJSON *value = cJSON_DetachItemFromObjectCaseSensitive(service, keys[i]);
         if (value != NULL) json_put(entry, keys[i], value);

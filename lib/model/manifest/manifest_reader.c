@@ -13,8 +13,7 @@ const struct reader_shape reader_manifest = {
     {&brood__release__descriptor, &brood__supervisor_spec__descriptor},
     {"supervisor", "prune", "adopt", "children"}};
 const struct reader_shape reader_entry = {
-    {&brood__child_spec__descriptor},
-    {"count", "keep_count", "after", "start_first", "update", "initial_state"}};
+    {&brood__child_spec__descriptor}, {"count", "keep_count", "after", "update", "initial_state"}};
 
 struct reader {
     const cJSON *tree;

@@ -99,30 +99,24 @@ static bool read_update(struct reading *reading, size_t position)
     return false;
 }
 
-static bool read_start_first(struct reading *reading, size_t position, const struct json_path *path)
+static bool check_start_first(struct reading *reading, size_t position,
+                              const struct json_path *path)
 {
     const struct manifest_entry *entry = &reading->entries[position];
     const Brood__EntryRule *rule = reading->rules[position];
     const Brood__UpdatePolicy *update = rule != NULL ? rule->update : NULL;
-    const cJSON *item = json_member(entry->object, "start_first");
-    if (item != NULL && !cJSON_IsNull(item) && !cJSON_IsBool(item)) {
-        return json_path_refuse_key(path, "start_first", reading->fault,
-                                    "must be true or false, not %s", json_kind(item));
-    }
-    bool inherits = update != NULL && update->start_first &&
-                    entry->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
-    if (!(cJSON_IsBool(item) ? cJSON_IsTrue(item) : inherits)) return true;
+    if (update == NULL || !update->start_first ||
+        entry->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        return true;
     g_autofree char *name = entry_longest_name(entry);
     const char *obstacle = entry->count == COUNT_ON_DEMAND ? "a key has only one worker"
                                                            : surge_obstacle(name, entry->spec);
-    if (obstacle != NULL) {
-        return json_path_refuse_key(
-            path, "start_first", reading->fault,
-            "cannot use start_first, which runs two instances of '%s' at once: %s",
-            entry->spec->name, obstacle);
-    }
-    MESSAGE_SET(rule_of(reading, position), start_first, true);
-    return true;
+    if (obstacle == NULL) return true;
+    struct json_path own = json_path_key(path, "update");
+    return json_path_refuse_key(
+        &own, "start_first", reading->fault,
+        "cannot use start_first, which runs two instances of '%s' at once: %s", entry->spec->name,
+        obstacle);
 }
 
 static bool read_keep_count(struct reading *reading, size_t position, const struct json_path *path)
@@ -288,7 +282,7 @@ static bool read_entry(struct reading *reading, size_t position)
         MESSAGE_SET(rule_of(reading, position), count, reading->entries[position].count);
     if (reading->entries[position].adopt) MESSAGE_SET(rule_of(reading, position), adopt, true);
     if (!read_update(reading, position)) return false;
-    if (!read_start_first(reading, position, &entry)) return false;
+    if (!check_start_first(reading, position, &entry)) return false;
     if (!read_keep_count(reading, position, &entry)) return false;
     return read_initial_state(reading, position, &entry);
 }

@@ -23,6 +23,9 @@
 #define COUNT_ON_DEMAND (-2)
 #define COUNT_ON_DEMAND_TEXT "on_demand"
 
+/* In the place of a count: one child, which has the name of its workload. */
+#define COUNT_SINGLE (-3)
+
 /* Returns false with a fault unless `key` is valid as the key of a worker. */
 bool worker_key_check(const char *key, struct fault *fault);
 /* The name of the worker with this key, for g_free. */

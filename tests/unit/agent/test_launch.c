@@ -150,7 +150,7 @@ END_TEST
 
 START_TEST(a_launch_request_is_built_from_the_assignment)
 {
-    Brood__Assignment *assignment = assignment_of("web epoch=7 revision=3 shutdown=-1", 1);
+    Brood__Assignment *assignment = assignment_of("web epoch=7 release=3 shutdown=-1", 1);
     struct launch_request request;
     ck_assert(launch_prepare(launch, assignment, &status, NULL, &request, &failure));
     ck_assert_str_eq(request.message.identity.name, "web");

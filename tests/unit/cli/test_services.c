@@ -24,8 +24,8 @@ static void expect_json(const cJSON *json, const char *wanted)
 
 START_TEST(only_d_and_a_number_is_a_rollout)
 {
-    ck_assert(is_rollout_id("d-17"));
-    ck_assert(!is_rollout_id("d-") && !is_rollout_id("d-1x") && !is_rollout_id("db-1"));
+    ck_assert(is_rollout_id("shop@9") && is_rollout_id("restart-17"));
+    ck_assert(!is_rollout_id("shop@") && !is_rollout_id("restart-1x") && !is_rollout_id("db-1"));
 }
 END_TEST
 
@@ -67,17 +67,6 @@ START_TEST(canaries_that_await_promotion_are_neither_success_nor_failure)
 }
 END_TEST
 
-START_TEST(a_finished_rollback_does_not_look_unfinished)
-{
-    Brood__Rollout ended = BROOD__ROLLOUT__INIT;
-    ended.state = BROOD__ROLLOUT__STATE__ROLLED_BACK;
-    ended.done = 1;
-    ended.total = 3;
-    g_autofree char *text = rollout_progress(&ended);
-    ck_assert_str_eq(text, "undo 1/1");
-}
-END_TEST
-
 Suite *services_suite(void)
 {
     Suite *suite = suite_create("services");
@@ -86,7 +75,6 @@ Suite *services_suite(void)
     tcase_add_test(all, a_service_as_the_api_shows_it_is_read_as_a_service);
     tcase_add_test(all, a_plan_shows_count_and_policy_changes);
     tcase_add_test(all, canaries_that_await_promotion_are_neither_success_nor_failure);
-    tcase_add_test(all, a_finished_rollback_does_not_look_unfinished);
     suite_add_tcase(suite, all);
     return suite;
 }

@@ -59,7 +59,7 @@ static void append_entry(const struct draw *draw, GString *text, const char *sup
     else if (one_in(draw, 8))
         g_string_append(text, ",'placement':{'apart_from':['ledger','group:pay']}");
     if (one_in(draw, 8)) g_string_append_printf(text, ",'secrets':{%s}", PICK(draw, secrets));
-    if (one_in(draw, 6)) g_string_append(text, ",'start_first':true");
+    if (one_in(draw, 6)) g_string_append(text, ",'update':{'start_first':true}");
     if (is_service)
         g_string_append_printf(text, ",'count':%s",
                                ONE_OF(draw, "0", "0", "1", "2", "'per_node'", "'on_demand'"));
@@ -155,7 +155,7 @@ static Brood__Command *random_put_secrets(const struct draw *draw)
     return command;
 }
 
-static void collect_service(const struct service_record *service, void *names)
+static void collect_service(const struct workload *service, void *names)
 {
     g_ptr_array_add(names, (char *)service->name);
 }
@@ -256,9 +256,9 @@ static Brood__Command *random_delete_name(const struct draw *draw)
     return delete_name(any_name(draw));
 }
 
-static void find_on_demand(const struct service_record *service, void *name)
+static void find_on_demand(const struct workload *service, void *name)
 {
-    if (service->count == COUNT_ON_DEMAND) *(const char **)name = service->name;
+    if (service->wanted->count == COUNT_ON_DEMAND) *(const char **)name = service->name;
 }
 
 static Brood__Command *random_worker_request(const struct draw *draw)

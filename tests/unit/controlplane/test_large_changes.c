@@ -5,7 +5,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/store/rollouts.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 #include "tests/unit/controlplane/decisions.h"
 
 #define DO(command) ck_assert_int_eq(apply_code(state, command), FAULT_NONE)

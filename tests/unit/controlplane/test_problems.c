@@ -321,9 +321,7 @@ START_TEST(a_rollout_is_a_problem_if_a_failure_has_paused_it)
     if (_i == 0) submit(rollout_request(number, BROOD__ROLLOUT_REQUEST__KIND__PAUSE));
     else submit(report(state, "a", CHILD(FAILED), true));
     ck_assert_int_eq(state_rollout(state, number)->head->state, ROLLOUT(PAUSED));
-    g_autofree char *wanted =
-        g_strdup_printf("rollout/d-%" G_GUINT64_FORMAT "/rollout_paused=rollout_paused", number);
-    ck_problems(_i == 0 ? "" : wanted);
+    ck_problems(_i == 0 ? "" : "rollout/a@1/rollout_paused=rollout_paused");
 }
 END_TEST
 
@@ -338,9 +336,7 @@ START_TEST(a_rollout_is_a_problem_if_the_end_of_its_token_has_paused_it)
     if (_i == 0) submit(rollout_request(number, BROOD__ROLLOUT_REQUEST__KIND__PAUSE));
     submit(revoke_token(id));
     ck_assert_int_eq(state_rollout(state, number)->head->state, ROLLOUT(PAUSED));
-    g_autofree char *wanted =
-        g_strdup_printf("rollout/d-%" G_GUINT64_FORMAT "/rollout_paused=rollout_paused", number);
-    ck_problems(_i == 0 ? "" : wanted);
+    ck_problems(_i == 0 ? "" : "rollout/a@1/rollout_paused=rollout_paused");
     submit(rollout_request(number, BROOD__ROLLOUT_REQUEST__KIND__RESUME));
     ck_problems("");
 }
@@ -528,7 +524,7 @@ START_TEST(a_service_that_runs_nowhere_is_incomplete)
     submit(rollout_timeout(number, state_index(state), 0));
     ck_problems("");
     submit(NODE_CHANGE("n1", SILENT));
-    message_autofree Brood__Service *shown = service_describe(state, state_service(state, "lb"));
+    message_autofree Brood__Service *shown = workload_describe(state, state_service(state, "lb"));
     ck_assert_int_eq(shown->state, BROOD__SERVICE__STATE__UNKNOWN);
     submit(NODE_CHANGE("n1", LOST));
     ck_assert_int_eq(convergence_of_service(state, state_service(state, "lb")), SERVICE_INCOMPLETE);

@@ -4,7 +4,7 @@
 #include "controlplane/decide/scheduler.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/planned_stop.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

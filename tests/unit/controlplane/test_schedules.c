@@ -420,7 +420,7 @@ START_TEST(a_new_command_waits_for_the_next_due_time)
     apply_job("/bin/c", EVERY_MINUTE);
     ck_is_idle();
     lead_at(MIDNIGHT + 2 * MINUTE);
-    ck_assert_uint_eq(child_current_run(job())->revision, 3);
+    ck_assert_uint_eq(child_current_run(job())->release, 3);
 }
 END_TEST
 
@@ -466,7 +466,7 @@ START_TEST(a_run_without_an_attempt_uses_the_new_spec)
     apply_job("/bin/a", EVERY_MINUTE);
     request(REQUEST(TRIGGER));
     apply_job("/bin/b", EVERY_MINUTE);
-    ck_assert(child_current_run(job())->number == 1 && child_current_run(job())->revision == 2);
+    ck_assert(child_current_run(job())->number == 1 && child_current_run(job())->release == 2);
 }
 END_TEST
 
@@ -483,15 +483,15 @@ END_TEST
 START_TEST(a_revision_is_judged_by_its_runs)
 {
     apply_job("/bin/a", EVERY_MINUTE);
-    ck_assert(job()->lineage.ran_well);
+    ck_assert(state_workload(state, job()->name)->ran_well);
     lead_at(MIDNIGHT + MINUTE);
     end_run(BROOD__CHILD_STATE__FAILED);
     apply_job("/bin/a", EVERY_MINUTE);
-    ck_assert(!job()->lineage.ran_well);
+    ck_assert(!state_workload(state, job()->name)->ran_well);
     for (unsigned minute = 2; minute < 20; minute++) { /* until the success is no longer kept */
         lead_at(MIDNIGHT + minute * MINUTE);
         end_run(minute == 2 ? BROOD__CHILD_STATE__COMPLETED : BROOD__CHILD_STATE__FAILED);
-        ck_assert(job()->lineage.ran_well);
+        ck_assert(state_workload(state, job()->name)->ran_well);
     }
 }
 END_TEST

@@ -502,12 +502,12 @@ static bool audit_child(const struct child_record *child, struct audit *audit)
                       is_old ? state_child(audit->initial, child->name)->spec : NULL);
 }
 
-static bool audit_service(const struct service_record *service, struct audit *audit)
+static bool audit_service(const struct workload *service, struct audit *audit)
 {
     if (service->modify_index <= set_up_index || is_victims(service->name)) return true;
     bool is_old = service->create_index <= set_up_index;
-    return audit_spec(audit, service->name, service->spec,
-                      is_old ? state_service(audit->initial, service->name)->spec : NULL);
+    return audit_spec(audit, service->name, service->wanted->spec,
+                      is_old ? state_workload(audit->initial, service->name)->wanted->spec : NULL);
 }
 
 static void audit_tokens(struct audit *audit)
@@ -730,7 +730,7 @@ static void expect_rollout_hidden(const struct rollout *rollout, void *reader)
 static bool is_victims_event(const struct event *event)
 {
     if (event->topic == BROOD__EVENT__TOPIC__ROLLOUT)
-        return is_victims_rollout(state_rollout(state, rollout_number(event->name))->head);
+        return is_victims_rollout(state_rollout(state, rollout_number(state, event->name))->head);
     return event->topic == BROOD__EVENT__TOPIC__TOKEN || is_victims(event->name) ||
            strcmp(event->name, "bank") == 0 || strcmp(event->name, VICTIM_NAME) == 0;
 }

@@ -55,7 +55,7 @@ START_TEST(a_start_succeeds_once_one_process_has_been_stable)
     AFTER(1000, PENDING);
     AFTER(999, PENDING);
     AFTER(1, SUCCEEDED);
-    expected.revision = 1;
+    expected.release = 1;
     DO(put_child("db", "2"));
     AFTER(0, SUPERSEDED);
 }
@@ -284,7 +284,7 @@ END_TEST
 
 static Brood__Service__State state_of_web(void)
 {
-    message_autofree Brood__Service *web = service_describe(state, state_service(state, "web"));
+    message_autofree Brood__Service *web = workload_describe(state, state_service(state, "web"));
     return web->state;
 }
 

@@ -283,7 +283,7 @@ Brood__Command *report(const struct state *state, const char *name, Brood__Child
     status->pid = ended ? 0 : 100;
     status->has_ended = true;
     status->ended = ended;
-    if (child != NULL && child->assigned->saves_revision != 0)
+    if (child != NULL && child->assigned->saves_release != 0)
         status->saves = message_of(&brood__save_status__descriptor, "{'complete':true}");
     body->n_children = 1;
     body->children = g_new0(Brood__ChildStatus *, 1);

@@ -16,6 +16,7 @@ Suite *suite_members(void);
 Suite *suite_surge(void);
 Suite *suite_stop_plan(void);
 Suite *suite_releases(void);
+Suite *suite_release_rules(void);
 Suite *suite_rollback(void);
 Suite *suite_rollout(void);
 Suite *suite_runs(void);

@@ -30,6 +30,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_properties.c \
 	tests/unit/raft_fsm/test_retention.c \
 	tests/unit/raft_fsm/rollout_rig.c tests/unit/raft_fsm/rollout_rig.h \
+	tests/unit/raft_fsm/test_release_rules.c \
 	tests/unit/raft_fsm/test_releases.c \
 	tests/unit/raft_fsm/test_rollback.c \
 	tests/unit/raft_fsm/test_rollout.c \

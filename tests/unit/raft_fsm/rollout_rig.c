@@ -22,6 +22,8 @@ enum fault_code ask(Brood__Command *command)
     enum fault_code code = apply_code(successor, message_copy(&command->base));
     struct apply_result result = apply(state, command);
     if (result.rollout != 0) current = result.rollout;
+    const struct rollout *rollout = state_rollout(state, current);
+    if (rollout != NULL && rollout_rollback(state, rollout) != NULL) current = rollout->successor;
     expect_same(bytes_of(state), bytes_of(successor));
     expect_same(before, snapshot_serialise(held));
     apply_result_clear(&result);
@@ -67,22 +69,39 @@ void complete(const char *name)
     DO(end);
 }
 
+static const struct step *find_step(const struct rollout *rollout, const char *name)
+{
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
+        if (strcmp(step->name, name) == 0) return step;
+    return NULL;
+}
+
+static void append_step(GString *text, const struct rollout *rollout, const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    const struct step *step = find_step(rollout, name);
+    message_autofree Brood__ChildSpec *spec = child != NULL ? spec_unpack(child->spec) : NULL;
+    g_string_append_printf(text, " %s/%s", spec != NULL ? spec->command[0] : "-",
+                           json_enum_name(&brood__rollout_step__state__descriptor,
+                                          step != NULL ? step->state : STEP(SKIPPED)));
+}
+
 const char *picture(void)
 {
-    static char text[256];
+    static char result[256];
     const struct rollout *rollout = state_rollout(state, current);
-    int size = g_snprintf(
-        text, sizeof text,
-        "%s:", json_enum_name(&brood__rollout__state__descriptor, (int)rollout->head->state));
-    for (size_t i = 0; i < rollout->step_count; i++) {
-        const struct child_record *child = state_child(state, rollout->steps[i].name);
-        message_autofree Brood__ChildSpec *spec = child != NULL ? spec_unpack(child->spec) : NULL;
-        size += g_snprintf(
-            text + size, sizeof text - (size_t)size, " %s/%s",
-            spec != NULL ? spec->command[0] : "-",
-            json_enum_name(&brood__rollout_step__state__descriptor, (int)rollout->steps[i].state));
-    }
-    return text;
+    const struct rollout *undone = state_rollout(state, rollout->undoes);
+    if (undone == NULL || undone->successor != current) undone = rollout;
+    const struct rollout *shown = undone->head->state == ROLLOUT(ROLLED_BACK) ? undone : rollout;
+    g_autoptr(GString) text =
+        g_string_new(json_enum_name(&brood__rollout__state__descriptor, (int)shown->head->state));
+    g_string_append_c(text, ':');
+    EACH_IN (const struct step, step, undone->steps, undone->step_count)
+        append_step(text, rollout, step->name);
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
+        if (find_step(undone, step->name) == NULL) append_step(text, rollout, step->name);
+    g_strlcpy(result, text->str, sizeof result);
+    return result;
 }
 
 void set_up(void)

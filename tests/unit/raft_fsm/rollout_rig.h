@@ -10,7 +10,8 @@
 #define REQUEST(kind) BROOD__ROLLOUT_REQUEST__KIND__##kind
 
 extern struct state *state;
-extern uint64_t current; /* the rollout of the last response */
+extern uint64_t
+    current; /* the rollout of the last response, or the rollback that has superseded it */
 
 /* Three replicas run release 1. */
 void set_up(void);
@@ -32,7 +33,8 @@ void crash(const char *name);
 void complete(const char *name);
 
 /* "running: 2/done 2/starting 1/waiting": each step's child has this program, and the step this
- * state. Static. */
+ * state. A rollback that has superseded a rollout is shown with the children of that one, as
+ * "skipped" where it has no step, and ends as "rolled_back". Static. */
 const char *picture(void);
 #define EXPECT(text) ck_assert_str_eq(picture(), text)
 

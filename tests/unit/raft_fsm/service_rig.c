@@ -25,7 +25,8 @@ void deploy(Brood__Command *command)
 {
     DO(command);
     settle();
-    ck_assert_msg(g_str_has_prefix(picture(), "succeeded"), "%s", picture());
+    const Brood__Rollout *head = state_rollout(state, current)->head;
+    ck_assert_msg(head->state == ROLLOUT(SUCCEEDED) && !head->automatic, "%s", picture());
 }
 
 Brood__Command *web_with(int number, const char *fields)
@@ -64,7 +65,7 @@ void expect_children(const char *expected)
 
 bool is_mixed(void)
 {
-    message_autofree Brood__Service *shown = service_describe(state, state_service(state, "web"));
+    message_autofree Brood__Service *shown = workload_describe(state, state_workload(state, "web"));
     return shown->mixed;
 }
 

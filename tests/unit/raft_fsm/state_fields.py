@@ -16,19 +16,20 @@ SOURCES = ["raft_fsm/store/*.[ch]", "lib/model/stored_state.[ch]", "lib/model/sa
 # Members that may differ after a restore, by reason. Reference counts are left out too.
 NOT_STORED = {
     "a cache": """
-        child_record.rendered_child child_record.rendered_name service_record.converged
+        child_record.rendered_child child_record.rendered_name workload.converged
         state.strings state.unconverged state.impaired state.pruned_ms state.penalised""",
     "used only while a command is applied": """
         state.caller state.made state.touched_sidecars state.touched_surges
         state.touched_places state.touched_watches state.restarting
-        services.touched_nodes waiting_moves.touched rollouts.touched rollouts.acting
+        workloads.retired workloads.touched_nodes
+        waiting_moves.touched rollouts.touched rollouts.acting
         rollout.touched_first rollout.touched_end rollout.changed step.touched
         keys.asleep key_totals.asleep state.begun_steps dependents.touched""",
     "points to values that are listed elsewhere": """
         step.change change.rollout rollout.names rollout.policies idempotency.link
         retained_locations.claims""",
     "an index that the invariants compare with a new one": """
-        rollout.index state.availability services.replica_counts""",
+        rollout.index state.availability workloads.replica_counts""",
     "local to one server": """
         state.kills state.routes_index tokens.index events.size_max events.first events.end
         event.assignment event.frees_place event.of_worker node_slot.progress_ms keys.dropped
@@ -75,7 +76,6 @@ RULES = {
     "blobs.records": tree("message"),
     "blobs.uses": HASH_INDEX,
     "canary_state.canaries": each("if ($ != NULL) EACH_TREE_KEY (const char, item, $)", "text"),
-    "change.forward_steps": "NUMBER($ != NULL); if ($ != NULL) " + pointers("message"),
     "child_record.is_worker": "VISIT(text, child_key(it));",
     "child_record.ports": array("child_port", "port_count"),
     "dependents.edges": TREE_INDEX,
@@ -118,8 +118,13 @@ RULES = {
     "retained_locations.by_name": HASH_INDEX,
     "retained_locations.order": queue("message"),
     "saved_files.packed": "BYTES($, it->size);",
-    "services.all": tree("service_record"),
-    "services.per_node": TREE_INDEX,
+    "rollouts.numbers": HASH_INDEX,
+    "workloads.all": each("EACH_WORKLOAD (item, workload_set_walk($, NULL))", "workload"),
+    "workload.name": "VISIT(text, $);",
+    "workloads.by_owner": HASH_INDEX,
+    "workloads.by_supervisor": HASH_INDEX,
+    "workloads.services": "NUMBER(name_set_count($));",
+    "workloads.per_node": "NUMBER(name_set_count($));",
     "worker_places.alarms": TREE_INDEX,
     "worker_places.failing": TREE_INDEX,
     "worker_places.requested": TREE_INDEX,
@@ -141,7 +146,6 @@ RULES = {
     "state.node_names": HASH_INDEX,
     "state.nodes": tree("node_slot"),
     "state.nodes_by_session": TREE_INDEX,
-    "state.owned": TREE_INDEX,
     "state.proposers": array("proposer", "proposer_count"),
     "state.removed_servers": "BYTES($->data, $->len * sizeof(uint64_t));",
     "state.schedules": TREE_INDEX,
@@ -155,7 +159,6 @@ RULES = {
     "stored_state.data": "BYTES($, it->text_size + 1 + it->receipts_size);",
     "supervisor_slot.by_node": HASH_INDEX,
     "supervisor_slot.children": "NUMBER(name_set_count($));",
-    "supervisor_slot.unowned": "NUMBER(name_set_count($));",
     "tokens.by_hash": HASH_INDEX,
     "tokens.by_id": tree("token_record"),
     "waiting_moves.all": TREE_INDEX,

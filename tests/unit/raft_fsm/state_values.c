@@ -32,6 +32,7 @@ static void visit_message(GArray *values, size_t field, const void *message)
     BYTES(bytes, size);
 }
 
+#include "raft_fsm/store/workloads_internal.h"
 #include "tests/unit/raft_fsm/state_fields.inc"
 
 GArray *state_values(const struct state *state)

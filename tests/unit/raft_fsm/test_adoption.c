@@ -309,7 +309,7 @@ END_TEST
 START_TEST(neither_a_secret_nor_a_rollback_confirms_a_recovered_template)
 {
     DO(bound_service(1, "0"));
-    g_autoptr(spec_scope) recovered = spec_ref(state_service(state, "web")->spec);
+    g_autoptr(spec_scope) recovered = spec_ref(state_service(state, "web")->wanted->spec);
     recover_with_idle_node();
     if (_i == 0) {
         Brood__Command *command = service_request(
@@ -318,7 +318,7 @@ START_TEST(neither_a_secret_nor_a_rollback_confirms_a_recovered_template)
     } else {
         DO(bound_service(2, "1"));
         DO(rollout_request(state_index(state), BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK));
-        ck_assert(!spec_equal(state_service(state, "web")->spec, recovered));
+        ck_assert(!spec_equal(state_service(state, "web")->wanted->spec, recovered));
     }
 }
 END_TEST

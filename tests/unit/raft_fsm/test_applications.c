@@ -53,8 +53,8 @@ static void expect_content(const char *name, uint64_t number, const char *expect
     g_autoptr(GString) text = g_string_new(NULL);
     g_autoptr(GPtrArray) content = application_content(state_application(state, name), number);
     EACH_POINTER (const struct release_entry, entry, content) {
-        if (entry->spec == NULL) continue;
-        message_autofree Brood__ChildSpec *spec = spec_unpack(entry->spec);
+        if (entry->revision == NULL) continue;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(entry_spec(entry));
         g_string_append_printf(text, " %s=%s", entry->name, spec->command[0]);
     }
     ck_assert_str_eq(text->str + MIN(text->len, 1), expected);
@@ -96,7 +96,7 @@ START_TEST(a_repeated_apply_a_restart_and_scaling_are_not_releases)
 }
 END_TEST
 
-START_TEST(a_reversed_release_leaves_only_the_migration_that_it_ran)
+START_TEST(a_failed_release_leaves_only_the_migration_that_it_ran)
 {
     deploy_commit(2);
     DO(commit(3));
@@ -108,11 +108,11 @@ START_TEST(a_reversed_release_leaves_only_the_migration_that_it_ran)
     crash("web-0");
     settle();
     EXPECT_JOB(3, COMPLETED);
-    expect_history("shop", "1:succeeded 2:succeeded 3:failed<3");
+    expect_history("shop", "1:succeeded 2:succeeded 3:failed<4 4:succeeded");
     expect_content("shop", 3, "db=0 migrate=3 web=3");
     expect_content("shop", RELEASE_NOW, "db=0 migrate=3 web=2");
-    expect_label("web-0", 2, "c2");
-    expect_label("db", 2, "c2");
+    expect_label("web-0", 4, "c2");
+    expect_label("db", 4, "c2");
 }
 END_TEST
 
@@ -126,7 +126,7 @@ START_TEST(a_second_attempt_does_not_rewrite_the_result_of_a_failed_migration)
     settle();
     deploy_commit(2);
     EXPECT_JOB(2, UNSUCCESSFUL);
-    EXPECT_JOB(3, COMPLETED);
+    EXPECT_JOB(4, COMPLETED);
 }
 END_TEST
 
@@ -141,14 +141,14 @@ START_TEST(a_migration_that_outlasts_its_release_is_credited_to_that_release)
 }
 END_TEST
 
-START_TEST(a_reversal_also_undoes_the_release_that_was_superseded)
+START_TEST(a_rollback_also_undoes_the_release_that_was_superseded)
 {
     DO(release(2, ""));
     DO(release(3, ""));
     bring_up("web-0");
     crash("web-0");
     settle();
-    expect_history("shop", "1:succeeded 2:aborted<3 3:failed<3");
+    expect_history("shop", "1:succeeded 2:aborted<4 3:failed<4 4:succeeded");
     expect_content("shop", RELEASE_NOW, "web=1");
 }
 END_TEST
@@ -161,17 +161,17 @@ static void expect_shown_status(uint64_t number, const char *expected)
     ck_assert_str_eq(shown->status, expected);
 }
 
-static void begin_reversal_of_release_2(void)
+static void begin_rollback_of_release_2(void)
 {
     DO(release(2, ""));
     bring_up("web-0");
     crash("web-0");
-    ck_assert(state_rollout(state, current)->head->rolling_back);
+    ck_assert(state_rollout(state, current)->head->automatic);
 }
 
-START_TEST(a_failed_reversal_is_shown_as_failed_after_its_rollout_has_expired)
+START_TEST(a_failed_rollback_is_shown_as_failed_after_its_rollout_has_expired)
 {
-    begin_reversal_of_release_2();
+    begin_rollback_of_release_2();
     bring_up("web-0");
     crash("web-0");
     settle();
@@ -185,23 +185,13 @@ START_TEST(a_failed_reversal_is_shown_as_failed_after_its_rollout_has_expired)
 }
 END_TEST
 
-START_TEST(an_aborted_reversal_is_shown_as_rolled_back_only_once_it_is_completed)
-{
-    begin_reversal_of_release_2();
-    DO(rollout_request(current, REQUEST(ABORT)));
-    settle();
-    expect_shown_status(2, "failed");
-    deploy(rollout_request(current, REQUEST(ROLLBACK)));
-    expect_shown_status(2, "rolled_back");
-}
-END_TEST
-
-START_TEST(what_an_aborted_release_has_not_reached_is_not_in_force)
+START_TEST(what_an_aborted_release_has_not_reached_is_still_wanted)
 {
     DO(apply_manifest("{'supervisor':'shop','children':[{'name':'a','command':['1']},"
                       "{'name':'b','command':['1'],'after':{'a':'ready'}}]}"));
     DO(rollout_request(current, REQUEST(ABORT)));
-    expect_content("shop", RELEASE_NOW, "a=1 web=1");
+    expect_content("shop", RELEASE_NOW, "a=1 b=1 web=1");
+    ck_assert(state_workload(state, "b") != NULL && state_child(state, "b") == NULL);
 }
 END_TEST
 
@@ -393,7 +383,7 @@ START_TEST(a_change_of_keep_count_alone_is_a_release)
     deploy(web_with(1, "'count':3,'keep_count':true"));
     expect_history("shop", "1:succeeded 2:succeeded");
     deploy(rollback_request("shop", 0));
-    ck_assert(!state_service(state, "web")->keep_count);
+    ck_assert(!state_service(state, "web")->wanted->rule->keep_count);
 }
 END_TEST
 
@@ -424,7 +414,7 @@ START_TEST(a_snapshot_holds_a_spec_once_for_all_releases_that_repeat_it)
     ck_assert_uint_eq(entries->len, 3);
     const struct release_entry *second = entries->pdata[1];
     const struct release_entry *first = entries->pdata[2];
-    ck_assert_ptr_eq(first->spec, second->spec);
+    ck_assert_ptr_eq(entry_spec(first), entry_spec(second));
     state_free(restored);
 }
 END_TEST
@@ -437,13 +427,12 @@ Suite *suite_applications(void)
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, each_child_reports_the_commit_that_it_runs);
     tcase_add_test(tests, a_repeated_apply_a_restart_and_scaling_are_not_releases);
-    tcase_add_test(tests, a_reversed_release_leaves_only_the_migration_that_it_ran);
+    tcase_add_test(tests, a_failed_release_leaves_only_the_migration_that_it_ran);
     tcase_add_test(tests, a_second_attempt_does_not_rewrite_the_result_of_a_failed_migration);
     tcase_add_test(tests, a_migration_that_outlasts_its_release_is_credited_to_that_release);
-    tcase_add_test(tests, a_reversal_also_undoes_the_release_that_was_superseded);
-    tcase_add_test(tests, a_failed_reversal_is_shown_as_failed_after_its_rollout_has_expired);
-    tcase_add_test(tests, an_aborted_reversal_is_shown_as_rolled_back_only_once_it_is_completed);
-    tcase_add_test(tests, what_an_aborted_release_has_not_reached_is_not_in_force);
+    tcase_add_test(tests, a_rollback_also_undoes_the_release_that_was_superseded);
+    tcase_add_test(tests, a_failed_rollback_is_shown_as_failed_after_its_rollout_has_expired);
+    tcase_add_test(tests, what_an_aborted_release_has_not_reached_is_still_wanted);
     tcase_add_test(tests, a_rollback_is_a_release_with_the_commit_of_its_target);
     tcase_add_test(tests, failures_do_not_displace_the_release_that_worked);
     tcase_add_test(tests, a_put_has_a_history_only_from_its_first_change_until_its_removal);

@@ -35,7 +35,7 @@ START_TEST(no_other_replica_takes_the_place_of_a_canary)
     DO(_i % 2 == 0 ? NODE("a", UNCORDON) : register_node("a", "a", "boot"));
     settle();
     EXPECT("paused: 2/done 1/waiting 1/waiting");
-    ck_assert_uint_eq(state_child(state, "log-c")->lineage.revision, 1);
+    ck_assert_uint_eq(state_child(state, "log-c")->release, 1);
     deploy(rollout_request(current, REQUEST(PROMOTE)));
 }
 END_TEST

@@ -4,7 +4,7 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/step_records.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 #define ON_DEMAND "'count':'on_demand'"
@@ -127,7 +127,12 @@ static void retire(char key)
 
 static Brood__Rollout__State rollout_state(void)
 {
-    return state_rollout(state, current)->head->state;
+    /* A rollback that has succeeded is reported by the rollout that it has superseded. */
+    const struct rollout *rollout = state_rollout(state, current);
+    const struct rollout *undone = state_rollout(state, rollout->undoes);
+    if (undone != NULL && undone->successor == current && !rollout_is_active(rollout))
+        rollout = undone;
+    return rollout->head->state;
 }
 
 static bool lacks_proof(void)
@@ -331,7 +336,7 @@ START_TEST(a_release_is_tried_on_the_last_used_key_which_then_sleeps_again)
     ck_assert(worker('a') == NULL && program_of(worker('b')->spec) == GOOD);
     retire('b');
     FINISH(SUCCEEDED);
-    ck_assert(state_service(state, "web")->lineage.ran_well);
+    ck_assert(state_service(state, "web")->ran_well);
     retire('b');
     advance('b');
     ck_assert_ptr_null(key_failure(state_sleeper(state, name_of('b'))));
@@ -345,7 +350,7 @@ START_TEST(a_worker_that_a_rollback_has_repaired_judges_the_next_release_at_once
     DO(worker_request("a", true));
     wake('b');
     for (int i = 0; i < 2; i++) {
-        ck_assert(state_service(state, "web")->lineage.ran_well);
+        ck_assert(state_service(state, "web")->ran_well);
         DO(web_with(BAD, ON_DEMAND));
         FINISH(ROLLED_BACK);
     }
@@ -356,7 +361,7 @@ START_TEST(a_change_of_limits_wakes_no_key)
 {
     DO(web_with(1, ON_DEMAND ",'on_demand':{'max_running':2}"));
     EXPECT("succeeded:");
-    ck_assert(state_service(state, "web")->lineage.ran_well);
+    ck_assert(state_service(state, "web")->ran_well);
 }
 END_TEST
 
@@ -454,9 +459,11 @@ START_TEST(a_reversal_records_the_workers_that_it_has_restored)
     size_t begun = 0;
     size_t restored = 0;
     EACH_POINTER (const Brood__RolloutStep, step, steps) {
-        if (!step->undo && step->has_revision) begun += 1;
-        if (step->undo && step->state == STEP(DONE)) restored += 1;
+        if (step->state == STEP(DONE)) restored += 1;
     }
+    const struct rollout *failed = state_rollout(state, state_rollout(state, current)->undoes);
+    EACH_IN (const struct step, step, failed->steps, failed->step_count)
+        begun += step->release != 0;
     ck_assert_uint_gt(begun, 0);
     ck_assert_uint_eq(restored, begun);
     struct step_progress progress = rollout_count_steps(state_rollout(state, current));
@@ -566,7 +573,7 @@ START_TEST(whatever_other_keys_do_a_release_is_rolled_back_if_and_only_if_it_is_
         FINISH(SUCCEEDED);
     }
     ck_assert(!lacks_proof() && !is_mixed());
-    ck_assert(state_service(state, "web")->lineage.ran_well);
+    ck_assert(state_service(state, "web")->ran_well);
 }
 END_TEST
 

@@ -233,10 +233,10 @@ START_TEST(the_version_from_before_a_release_outlasts_later_saves)
 {
     DO(web_with(2, ON_DEMAND ",'saves':{'keep':1}"));
     uint64_t before = save(KEY); /* the final save of the old process */
-    ck_assert_uint_eq(newest(KEY).revision, 1);
+    ck_assert_uint_eq(newest(KEY).release, 1);
     settle();
     uint64_t index = state_index(state), dropped = save(KEY), kept = save(KEY);
-    ck_assert_uint_eq(newest(KEY).revision, 2);
+    ck_assert_uint_eq(newest(KEY).release, 2);
     uint64_t files_id = child_files_id(state_child(state, KEY));
     ck_assert(state_object_is_referenced(state, KEY, files_id, before));
     g_autoptr(GPtrArray) changes = state_object_changes(state, index);

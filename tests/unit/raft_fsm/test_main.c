@@ -31,6 +31,7 @@ int main(void)
     srunner_add_suite(runner, suite_apply());
     srunner_add_suite(runner, suite_manifest());
     srunner_add_suite(runner, suite_releases());
+    srunner_add_suite(runner, suite_release_rules());
     srunner_add_suite(runner, suite_rollback());
     srunner_add_suite(runner, suite_rollout());
     srunner_add_suite(runner, suite_runs());

@@ -85,7 +85,7 @@ START_TEST(no_operation_stops_a_second_member_unless_it_is_forced)
     MESSAGE_SET(forced->apply_manifest, force, true);
     DO(forced);
     ck_assert(member(1)->want_down && member(2)->want_down);
-    ck_assert_uint_eq(state_service(state, "db")->update->max_parallel, 1);
+    ck_assert_uint_eq(state_service(state, "db")->wanted->rule->update->max_parallel, 1);
 }
 END_TEST
 
@@ -150,7 +150,7 @@ START_TEST(a_rebind_and_a_new_secret_wait_for_a_missing_member)
     MESSAGE_SET(move->child_request, rebind, true);
     DO(move);
     DO(DB("'secrets','spec':{'name':'db','secrets':{'A':'b'}}"));
-    ck_assert_uint_eq(state_service(state, "db")->revision, 3);
+    ck_assert_uint_eq(state_service(state, "db")->wanted->release, 3);
     ck_others_serve();
 }
 END_TEST

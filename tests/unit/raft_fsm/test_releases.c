@@ -2,7 +2,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/step_records.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 /* "a" and "b" run these programs, in two supervisors whose settings follow the programs. */
@@ -213,31 +213,14 @@ START_TEST(an_overdue_job_can_be_tried_again_while_it_is_still_stopping)
 }
 END_TEST
 
-START_TEST(a_reversal_keeps_the_forward_steps_and_appends_its_own)
-{
-    DO(release(2, ""));
-    pass("web-0");
-    bring_up("web-1");
-    crash("web-1");
-    settle();
-    const unsigned expected[] = {STEP(DONE), STEP(FAILED), STEP(SKIPPED), STEP(DONE), STEP(DONE)};
-    g_autoptr(GPtrArray) steps = rollout_describe_steps(state, state_rollout(state, current));
-    ck_assert_uint_eq(steps->len, G_N_ELEMENTS(expected));
-    for (guint i = 0; i < G_N_ELEMENTS(expected); i++) {
-        const Brood__RolloutStep *step = steps->pdata[i];
-        ck_assert_uint_eq(step->state, expected[i]);
-        ck_assert(step->undo == (i >= 3));
-    }
-}
-END_TEST
-
-START_TEST(there_is_no_return_to_a_release_that_was_reversed)
+START_TEST(a_release_that_has_failed_can_be_named_as_the_target)
 {
     deploy(pair(1, 1, ""));
     DO(pair(2, 2, ""));
     bring_up("a"), crash("a"), settle();
     deploy(pair(3, 3, ""));
-    REFUSED(rollback_request("x", 2), CONFLICT);
+    deploy(rollback_request("x", 2));
+    ck_assert_uint_eq(state_child(state, "a")->release, 2);
 }
 END_TEST
 
@@ -250,7 +233,7 @@ START_TEST(a_return_across_a_removal_restores_the_count_unless_it_was_scaled_sin
     if (is_scaled) deploy(WEB("'scale','count':6"));
     for (int i = 0; i < 2; i++) {
         deploy(rollback_request("shop", 1));
-        ck_assert_int_eq(state_service(state, "web")->count, is_scaled ? 6 : 3);
+        ck_assert_int_eq(state_service(state, "web")->wanted->count, is_scaled ? 6 : 3);
     }
 }
 END_TEST
@@ -309,8 +292,7 @@ Suite *suite_releases(void)
     tcase_add_test(tests, the_rollback_of_an_ended_release_withdraws_its_running_job);
     tcase_add_loop_test(tests, a_job_that_misses_the_deadline_is_stopped_and_not_retried, 0, 3);
     tcase_add_loop_test(tests, an_overdue_job_can_be_tried_again_while_it_is_still_stopping, 0, 2);
-    tcase_add_test(tests, a_reversal_keeps_the_forward_steps_and_appends_its_own);
-    tcase_add_test(tests, there_is_no_return_to_a_release_that_was_reversed);
+    tcase_add_test(tests, a_release_that_has_failed_can_be_named_as_the_target);
     tcase_add_loop_test(
         tests, a_return_across_a_removal_restores_the_count_unless_it_was_scaled_since, 0, 8);
     tcase_add_test(tests, later_rollouts_do_not_displace_a_removal);

@@ -165,7 +165,7 @@ START_TEST(a_release_of_only_settings_or_a_policy_is_rolled_back)
                           _i == 0 ? "'max_restarts':7,'update':{}" : "'update':{'stable_ms':7}"));
     deploy(reviewed(2));
     ck_assert(!state_supervisor(state, "shop")->spec->has_max_restarts);
-    ck_assert(!state_service(state, "web")->update->has_stable_ms);
+    ck_assert(!state_service(state, "web")->wanted->rule->update->has_stable_ms);
     deploy(reviewed(1));
 }
 END_TEST
@@ -190,7 +190,7 @@ START_TEST(a_token_for_one_workload_rolls_back_only_that)
 }
 END_TEST
 
-START_TEST(a_reversal_needs_the_right_to_workloads_that_are_yet_to_be_created)
+START_TEST(a_rollback_needs_the_right_to_workloads_that_are_yet_to_be_created)
 {
     g_autofree char *ci = token_with("{'right':'deploy','scope':'prefix:web','users':['www']}");
     DO(apply_manifest("{'supervisor':'shop','update':{},'children':["
@@ -198,7 +198,7 @@ START_TEST(a_reversal_needs_the_right_to_workloads_that_are_yet_to_be_created)
                       "{'name':'new','command':['3'],'user':'www','after':{'web':'ready'}}]}"));
     ck_assert_ptr_null(state_child(state, "new"));
     REFUSED(by_token(ci, rollback_request("web", 0)), FORBIDDEN);
-    ck_assert(!state_rollout(state, current)->head->rolling_back);
+    ck_assert(rollout_is_active(state_rollout(state, current)));
 }
 END_TEST
 
@@ -213,7 +213,7 @@ START_TEST(the_dry_run_of_a_rollback_reports_a_change)
 }
 END_TEST
 
-START_TEST(a_reversal_shows_a_creation_that_never_began_as_skipped)
+START_TEST(a_rollback_shows_a_creation_that_never_began_as_skipped)
 {
     DO(apply_manifest("{'supervisor':'shop','update':{},'children':["
                       "{'name':'worker','command':['3']},"
@@ -225,7 +225,7 @@ START_TEST(a_reversal_shows_a_creation_that_never_began_as_skipped)
 }
 END_TEST
 
-START_TEST(the_plan_of_a_reversal_omits_unchanged_workloads_and_jobs)
+START_TEST(the_plan_of_a_rollback_omits_unchanged_workloads_and_jobs)
 {
     DO(apply_manifest("{'supervisor':'shop','update':{},'children':["
                       "{'name':'migrate','restart':'temporary','command':['3']},"
@@ -259,10 +259,10 @@ Suite *suite_rollback(void)
     tcase_add_loop_test(tests, a_release_of_only_settings_or_a_policy_is_rolled_back, 0, 2);
     tcase_add_test(tests, a_rollback_keeps_the_children_that_no_release_created);
     tcase_add_test(tests, a_token_for_one_workload_rolls_back_only_that);
-    tcase_add_test(tests, a_reversal_needs_the_right_to_workloads_that_are_yet_to_be_created);
+    tcase_add_test(tests, a_rollback_needs_the_right_to_workloads_that_are_yet_to_be_created);
     tcase_add_test(tests, the_dry_run_of_a_rollback_reports_a_change);
-    tcase_add_test(tests, a_reversal_shows_a_creation_that_never_began_as_skipped);
-    tcase_add_test(tests, the_plan_of_a_reversal_omits_unchanged_workloads_and_jobs);
+    tcase_add_test(tests, a_rollback_shows_a_creation_that_never_began_as_skipped);
+    tcase_add_test(tests, the_plan_of_a_rollback_omits_unchanged_workloads_and_jobs);
     suite_add_tcase(suite, tests);
     return suite;
 }

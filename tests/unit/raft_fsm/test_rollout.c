@@ -6,7 +6,7 @@
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/step_index.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
 
@@ -476,16 +476,15 @@ static void random_move(GRand *random)
     else if (state_child(state, name) != NULL) bring_up(name);
 }
 
-/* Between rollouts, the history says what a deployed workload has. */
+/* The history says what a deployed workload wants, unless it is yet to be pruned. */
 static void ck_recorded(const char *name)
 {
-    struct workload workload;
-    if (!state_workload(state, name, &workload) || !workload.deployed) return;
-    if (state_change(state, name) != NULL) return;
+    const struct workload *workload = state_workload(state, name);
+    if (workload == NULL || !workload->deployed) return;
     const struct release_entry *entry =
         application_entry(state_application_of(state, name), name, RELEASE_NOW);
-    ck_assert_msg(entry != NULL && entry->spec != NULL &&
-                      spec_equal(entry->spec, workload.newest.spec),
+    ck_assert_msg(entry != NULL && (entry->revision == NULL ||
+                                    spec_equal(entry_spec(entry), workload->wanted->spec)),
                   "'%s' differs from its history after %s", name, picture());
 }
 

@@ -212,7 +212,7 @@ START_TEST(a_newer_migration_waits_and_an_unchanged_one_is_not_repeated)
     EXPECT("succeeded: 3/done");
     DO(migration(3));
     EXPECT_RUNS(_i == 0 ? "1/succeeded 2/succeeded" : "1/failed 2/succeeded");
-    ck_assert_uint_eq(child_run(job(), 2)->revision, 2);
+    ck_assert_uint_eq(child_run(job(), 2)->release, job()->release);
 }
 END_TEST
 

@@ -98,7 +98,7 @@ START_TEST(no_rollback_changes_a_value)
     if (_i == 0) crash("web-0");
     else DO(rollback_request("web", 0));
     settle();
-    expect_state(_i == 2 ? ROLLOUT(SUCCEEDED) : ROLLOUT(ROLLED_BACK));
+    expect_state(ROLLOUT(SUCCEEDED));
     expect_children("web-0=1b web-1=1b worker=xb");
 }
 END_TEST

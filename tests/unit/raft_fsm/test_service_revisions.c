@@ -18,7 +18,7 @@ START_TEST(a_rollback_covers_the_replicas_that_were_added_since)
     deploy(WEB("'scale','count':4"));
     deploy(_i == 0 ? rollback_request("web", 0) : rollout_request(bad, REQUEST(ROLLBACK)));
     expect_children("web-0=1 web-1=1 web-2=1 web-3=1");
-    ck_assert_uint_eq(state_child(state, "web-3")->lineage.revision, 3);
+    ck_assert_uint_eq(state_child(state, "web-3")->release, 1);
 }
 END_TEST
 
@@ -41,7 +41,7 @@ START_TEST(a_secret_that_breaks_the_first_replica_is_taken_back)
     bring_up("web-0"), crash("web-0"), settle();
     EXPECT("rolled_back: 1/done 1/skipped 1/skipped");
     expect_children("web-0=1 web-1=1 web-2=1");
-    ck_assert_uint_eq(state_child(state, "web-1")->lineage.revision, 3);
+    ck_assert_uint_eq(state_child(state, "web-1")->release, 1);
 }
 END_TEST
 
@@ -109,7 +109,7 @@ START_TEST(a_stable_run_is_recorded_before_its_process_ends)
     bring_up("web-0"), bring_up("web-1"), bring_up("web-2");
     DO(rollout_request(current, REQUEST(ABORT)));
     DO(at(_i == 0 ? 1000 : 10000, WEB("'stop'")));
-    ck_assert_int_eq(state_service(state, "web")->lineage.ran_well, _i);
+    ck_assert_int_eq(state_service(state, "web")->ran_well, _i);
 }
 END_TEST
 
@@ -139,7 +139,7 @@ START_TEST(a_manifest_returns_to_an_earlier_release)
     ck_assert_ptr_null(state_service(state, "web"));
     deploy(rollback_request("shop", 2));
     expect_children("web-0=2 web-1=2 x=x");
-    ck_assert_ptr_nonnull(state_service(state, "web")->update);
+    ck_assert_ptr_nonnull(state_service(state, "web")->wanted->rule->update);
     deploy(rollback_request("shop", 1));
     expect_children("web-0=1 web-1=1 web-2=1");
 }
@@ -199,7 +199,7 @@ START_TEST(a_rollback_that_interrupts_a_removal_keeps_the_policy)
                       "'children':[]}"));
     expect_children("");
     DO(rollback_request("web", 1));
-    ck_assert_ptr_nonnull(state_service(state, "web")->update);
+    ck_assert_ptr_nonnull(state_service(state, "web")->wanted->rule->update);
 }
 END_TEST
 
@@ -301,7 +301,7 @@ START_TEST(a_stable_run_is_recorded_while_per_node_replicas_are_removed)
     bring_up("log-n2");
     DO(rollout_request(current, REQUEST(ABORT)));
     DO(at(MUCH_LATER_MS, NODE("n2", DRAIN)));
-    ck_assert(state_service(state, "log")->lineage.ran_well);
+    ck_assert(state_service(state, "log")->ran_well);
     ck_assert_ptr_null(state_child(state, "mon-n2"));
 }
 END_TEST
@@ -312,7 +312,7 @@ START_TEST(a_child_that_replaces_a_service_does_not_share_its_good_run)
     bring_up("web");
     DO(rollout_request(current, REQUEST(PAUSE)));
     DO(at(MUCH_LATER_MS, report(state, "web", BROOD__CHILD_STATE__BACKOFF, false)));
-    ck_assert(!state_child(state, "web")->lineage.ran_well);
+    ck_assert(!state_workload(state, "web")->ran_well);
 }
 END_TEST
 

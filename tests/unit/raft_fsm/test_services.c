@@ -14,9 +14,9 @@ static uint64_t plan_id_of(Brood__Command *command)
 
 START_TEST(replicas_share_the_template_and_are_not_written_on_their_own)
 {
-    const struct service_record *web = state_service(state, "web");
-    ck_assert_ptr_eq(state_child(state, "web-2")->spec, web->spec);
-    ck_assert(web->revision == 1 && web->lineage.ran_well);
+    const struct workload *web = state_service(state, "web");
+    ck_assert_ptr_eq(state_child(state, "web-2")->spec, web->wanted->spec);
+    ck_assert(web->wanted->release == 1 && web->ran_well);
     REFUSED(put_child("web-1", "9"), CONFLICT);
     REFUSED(CHILD("web-1", REMOVE), CONFLICT);
     REFUSED(put_child("web", "9"), EXISTS);
@@ -40,7 +40,7 @@ START_TEST(a_replica_without_a_node_does_not_hold_the_others_back)
     ck_assert(!state_child(state, "web-1")->want_down);
     pass("web-2"), pass("web-1");
     EXPECT("failed: 1/failed 1/done 1/done");
-    ck_assert(state_service(state, "web")->lineage.ran_well);
+    ck_assert(state_service(state, "web")->ran_well);
 }
 END_TEST
 
@@ -58,7 +58,7 @@ START_TEST(a_lower_count_removes_the_highest_replicas_without_prune)
     deploy(apply_manifest(
         "{'supervisor':'shop','children':[{'name':'web','count':1,'command':['1']}]}"));
     expect_children("web-0=1");
-    ck_assert_uint_eq(state_service(state, "web")->revision, 1);
+    ck_assert_uint_eq(state_service(state, "web")->wanted->release, 1);
 }
 END_TEST
 
@@ -84,7 +84,7 @@ START_TEST(scaling_does_not_resume_an_aborted_rollout)
     REFUSED(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"), CONFLICT);
     deploy(WEB("'scale','count':4"));
     expect_children("web-0=2 web-1=2 web-2=1 web-3=1");
-    ck_assert(!state_service(state, "web")->lineage.ran_well);
+    ck_assert(!state_service(state, "web")->ran_well);
 }
 END_TEST
 
@@ -126,7 +126,7 @@ START_TEST(a_restart_goes_one_at_a_time_and_stops_at_a_failure)
     ck_assert(state_child(state, "web-0")->want_down);
     pass("web-0"), bring_up("web-1"), crash("web-1");
     EXPECT("failed: 1/done 1/failed 1/skipped");
-    ck_assert_uint_eq(state_service(state, "web")->revision, 1);
+    ck_assert_uint_eq(state_service(state, "web")->wanted->release, 1);
 }
 END_TEST
 
@@ -189,7 +189,7 @@ START_TEST(a_dependency_on_a_stopped_service_is_rejected)
                        "{'name':'x','command':['x'],'after':{'web':'ready'}}]}"),
         CONFLICT);
     deploy(release(2, ""));
-    ck_assert(!state_service(state, "web")->lineage.ran_well);
+    ck_assert(!state_service(state, "web")->ran_well);
     deploy(WEB("'scale','count':4"));
     ck_assert_int_eq(state_child(state, "web-3")->state, BROOD__CHILD_STATE__STOPPED);
 }
@@ -397,7 +397,7 @@ START_TEST(a_restart_does_not_use_an_aborted_revision_for_a_surge_replica)
     DO(rollout_request(current, REQUEST(ABORT)));
     DO(WEB("'restart'"));
     expect_children("web-0=1 web-0.next=1 web-1=1 web-2=1");
-    ck_assert_uint_eq(state_child(state, "web-0.next")->lineage.revision, 1);
+    ck_assert_uint_eq(state_child(state, "web-0.next")->release, 1);
 }
 END_TEST
 

@@ -161,7 +161,7 @@ START_TEST(a_release_that_supersedes_a_rollback_returns_to_its_target)
 }
 END_TEST
 
-START_TEST(crashes_after_a_reversed_release_do_not_count_against_the_previous_one)
+START_TEST(crashes_after_a_failed_release_do_not_count_against_the_previous_one)
 {
     deploy(VERSION(1));
     fail_release(VERSION(2), INSTANCE);
@@ -170,14 +170,14 @@ START_TEST(crashes_after_a_reversed_release_do_not_count_against_the_previous_on
 }
 END_TEST
 
-START_TEST(a_reversed_rollout_is_not_reported_as_undone_while_its_spec_runs_again)
+START_TEST(a_failed_rollout_is_not_reported_as_undone_while_its_spec_runs_again)
 {
     deploy(VERSION(1));
     fail_release(VERSION(2), INSTANCE);
-    uint64_t reversed = current;
-    DO(rollout_request(reversed, REQUEST(ROLLBACK)));
+    uint64_t failed = state_rollout(state, current)->undoes;
+    DO(rollout_request(failed, REQUEST(ROLLBACK)));
     deploy(VERSION(2));
-    REFUSED(rollout_request(reversed, REQUEST(ROLLBACK)), CONFLICT);
+    REFUSED(rollout_request(failed, REQUEST(ROLLBACK)), CONFLICT);
 }
 END_TEST
 
@@ -198,9 +198,9 @@ Suite *suite_serving(void)
     tcase_add_loop_test(tests, a_superseded_release_has_not_worked_however_long_it_ran, 0, 2);
     tcase_add_test(tests, the_crash_loop_of_one_replica_does_not_count_against_the_release);
     tcase_add_test(tests, a_release_that_supersedes_a_rollback_returns_to_its_target);
-    tcase_add_test(tests, crashes_after_a_reversed_release_do_not_count_against_the_previous_one);
-    tcase_add_loop_test(
-        tests, a_reversed_rollout_is_not_reported_as_undone_while_its_spec_runs_again, 0, 2);
+    tcase_add_test(tests, crashes_after_a_failed_release_do_not_count_against_the_previous_one);
+    tcase_add_loop_test(tests, a_failed_rollout_is_not_reported_as_undone_while_its_spec_runs_again,
+                        0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -19,9 +19,10 @@ static const struct child_record *child(const char *name)
 
 static Brood__Command *web_release(int number, const char *fields)
 {
-    return apply_manifest("{'update':{'stable_ms':0},'children':[{'name':'web',%s"
-                          "'start_first':true,'command':['%d']%s}]}",
-                          count, number, fields);
+    return apply_manifest(
+        "{'update':{'stable_ms':0,'start_first':true},'children':[{'name':'web',%s"
+        "'command':['%d']%s}]}",
+        count, number, fields);
 }
 
 static void end(const char *name)
@@ -264,7 +265,7 @@ START_TEST(random_planned_stops_always_leave_a_ready_process_and_finally_no_surg
         advance(surge, 0);
     }
     ck_assert_msg(child_waiting_for(child(web)) == WAITING_FOR(NOTHING), "%s", child(web)->reason);
-    ck_assert(!state_rollout(state, current)->head->rolling_back);
+    ck_assert(!state_rollout(state, current)->head->automatic);
     ck_assert_ptr_null(state_child(state, surge));
 }
 END_TEST

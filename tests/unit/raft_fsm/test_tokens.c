@@ -170,7 +170,7 @@ START_TEST(a_replica_cannot_take_the_dns_name_of_a_foreign_group)
     DO(by_token(ci, MANIFEST("pay", ",'count':1")));
     FORBIDDEN(by_token(ci, service_request("{'name':'pay','kind':'scale','count':2}")));
     FORBIDDEN(by_token(ci, MANIFEST("log", ",'count':'per_node'")));
-    FORBIDDEN(by_token(ci, MANIFEST("db", ",'start_first':true")));
+    FORBIDDEN(by_token(ci, MANIFEST("db", ",'update':{'start_first':true}")));
     DO(by_token(ci, MANIFEST("db", "")));
 }
 END_TEST

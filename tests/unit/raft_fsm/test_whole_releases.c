@@ -93,7 +93,7 @@ START_TEST(one_rollback_undoes_the_removal_of_an_application)
     expect_children("");
     deploy(rollback_request("shop", 0));
     expect_children("nightly=1 web-0=1 web-1=1 worker=1");
-    ck_assert(state_service(state, "web")->keep_count);
+    ck_assert(state_service(state, "web")->wanted->rule->keep_count);
 }
 END_TEST
 
@@ -126,11 +126,11 @@ END_TEST
 START_TEST(keep_count_outlasts_scaling_and_a_reversed_release)
 {
     deploy(WEB("'scale','count':3"));
-    ck_assert(state_service(state, "web")->keep_count);
+    ck_assert(state_service(state, "web")->wanted->rule->keep_count);
     DO(web_with(2, "'count':3"));
-    ck_assert(!state_service(state, "web")->keep_count);
+    ck_assert(!state_service(state, "web")->wanted->rule->keep_count);
     DO(rollout_request(current, REQUEST(ROLLBACK)));
-    ck_assert(state_service(state, "web")->keep_count);
+    ck_assert(state_service(state, "web")->wanted->rule->keep_count);
 }
 END_TEST
 

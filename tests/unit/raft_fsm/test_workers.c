@@ -2,7 +2,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/planned_stop.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workloads.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 #define ON_DEMAND "'count':'on_demand','channel':true,'handoff_timeout_ms':5000"
@@ -155,14 +155,15 @@ END_TEST
 
 START_TEST(a_worker_that_wakes_during_a_canary_is_updated_only_after_the_promotion)
 {
+    uint32_t accepted = state_workload(state, "web")->wanted->release;
     DO(web_with(2, CANARY));
     uint64_t rollout = current;
     wake("c");
-    ck_assert_uint_eq(child_revision(worker("c")), 1);
+    ck_assert_uint_eq(worker("c")->release, accepted);
     current = rollout;
     settle();
     deploy(rollout_request(rollout, REQUEST(PROMOTE)));
-    ck_assert_uint_eq(child_revision(worker("c")), 2);
+    ck_assert_uint_eq(worker("c")->release, accepted + 1);
 }
 END_TEST
 
@@ -299,7 +300,7 @@ START_TEST(random_requests_and_releases_leave_sleeping_workers_on_the_newest_rev
     for (int step = 0; step < 200; step++) {
         ask(random_command(random));
         if (worker("c") != NULL && child_is_asleep(worker("c")))
-            ck_assert_uint_eq(child_revision(worker("c")), state_service(state, "web")->revision);
+            ck_assert_uint_eq(worker("c")->release, state_service(state, "web")->wanted->release);
     }
 }
 END_TEST

@@ -5,7 +5,7 @@
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/sealed_secrets.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/workloads.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 #define INSTANCE (_i == 0 ? "web" : "web-0")
@@ -26,10 +26,10 @@ static Brood__Command *entry(bool counted, int number, const char *update, const
                           update, number, counted ? ",'count':1" : "", fields);
 }
 
-static struct workload web(void)
+static const struct workload *web(void)
 {
-    struct workload workload;
-    ck_assert(state_workload(state, "web", &workload));
+    const struct workload *workload = state_workload(state, "web");
+    ck_assert(workload != NULL);
     return workload;
 }
 
@@ -56,9 +56,9 @@ static void advance_clock(uint64_t ms)
 START_TEST(a_changed_policy_creates_no_revision_and_governs_a_restart)
 {
     deploy(entry(_i, 1, "", ""));
-    deploy(entry(_i, 1, "'stable_ms':77", ",'start_first':true"));
-    ck_assert_int_eq(web().update->stable_ms, 77);
-    ck_assert_uint_eq(web().newest.number, 1);
+    deploy(entry(_i, 1, "'stable_ms':77,'start_first':true", ""));
+    ck_assert_int_eq(web()->wanted->rule->update->stable_ms, 77);
+    ck_assert_uint_eq(web()->wanted->release, 1);
     DO(WEB("'restart'"));
     ck_assert_ptr_nonnull(state_child(state, _i == 0 ? "web.next" : "web-0.next"));
     ck_assert(child_is_up(state_child(state, INSTANCE)));
@@ -69,13 +69,13 @@ START_TEST(stopping_a_new_workload_does_not_remove_it)
 {
     DO(entry(_i, 1, "", ""));
     DO(WEB("'stop'"));
-    ck_assert(web().stopped);
+    ck_assert(web()->stopped);
 }
 END_TEST
 
 START_TEST(a_rollback_restores_a_removed_workload_with_its_secrets_and_policy)
 {
-    deploy(entry(_i, 1, "'stable_ms':77", ",'start_first':true"));
+    deploy(entry(_i, 1, "'stable_ms':77,'start_first':true", ""));
     deploy(SECRET("key"));
     for (int way = 0; way < 3; way++) {
         DO(_i == 0 && way == 1 ? CHILD("web", REMOVE) : WEB("'remove'"));
@@ -84,8 +84,9 @@ START_TEST(a_rollback_restores_a_removed_workload_with_its_secrets_and_policy)
         DO(way == 2 ? rollout_request(current, REQUEST(ROLLBACK)) : rollback_request("web", 0));
         settle();
         EXPECT_INSTANCE("1key");
-        ck_assert(child_is_up(state_child(state, INSTANCE)) && web().start_first);
-        ck_assert_int_eq(web().update->stable_ms, 77);
+        ck_assert(child_is_up(state_child(state, INSTANCE)) &&
+                  revision_starts_first(web()->wanted));
+        ck_assert_int_eq(web()->wanted->rule->update->stable_ms, 77);
     }
 }
 END_TEST
@@ -201,7 +202,6 @@ START_TEST(adding_or_removing_the_count_is_planned_as_an_update)
     const Brood__PlanStep *step = result.plan->pdata[0];
     ck_assert_str_eq(step->action, "update");
     ck_assert(step->restarts);
-    ck_assert_uint_eq(step->revision, 2);
     apply_result_clear(&result);
 }
 END_TEST
@@ -212,7 +212,7 @@ static void expect_history(const char *expected)
     g_autoptr(GPtrArray) entries = workload_entries(state_application(state, "shop"), "web");
     g_autoptr(GString) text = g_string_new(NULL);
     EACH_POINTER (const struct release_entry, each, entries) {
-        message_autofree Brood__ChildSpec *spec = spec_unpack(each->spec);
+        message_autofree Brood__ChildSpec *spec = spec_unpack(entry_spec(each));
         g_string_append_printf(text, " %d=%s%s", (int)each->release, spec->command[0],
                                spec->n_secrets > 0 ? "s" : "");
     }
@@ -233,7 +233,7 @@ static void expect_settled(int _i, const char *history)
     settle();
     expect_history(history);
     const struct child_record *child = state_child(state, INSTANCE);
-    ck_assert(child_is_up(child) && spec_equal(child->spec, web().newest.spec));
+    ck_assert(child_is_up(child) && spec_equal(child->spec, web()->wanted->spec));
 }
 
 START_TEST(a_secret_needs_the_rights_for_the_spec_that_it_joins)
@@ -263,7 +263,7 @@ START_TEST(a_failed_change_of_the_count_stays_in_the_history)
     deploy(entry(!_i, 1, "", ""));
     DO(entry(_i, 2, "", ""));
     bring_up(INSTANCE), crash(INSTANCE);
-    expect_settled(!_i, "2=2 1=1");
+    expect_settled(!_i, "3=1 2=2 1=1");
 }
 END_TEST
 

@@ -26,7 +26,7 @@ SUCCESS = (200, 201, 202, 204)
 ABSENT = {
     "name": "77",
     "group": "nobody",
-    "id": "d-99999",
+    "id": "shop@99999",
     "sha256": "0" * 64,
     "file": "none.js",
     "key": "k",
@@ -121,7 +121,7 @@ def furnish(api, cluster):
     api("joinGroup", 201)
     api("registerName", 201, {"address": "10.0.0.9", "ttl_ms": 3600000})
     ids = {
-        "d-17": api(
+        "shop@9": api(
             "applyManifest", 200, {"children": [NOWHERE | {"name": "unplaced"}], "update": {}}
         ).json["rollout"],
         "t-17": api("createToken", 201).json["id"],

@@ -160,7 +160,7 @@ def test_a_stop_without_a_handoff_lets_calls_finish(cluster):
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_surge_replica_of_a_child_that_hands_off_gets_no_calls(cluster):
-    spec = python("web", COUNTER, count=1, start_first=True, handoff_timeout_ms=5000)
+    spec = python("web", COUNTER, count=1, update={"start_first": True}, handoff_timeout_ms=5000)
     cluster.apply([spec], update={"stable_ms": 0})
     cluster.wait_all_running(1)
     never_ready = {"type": "notify", "timeout_ms": 600000}

@@ -170,7 +170,7 @@ def test_restart_policies_follow_otp_semantics(cluster):
 def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(cluster):
     """stop, start, restart, update, move, signal and delete, with ?wait."""
     first = cluster.put(cluster.witness_spec("web", "beat=50"))
-    assert (first["state"], first["revision"], first["desired"]) == (
+    assert (first["state"], first["spec_release"], first["desired"]) == (
         "running",
         1,
         "running",
@@ -178,18 +178,21 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     assert process_alive(first["pid"]), "PUT ?wait=running answered before it ran"
 
     again = cluster.put(cluster.witness_spec("web", "beat=50"), status=200)
-    assert (again["revision"], again["pid"]) == (1, first["pid"]), "an equal PUT changes nothing"
+    assert (again["spec_release"], again["pid"]) == (
+        1,
+        first["pid"],
+    ), "an equal PUT changes nothing"
 
     described = cluster.put(
         cluster.witness_spec("web", "beat=50", description="a page"), status=200
     )
-    assert (described["revision"], described["pid"]) == (
+    assert (described["spec_release"], described["pid"]) == (
         2,
         first["pid"],
     ), "a description needs no restart"
 
     updated = cluster.put(cluster.witness_spec("web", "beat=60"), status=200)
-    assert updated["revision"] == 3, "generation after another command"
+    assert updated["spec_release"] == 3, "generation after another command"
     assert (
         updated["pid"] != first["pid"] and updated["epoch"] > first["epoch"]
     ), "another command needs another process"
@@ -201,7 +204,7 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     cluster.api("POST", "/v1/children/web/stop?wait=stopped")
 
     started = cluster.api("POST", "/v1/children/web/start?wait=running")
-    assert (started["state"], started["revision"]) == ("running", 3), "after start"
+    assert (started["state"], started["spec_release"]) == ("running", 3), "after start"
     assert started["fence"] > updated["fence"], "the fence did not grow"
 
     restarted = cluster.api("POST", "/v1/children/web/restart?wait=running")
@@ -377,7 +380,7 @@ def test_a_child_sees_its_own_environment_and_nothing_else(cluster):
     ), "a value that uses ${BROOD_PORT_HTTP}"
     assert variables["MODE"] == "prod"
     assert (
-        "PATH" in variables and "BROOD_DATA_DIR" in variables and "BROOD_REVISION" in variables
+        "PATH" in variables and "BROOD_DATA_DIR" in variables and "BROOD_RELEASE" in variables
     ), f"missing: {variables}"
     strange = {key for key in variables if not key.startswith("BROOD_")} - {
         "PATH",

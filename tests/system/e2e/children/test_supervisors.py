@@ -294,7 +294,7 @@ def test_neither_a_surge_replica_nor_a_dead_warden_counts_against_a_supervisor(c
     state = release("sleep", "1000", stable_ms=0)
     wait_until("the first release succeeds", lambda: state() == "succeeded")
     before = pids()
-    state = release("false", start_first=True)
+    state = release("false", update={"start_first": True})
     wait_until("the broken one is rolled back", lambda: state() == "rolled_back")
     assert pids() == before, "the processes"
 

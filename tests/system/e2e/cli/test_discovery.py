@@ -260,7 +260,11 @@ def test_dns_and_templates_keep_their_view_through_an_outage(cluster):
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 def test_dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start_first(cluster):
     def release(version):
-        fields = {"env": {"V": version}, "ready": {"stable_ms": 300}, "start_first": True}
+        fields = {
+            "env": {"V": version},
+            "ready": {"stable_ms": 300},
+            "update": {"start_first": True},
+        }
         child = {"name": "plain", "command": ["/bin/sleep", "600"], **fields}
         entries = [child, replicas("web", 1, **fields)]
         made = cluster.apply(entries, update={"stable_ms": 0, "max_parallel": 0})

@@ -47,19 +47,18 @@ def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluste
 
     for name in ("shop", "web"):
         shown = re.sub(" +", " ", check(cluster, DONE, "show", name))
-        assert "runs release 2 (commit bbb, Change bbb): db web\n" in shown
-        assert "last attempt 3 (commit ccc, Change ccc): rolled back\n" in shown
+        assert "runs release 4 (commit bbb, Change bbb): db web\n" in shown
         assert "job migrate: ran in release 3 (commit ccc" in shown
         assert "previous release 1 (commit aaa" in shown
-    assert "2 (commit bbb)" in check(cluster, DONE, "show", "web-0")
+    assert "4 (commit bbb)" in check(cluster, DONE, "show", "web-0")
     assert "release 3 of shop (commit ccc" in check(cluster, DONE, "events", "shop")
     assert [row[:2] + row[5:7] for row in rows(cluster, "ls") if row[2] != "job"] == [
-        ["shop", "db", "2", "bbb"],
-        ["shop", "web", "2", "bbb"],
+        ["shop", "db", "4", "bbb"],
+        ["shop", "web", "4", "bbb"],
         ["tool", "tool", "1", "-"],
     ]
     statuses = [row[2] for row in rows(cluster, "history", "shop")]
-    assert statuses == ["rolled_back", "succeeded,current", "succeeded"]
+    assert statuses == ["succeeded,current", "failed", "succeeded", "succeeded"]
 
     first = yaml.safe_load(check(cluster, DONE, "history", "shop", "1"))
     assert first["supervisor"] == "shop"
@@ -71,7 +70,7 @@ def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluste
     check(cluster, NOT_FOUND, "history", "tool", "2")
 
     release(cluster, AWAITS_PROMOTION, "ddd", "--canary", "1")
-    assert rows(cluster, "ls", "--supervisor", "shop")[-1][5:7] == ["4,2", "ddd,bbb"]
+    assert rows(cluster, "ls", "--supervisor", "shop")[-1][5:7] == ["5,4", "ddd,bbb"]
     for child in cluster.children("service=web"):
         assert child["release"]["git_sha"] == child["spec"]["env"]["V"]
     changes = cluster.api("GET", "/v1/applications/shop/releases/4")["changes"]

@@ -246,7 +246,7 @@ def test_under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(c
             cluster,
             DONE,
             "succeeded",
-            *re.search(r"brood (rollout resume d-\d+)", said)[1].split(),
+            *re.search(r"brood (rollout resume \S+@\d+)", said)[1].split(),
         )
         assert [spec["command"][4] for spec in running().values()] == [
             "3"
@@ -316,8 +316,8 @@ def test_apply_wait_handles_supersession_sigint_and_server_loss(cluster):
     with begun(cluster, *apply, "v=a", "--wait") as first:
         read_until(first, "web: starting")
         with begun(cluster, *apply, "v=b", "--wait") as second:
-            read_until(second, r"supersedes d-\d+")
-            newer = read_until(first, r"superseded by (d-\d+)")[1]
+            read_until(second, r"supersedes \S+@\d+")
+            newer = read_until(first, r"superseded by (\S+@\d+)")[1]
             assert first.wait() == CONFLICT, "exit code of the pipeline that was superseded"
             second.send_signal(signal.SIGINT)
             read_until(second, f"brood rollout watch {newer}")

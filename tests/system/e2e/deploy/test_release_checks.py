@@ -103,7 +103,7 @@ def test_no_step_of_a_rolling_restart_passes_before_its_health_check(cluster, on
 
 @pytest.mark.cluster(servers=1, agents=2)
 def test_a_surge_replica_that_stays_unready_fails_a_restart_and_blocks_a_drain(cluster):
-    deploy_then_fall_sick(cluster, "unready", count=1, start_first=True)
+    deploy_then_fall_sick(cluster, "unready", count=1, update={"stable": "0s", "start_first": True})
     child = cluster.child("web-0")
     restart = cluster.run("restart", "web-0")
     assert restart.returncode != 0 and "restart was cancelled" in restart.stderr, restart

@@ -52,8 +52,9 @@ def outcome(cluster, rollout, state):
         answer = cluster.get(
             f"/v1/rollouts/{rollout}?index={index}&wait_ms=600000", timeout=30 * cluster.slow
         )
-        index = answer.json["modify_index"]
-        if answer.json["state"] != "running":
+        index = answer.index
+        rolls_back = answer.json["status_text"] == "rolling back"
+        if answer.json["state"] != "running" and not rolls_back:
             assert answer.json["state"] == state, f"the end of {answer.json}"
             return answer.json
 
@@ -133,7 +134,7 @@ def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(clu
     ), failing
     assert (len(cluster.starts("web-2")), fewest_ready(cluster, good["id"])) == (2, 2)
     kept = cluster.api("GET", "/v1/applications/web/releases")["items"]
-    assert [item["status"] for item in kept] == ["rolled_back", "succeeded", "succeeded"]
+    assert [item["status"] for item in kept] == ["succeeded", "failed", "succeeded", "succeeded"]
     assert cluster.api("GET", "/v1/applications/web/releases/2")["rollout"] == good["id"]
     cluster.api("GET", "/v1/applications/web/releases/4", status=404)
 
@@ -176,7 +177,13 @@ def test_a_rollout_obeys_start_first_and_dependencies(cluster, count, name):
             manifest(
                 cluster,
                 {"name": "smoke", "command": [test], "after": {"web": "ready"}, **jobs},
-                web(cluster, number, count=count, start_first=True, after={"migrate": "completed"}),
+                web(
+                    cluster,
+                    number,
+                    count=count,
+                    update={"start_first": True},
+                    after={"migrate": "completed"},
+                ),
                 {"name": "migrate", "command": ["/bin/true"], **jobs},
             ),
         )
@@ -264,7 +271,7 @@ def test_a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
     try:
         for step in range(count):
             wait_until(
-                f"step {step} has begun", lambda: cluster.child(f"web-{step}")["revision"] == 2
+                f"step {step} has begun", lambda: cluster.child(f"web-{step}")["spec_release"] == 2
             )
             cluster.wait_ready()
             assert pipeline.poll() is None, "--wait has ended before the rollout"
@@ -313,17 +320,17 @@ def test_the_steps_output_and_events_of_a_rollout_say_what_it_did(cluster):
     good = entry("web", 1, "exec sleep 600", count=1)
     first = release(1, good)
     wait_output(first, "migrate:1", "web:1")
-    surged = release(2, broken("web", 2, count=1, start_first=True))
+    surged = release(2, broken("web", 2, count=1, update={"start_first": True}))
     added = release(3, good, broken("new", 3))
     replaced = release(4, broken("web", 4, count=1))
 
-    steps = [(step["name"], step["undo"], step["state"]) for step in replaced["children"]]
-    assert steps == [
-        ("migrate", False, "done"),
-        ("web-0", False, "failed"),
-        ("web-0", True, "done"),
-    ]
-    assert "undo: delete" in cluster.run("rollout", "show", added["id"]).stdout
+    def steps(rollout):
+        return [(step["name"], step["state"]) for step in rollout["children"]]
+
+    assert steps(replaced) == [("migrate", "done"), ("web-0", "failed")]
+    rollback = cluster.api("GET", "/v1/rollouts/" + replaced["superseded_by"])
+    assert steps(rollback) == [("web-0", "done")]
+    assert "delete" in cluster.run("rollout", "show", added["superseded_by"]).stdout
     wait_output(first, "migrate:1", "web:1")
     wait_output(surged, "migrate:2", "web:2")
     wait_output(added, "migrate:3", "new:3")

@@ -88,7 +88,7 @@ def test_commands_on_a_workload_act_on_all_its_instances(cluster, count):
     size = count or 1
     apply(cluster, DONE, web(1, count))
     shown = cluster.api("GET", "/v1/services/web")
-    assert (shown["ready"], shown["revision"], shown["update"]["stable_ms"]) == (
+    assert (shown["ready"], shown["release"]["number"], shown["update"]["stable_ms"]) == (
         size,
         1,
         0,
@@ -117,7 +117,7 @@ def test_commands_on_a_workload_act_on_all_its_instances(cluster, count):
     says(cluster, DONE, "unchanged", "secret", "set", "web", "PASSWORD", stdin="sesame")
     check(cluster, DONE, "secret", "rm", "web", "PASSWORD")
     check(cluster, NOT_FOUND, "secret", "rm", "web", "PASSWORD")
-    assert {child["revision"] for child in cluster.children()} == {3}
+    assert {child["spec_release"] for child in cluster.children()} == {4}
 
     check(cluster, DONE, "stop", "web")
     assert releases(cluster) == [], "after stop"
@@ -255,7 +255,7 @@ def test_a_canary_that_is_the_only_instance_needs_no_promotion(cluster, count):
 def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
     def canary(number):
         said = apply(cluster, AWAITS_PROMOTION, web(number), options=("--canary", "1"))
-        return re.search(r"Next: brood rollout promote (d-\d+)", said)[1]
+        return re.search(r"Next: brood rollout promote (\S+@\d+)", said)[1]
 
     apply(cluster, DONE, web(1))
     check(cluster, CONFLICT, "promote", "web")
@@ -322,7 +322,7 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count
     says(
         cluster,
         DONE,
-        "0 created, 0 updated, 0 deleted, 9 unchanged\nd-",
+        "0 created, 0 updated, 0 deleted, 9 unchanged\n",
         "apply",
         "--wait",
         "-f",

@@ -33,7 +33,7 @@ def deploy(cluster):
         "env": {"BROKEN": os.path.join(cluster.directory, "broken")},
         "ports": {"web": 0},
         "ready": {"type": "tcp", "port": "web"},
-        "start_first": True,
+        "update": {"start_first": True},
     }
     cluster.apply([web], update={"stable_ms": 0})
     return cluster.wait_state("web-0", "running")

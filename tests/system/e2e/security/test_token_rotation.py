@@ -44,7 +44,7 @@ def check_token_ends_during_a_rollout(cluster):
     wait_until("it watches", lambda: "[0/1]" in waiter.log_text())
     output(cluster, "token", "revoke", "ci")
     assert waiter.process.wait(20 * cluster.slow) == 7, waiter.log_text()
-    assert re.search(r"accepted as d-\d+", waiter.log_text()), waiter.log_text()
+    assert re.search(r"accepted as \S+@\d+", waiter.log_text()), waiter.log_text()
     output(cluster, "apply", "-f", str(manifest), "--wait", "--token-file", str(file), code=9)
 
 

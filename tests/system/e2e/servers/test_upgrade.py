@@ -78,7 +78,14 @@ def expect_one_state(cluster):
         return [
             [
                 child[field]
-                for field in ("state", "pid", "epoch", "revision", "create_index", "modify_index")
+                for field in (
+                    "state",
+                    "pid",
+                    "epoch",
+                    "spec_release",
+                    "create_index",
+                    "modify_index",
+                )
             ]
             for child in cluster.children("stale&prefix=w", server=server)
         ]
@@ -174,7 +181,7 @@ def test_a_rolling_upgrade_and_downgrade_lose_no_write_and_restart_no_child(clus
         found["acknowledged"] and not found["failed"] and not found["unanswered"]
     ), f"the writes: {found}"
     written = sorted(
-        (int(child["spec"]["env"]["COUNT"]), child["revision"])
+        (int(child["spec"]["env"]["COUNT"]), child["spec_release"])
         for child in cluster.children("prefix=p")
     )
     assert written == [(number, 1) for number in range(int(found["acknowledged"]))], (

@@ -272,7 +272,7 @@ static void set_assignment(Brood__Assignment *assignment, const char *key, const
     if (set_spec(assignment->spec, key, value)) return;
     if (strcmp(key, "epoch") == 0) SET(assignment, epoch, (uint64_t)number);
     else if (strcmp(key, "index") == 0) SET(assignment, index, (uint64_t)number);
-    else if (strcmp(key, "revision") == 0) SET(assignment, revision, (uint64_t)number);
+    else if (strcmp(key, "release") == 0) SET(assignment, release, (uint64_t)number);
     else if (strcmp(key, "stop_within") == 0) SET(assignment, stop_within_ms, number);
     else if (strcmp(key, "signal") == 0) assignment->signal = g_strdup(value);
     else if (strcmp(key, "handoff") == 0) set_handoff(assignment, (uint64_t)number);
@@ -300,7 +300,7 @@ Brood__Assignment *assignment_of(const char *words, uint64_t index)
     Brood__ChildSpec *spec = assignment->spec = g_new0(Brood__ChildSpec, 1);
     brood__child_spec__init(spec);
     SET(assignment, epoch, 1);
-    SET(assignment, revision, 1);
+    SET(assignment, release, 1);
     SET(assignment, index, index);
     SET(assignment, want, BROOD__ASSIGNMENT__WANT__UP);
     backoff_of(spec);

@@ -3,7 +3,7 @@
  *     struct scenario *s = scenario_new();
  *     want_up(s, "web epoch=5 restart=permanent"), expect(s, "start web 5.1; report web starting");
  *
- * Words of an assignment: the name, then epoch= (1) index= (grows) revision= restart= initial=
+ * Words of an assignment: the name, then epoch= (1) index= (grows) release= restart= initial=
  * factor= max_wait= reset= max= within= stable= shutdown= partition= success= stop_within=
  * signal= signal_index= reload_index= incarnation= ordered= streak= ends= delay= port=LABEL
  * ready=notify|exec health=notify|none handoff=MS offer=INDEX cause=idle|stop idle= busy=PORT

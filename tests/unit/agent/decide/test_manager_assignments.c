@@ -225,9 +225,9 @@ END_TEST
 
 START_TEST(a_policy_change_does_not_restart_the_process)
 {
-    running("web revision=1", "web");
-    want_up(s, "web revision=2 restart=temporary"), expect_nothing(s);
-    ck_assert_uint_eq(manager_assignment(s->manager, "web")->revision, 2);
+    running("web release=1", "web");
+    want_up(s, "web release=2 restart=temporary"), expect_nothing(s);
+    ck_assert_uint_eq(manager_assignment(s->manager, "web")->release, 2);
     exited(s, "web", 1), expect(s, "report web failed ended"); /* the new policy counts */
 }
 END_TEST
@@ -235,7 +235,7 @@ END_TEST
 START_TEST(a_new_revision_does_not_interrupt_a_start)
 {
     want_up(s, "web stable=100"), at(s, 5), started(s, "web", 3);
-    want_up(s, "web stable=100 revision=2");
+    want_up(s, "web stable=100 release=2");
     expect(s, "start web 1.1; report web starting; report web starting");
     expect_wake(s, 105);
     at(s, 105), timer(s), expect(s, "report web running");

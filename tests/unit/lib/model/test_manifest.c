@@ -104,8 +104,8 @@ static const struct refusal refusals[] = {
     {"{'children':[{'name':'a','command':['a'],'count':'on_demand',"
      "'saves':{'durable_responses':true}}]}",
      "/children/0/saves/durable_responses", "set 'expose'"},
-    {"{'children':[{'name':'a','command':['a'],'files':'saved','start_first':true}]}",
-     "/children/0/start_first", "only one writer"},
+    {"{'children':[{'name':'a','command':['a'],'files':'saved','update':{'start_first':true}}]}",
+     "/children/0/update/start_first", "only one writer"},
     {"{'children':[{'name':'a','command':['a'],'update':{'max_failures':0}}]}",
      "/children/0/update/max_failures", "between"},
     {"{'manifests':[]}", "/manifests", "an array of 1 to"},
@@ -147,8 +147,8 @@ static const struct refusal refusals[] = {
     {"{'children':[{'name':'a','command':['a'],'after':{'b':'completed'}},"
      "{'name':'b','command':['a']}]}",
      "/children/0/after/b", "is not a job"},
-    {"{'children':[{'name':'a','command':['a'],'ports':{'p':80},'start_first':true}]}",
-     "/children/0/start_first", "fixed port"},
+    {"{'children':[{'name':'a','command':['a'],'ports':{'p':80},'update':{'start_first':true}}]}",
+     "/children/0/update/start_first", "fixed port"},
     {"{'children':[{'name':'a','command':['a'],'service':'b'}]}", "/children/0/service",
      "is read-only"},
     {"{'children':[{'name':'a','command':['a'],'count':'per_node','restart':'transient'}]}",

@@ -13,7 +13,7 @@ static void add_save(struct saved_files **files, uint64_t number, uint64_t inter
     version.number = number;
     version.saved_at = START_MS + number * interval_ms;
     version.size_bytes = 10000000 + number * 4096;
-    version.revision = 3;
+    version.release = 3;
     version.base_id = (5000000 + number / 100 * 100000) << 20 | 1;
     version.has_difference_id = true;
     version.difference_id = (5000000 + number * 1000) << 20 | 2;
@@ -29,7 +29,7 @@ static uint64_t random_number(GRand *random)
 static void ck_same_version(Brood__FilesVersion got, const Brood__FilesVersion *added)
 {
     ck_assert(got.saved_at == added->saved_at && got.size_bytes == added->size_bytes);
-    ck_assert(got.revision == added->revision && got.origin == added->origin);
+    ck_assert(got.release == added->release && got.origin == added->origin);
     ck_assert(got.base_id == added->base_id && got.difference_id == added->difference_id);
 }
 
@@ -44,7 +44,7 @@ START_TEST(random_versions_survive_packing_and_stay_within_the_limits)
         added[i].number = i + 1;
         added[i].saved_at = random_number(random);
         added[i].size_bytes = random_number(random);
-        added[i].revision = random_number(random) % 3;
+        added[i].release = random_number(random) % 3;
         added[i].origin = (Brood__FilesVersion__Origin)g_rand_int_range(random, 0, 4);
         added[i].base_id = i % 3 != 0 ? added[i - 1].base_id : random_number(random);
         added[i].has_difference_id = g_rand_boolean(random);
