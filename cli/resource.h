@@ -10,7 +10,7 @@
 
 /* For the description of a command that accepts any name. */
 #define ANY_NAME_HELP                                                                              \
-    "\n\nNAME is a service, child, rollout, supervisor or node, looked up in that order.\n"        \
+    "\n\nNAME is a service, child, rollout, application or node, looked up in that order.\n"       \
     "Write KIND/NAME, such as node/db, to select one kind, and SERVICE/KEY for a worker."
 
 /* Pure. Whether the text has the form SERVICE/KEY, and not KIND/NAME. The key need not exist. */

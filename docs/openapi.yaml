@@ -776,7 +776,7 @@ paths:
           in: query
           description: "Only jobs that have a `failed_run`"
           schema: {"type": "boolean"}
-        - name: supervisor
+        - name: application
           in: query
           description: "Only children of this supervisor; 404 if there is no such supervisor"
           schema: {"type": "string", "example": "shop"}
@@ -836,7 +836,7 @@ paths:
           in: query
           description: "Only children that are assigned or bound to this node"
           schema: {"type": "string"}
-        - name: supervisor
+        - name: application
           in: query
           description: "Only children of this supervisor"
           schema: {"type": "string"}
@@ -1570,7 +1570,7 @@ paths:
       summary: "List applications"
       description: "An application is a supervisor, or one workload of the default supervisor."
       parameters:
-        - {"name": "supervisor", "in": "query", "description": "Only workloads of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "application", "in": "query", "description": "Only workloads of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
         - {"name": "owner", "in": "query", "description": "Only workloads of this owner", "schema": {"type": "string"}}
         - {"name": "jobs", "in": "query", "description": "Include the jobs of the default supervisor that have no schedule", "schema": {"type": "boolean", "default": true}}
         - {"name": "removed", "in": "query", "description": "Include removed applications that a rollback can restore", "schema": {"type": "boolean"}}
@@ -1712,7 +1712,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
-        - {"name": "supervisor", "in": "query", "description": "Only services of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "application", "in": "query", "description": "Only services of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
         - {"name": "owner", "in": "query", "description": "Only services of this owner", "schema": {"type": "string"}}
         - {"$ref": "#/components/parameters/specs"}
       responses:
@@ -2634,7 +2634,7 @@ paths:
       operationId: applyManifest
       tags: ["apply"]
       summary: "Apply one or more manifests as one release"
-      description: "The body is a Manifest, or several in the form Manifests. It is accepted or rejected as a whole, and creates one rollout (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
+      description: "The body is a Manifest, or several in the form Manifests. It is accepted or rejected as a whole, and creates one rollout (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `application` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2661,7 +2661,7 @@ paths:
           application/json:
             schema: {"$ref": "#/components/schemas/Manifest"}
             x-alternative-schema: {"$ref": "#/components/schemas/Manifests"}
-            example: {"supervisor": "shop", "strategy": "one_for_one", "prune": false, "children": [{"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent", "name": "front", "count": 2}]}
+            example: {"application": "shop", "strategy": "one_for_one", "prune": false, "children": [{"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent", "name": "front", "count": 2}]}
       responses:
         "200":
           description: "The action taken for each service and child"
@@ -2686,7 +2686,7 @@ paths:
       summary: "Export workloads as manifests"
       description: "Returns a body for `POST /v1/apply`, with all supervisors and workloads that the caller may read. Fields with default values are omitted, and secrets appear as placeholders. A workload that is stopped, paused or finished has an `initial_state`; a failed job counts as stopped."
       parameters:
-        - {"name": "supervisor", "in": "query", "description": "Only this supervisor", "schema": {"type": "string"}}
+        - {"name": "application", "in": "query", "description": "Only this supervisor", "schema": {"type": "string"}}
         - {"name": "name", "in": "query", "description": "Only this workload, without the settings of its supervisor", "schema": {"type": "string"}}
         - {"name": "release", "in": "query", "description": "With `name`, which may then be an application: its content in this release", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
         - {"name": "format", "in": "query", "description": "With `yaml`, the response is a file as `brood export` writes it, with units and one document for each manifest", "schema": {"type": "string", "enum": ["json", "yaml"]}}
@@ -2723,7 +2723,7 @@ paths:
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
         - {"name": "owner", "in": "query", "description": "Only rollouts of this owner", "schema": {"type": "string"}}
-        - {"name": "supervisor", "in": "query", "description": "Only rollouts of this supervisor", "schema": {"type": "string"}}
+        - {"name": "application", "in": "query", "description": "Only rollouts of this supervisor", "schema": {"type": "string"}}
         - {"name": "state", "in": "query", "description": "Only rollouts in this state", "schema": {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}}
       responses:
         "200":
@@ -3643,7 +3643,7 @@ paths:
         content:
           application/json:
             schema: {"$ref": "#/components/schemas/TokenRequest"}
-            example: {"name": "ci", "ttl_ms": 7776000000, "rules": [{"right": "deploy", "scope": "supervisor:shop", "users": ["www-data"]}]}
+            example: {"name": "ci", "ttl_ms": 7776000000, "rules": [{"right": "deploy", "scope": "application:shop", "users": ["www-data"]}]}
       responses:
         "201":
           description: "Created. The secret is never shown again"
@@ -4487,7 +4487,7 @@ paths:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "supervisor", "in": "query", "description": "Only children of this supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "application", "in": "query", "description": "Only children of this supervisor", "schema": {"type": "string", "example": "shop"}}
         - {"name": "service", "in": "query", "description": "Only replicas of this service", "schema": {"type": "string", "example": "api"}}
         - {"name": "group", "in": "query", "description": "Only members of this group", "schema": {"type": "string", "example": "web"}}
         - {"name": "port", "in": "query", "description": "Only the port with this label", "schema": {"type": "string", "example": "metrics"}}
@@ -4966,7 +4966,7 @@ components:
     ApiAccess:
       type: "object"
       nullable: true
-      description: "The rights of a child's own token. Each value is a scope: `all`, `supervisor:NAME`, `group:NAME` or `prefix:TEXT`."
+      description: "The rights of a child's own token. Each value is a scope: `all`, `application:NAME`, `group:NAME` or `prefix:TEXT`."
       additionalProperties: false
       properties:
         read: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `read`.", "example": "all"}
@@ -5370,7 +5370,7 @@ components:
       required: ["command"]
       properties:
         name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
-        supervisor: {"type": "string", "x-default": "default", "description": "The supervisor: a set of children with a common restart strategy."}
+        application: {"type": "string", "x-default": "default", "description": "The supervisor: a set of children with a common restart strategy."}
         description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
@@ -5388,7 +5388,7 @@ components:
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
-        may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
+        may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own application, or `APPLICATION/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
@@ -5704,7 +5704,7 @@ components:
       properties:
         id: {"type": "string", "description": "Unique, and the same for as long as the problem lasts.", "example": "child/web"}
         code: {"type": "string", "description": "See docs/reference/problems.md."}
-        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "rollout", "token", "name"]}
+        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "application", "service", "child", "rollout", "token", "name"]}
         subject: {"type": "string", "description": "Its name or id; empty for the cluster and for tokens."}
         detail: {"type": "string"}
         advice: {"type": "string"}
@@ -5767,16 +5767,16 @@ components:
       nullable: true
       description: "The user of a child whose spec has `dynamic_user`."
       properties:
-        owner: {"type": "string", "nullable": true, "description": "Whose user it is: `SUPERVISOR/WORKLOAD`, or `WORKER@KEY_INDEX` for a key."}
+        owner: {"type": "string", "nullable": true, "description": "Whose user it is: `APPLICATION/WORKLOAD`, or `WORKER@KEY_INDEX` for a key."}
         uid: {"type": "integer", "format": "int64", "nullable": true, "description": "The uid and gid that the node uses, unless they belong to someone else there."}
         key_number: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a key: its serial number. The agent returns it when it registers."}
     Event:
       type: "object"
-      required: ["index", "at", "topic", "type", "name", "state", "previous_state", "node", "previous_node", "reason", "epoch", "incarnation", "supervisor", "pid", "by", "from", "request_id", "previous_supervisor"]
+      required: ["index", "at", "topic", "type", "name", "state", "previous_state", "node", "previous_node", "reason", "epoch", "incarnation", "application", "pid", "by", "from", "request_id", "previous_application"]
       properties:
         index: {"type": "integer", "format": "int64", "description": "The index of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
-        topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "rollout", "name", "blob", "service"]}
+        topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "application", "rollout", "name", "blob", "service"]}
         type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
@@ -5786,12 +5786,12 @@ components:
         reason: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "format": "int64", "nullable": true}
         incarnation: {"type": "integer", "format": "int64", "nullable": true}
-        supervisor: {"type": "string", "nullable": true}
+        application: {"type": "string", "nullable": true}
         pid: {"type": "integer", "format": "int64", "nullable": true}
         by: {"type": "string", "nullable": true, "description": "Who sent the request: token:NAME, node:NAME, join:NAME, server:ID, client:NAME, local or anonymous. Null for a decision of the leader."}
         from: {"type": "string", "nullable": true, "description": "The caller's IP address."}
         request_id: {"type": "string", "nullable": true, "description": "The request's X-Request-Id."}
-        previous_supervisor: {"type": "string", "nullable": true, "description": "The supervisor that the child left in this event."}
+        previous_application: {"type": "string", "nullable": true, "description": "The supervisor that the child left in this event."}
     EventList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -6190,10 +6190,10 @@ components:
     ListedSpec:
       type: "object"
       description: "A summary of the spec, or the whole spec if the request has `specs`."
-      required: ["name", "supervisor", "restart"]
+      required: ["name", "application", "restart"]
       properties:
         name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
-        supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
+        application: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
         description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
@@ -6211,7 +6211,7 @@ components:
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
-        may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
+        may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own application, or `APPLICATION/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
@@ -6298,7 +6298,7 @@ components:
       additionalProperties: false
       properties:
         children: {"type": "array", "items": {"$ref": "#/components/schemas/ManifestEntry"}, "description": "The specs. Required."}
-        supervisor: {"type": "string", "description": "The supervisor of all the manifest's children."}
+        application: {"type": "string", "description": "The supervisor of all the manifest's children."}
         strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children are restarted when one exits: only that child, all children, or that child and the children after it. They stop in reverse order of creation, and start in order."}
         max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The limit on children."}
         max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The limit on restarts within `max_seconds`."}
@@ -6311,7 +6311,7 @@ components:
         message: {"type": "string", "maxLength": 1024, "description": "A description for the history."}
         git_sha: {"type": "string", "maxLength": 1024, "description": "The commit, for the history."}
         by: {"type": "string", "maxLength": 1024, "description": "The author; `brood apply` defaults to your login name."}
-        prune: {"type": "boolean", "x-default": false, "description": "Deletes children that the manifest does not list. If the manifest has an `owner`, only children with that owner are deleted, in any supervisor. Otherwise, only children that belong to the manifest's `supervisor` and have no owner are deleted. A job (`restart: temporary`) is pruned only if it has a `schedule`."}
+        prune: {"type": "boolean", "x-default": false, "description": "Deletes children that the manifest does not list. If the manifest has an `owner`, only children with that owner are deleted, in any supervisor. Otherwise, only children that belong to the manifest's `application` and have no owner are deleted. A job (`restart: temporary`) is pruned only if it has a `schedule`."}
         adopt: {"type": "boolean", "x-default": false, "description": "Takes over children that belong to another supervisor or owner."}
     ManifestEntry:
       allOf:
@@ -6785,7 +6785,7 @@ components:
         aborts: {"type": "array", "items": {"type": "string"}, "description": "The rollouts of later releases that are still in progress, and are aborted."}
     Rollout:
       type: "object"
-      required: ["id", "state", "reason", "automatic", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
+      required: ["id", "state", "reason", "automatic", "done", "total", "application", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
       properties:
         id: {"type": "string", "description": "APPLICATION@RELEASE, with its first application; or KIND-INDEX, such as \"restart-1148\", if it is not a release.", "example": "shop@9"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -6793,7 +6793,7 @@ components:
         automatic: {"type": "boolean", "description": "It is a rollback that the failure of `rollback_of` has begun."}
         done: {"type": "integer", "format": "int64"}
         total: {"type": "integer", "format": "int64"}
-        supervisor: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
+        application: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
         owner: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
         message: {"type": "string", "nullable": true}
         git_sha: {"type": "string", "nullable": true}
@@ -6864,7 +6864,7 @@ components:
         method: {"type": "string"}
         path: {"type": "string"}
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call", "public", "known", "agent", "join", "server", "bootstrap"]}
-        scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "rollout"]}
+        scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "application", "group", "rollout"]}
         servers: {"type": "boolean", "description": "Any server may also call this route."}
     RouteList:
       type: "object"
@@ -6902,7 +6902,7 @@ components:
       additionalProperties: false
       properties:
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`."}
-        scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
+        scope: {"type": "string", "pattern": "^(all|(application|group|prefix):[a-z0-9._-]+)$"}
         users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `root` allows any spec."}
     Run:
       type: "object"
@@ -7051,7 +7051,7 @@ components:
       description: "What a name means."
       required: ["kind", "name", "workloads", "stop_rank"]
       properties:
-        kind: {"type": "string", "enum": ["service", "child", "rollout", "supervisor", "node"]}
+        kind: {"type": "string", "enum": ["service", "child", "rollout", "application", "node"]}
         name: {"type": "string"}
         workloads:
           type: "array"
@@ -7210,7 +7210,7 @@ components:
     StoredApiAccess:
       type: "object"
       nullable: true
-      description: "The rights of a child's own token. Each value is a scope: `all`, `supervisor:NAME`, `group:NAME` or `prefix:TEXT`."
+      description: "The rights of a child's own token. Each value is a scope: `all`, `application:NAME`, `group:NAME` or `prefix:TEXT`."
       required: ["read", "call", "operate", "deploy"]
       properties:
         read: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `read`."}
@@ -7251,10 +7251,10 @@ components:
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
-      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "dynamic_user", "dynamic_user_of", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
+      required: ["name", "application", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "dynamic_user", "dynamic_user_of", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
         name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
-        supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
+        application: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
         description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
@@ -7272,7 +7272,7 @@ components:
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
-        may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
+        may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own application, or `APPLICATION/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}

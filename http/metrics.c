@@ -379,8 +379,8 @@ static void write_service(const Brood__Service *service, struct service_writer *
     for (size_t i = 0; i < G_N_ELEMENTS(service_metrics); i++) {
         if (service_metrics[i].only_on_demand && !service->on_demand) continue;
         g_string_append_printf(
-            writer->lines[i], "%s{name=\"%s\",supervisor=\"%s\"} %" G_GUINT64_FORMAT "\n",
-            service_metrics[i].name, service->name, service->spec->supervisor, values[i]);
+            writer->lines[i], "%s{name=\"%s\",application=\"%s\"} %" G_GUINT64_FORMAT "\n",
+            service_metrics[i].name, service->name, service->spec->application, values[i]);
     }
 }
 
@@ -404,8 +404,9 @@ static void append_rollouts(GString *out, struct request *request)
         if (head->state == ROLLOUT(RUNNING)) running++;
         else if (head->awaits_promotion) awaiting_promotion++;
         else paused++;
-        g_autofree char *labels = g_strdup_printf("{id=\"%s\",supervisor=\"%s\"}", head->id,
-                                                  head->supervisor != NULL ? head->supervisor : "");
+        g_autofree char *labels =
+            g_strdup_printf("{id=\"%s\",application=\"%s\"}", head->id,
+                            head->application != NULL ? head->application : "");
         g_string_append_printf(steps, "brood_rollout_steps%s %zu\n", labels, rollout->step_count);
         g_string_append_printf(done, "brood_rollout_steps_done%s %zu\n", labels,
                                rollout->by_state[STEP(DONE)]);
@@ -490,8 +491,8 @@ static void append_child(GString *out, enum child_metric metric, const struct ch
     if (metric == CHILD_UP && !is_wanted(child)) return;
     if (metric == JOB_FAILED && !spec_is_job(child->spec)) return;
     g_autofree char *name = metric_label_escape(child->name);
-    g_string_append_printf(out, "%s{name=\"%s\",supervisor=\"%s\"} %" G_GUINT64_FORMAT "\n",
-                           child_metrics[metric].name, name, child->spec->supervisor,
+    g_string_append_printf(out, "%s{name=\"%s\",application=\"%s\"} %" G_GUINT64_FORMAT "\n",
+                           child_metrics[metric].name, name, child->spec->application,
                            child_value(metric, child));
 }
 

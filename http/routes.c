@@ -68,10 +68,10 @@ const struct route routes[] = {
              .parameters = {"timeout_ms"}),
 
     ROUTE(GET, "/v1/children", READ, EACH, children_list, .interest = children_interest,
-          .parameters = {"supervisor", "service", "group", "node", "state", "prefix", "failed_run",
+          .parameters = {"application", "service", "group", "node", "state", "prefix", "failed_run",
                          "about", "specs", PAGES}),
     ROUTE(GET, "/v1/search", READ, EACH, search_get,
-          .parameters = {"q", "names", "node", "supervisor", "workload", "state", "kind", "sort",
+          .parameters = {"q", "names", "node", "application", "workload", "state", "kind", "sort",
                          "descending", "offset", "limit", "specs"}),
     ROUTE(GET, CHILD, READ, CHILD, children_get, WATCHES(CHILD), .parameters = {"explain"}),
     ROUTE(PUT, CHILD, DEPLOY, CHILD, children_put, .goal = GOAL_RUNNING,
@@ -113,7 +113,7 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/proxy/routes", CALL, EACH, exposed_get, WATCHES(ROUTES)),
 
     ROUTE(GET, "/v1/applications", READ, EACH, applications_list, .interest = applications_interest,
-          .parameters = {"supervisor", "owner", "jobs", "removed", PAGES}),
+          .parameters = {"application", "owner", "jobs", "removed", PAGES}),
     ROUTE(GET, "/v1/applications/{name}", READ, EACH, applications_get,
           .interest = applications_interest, .parameters = {"owner", "workloads_after"}),
     ROUTE(GET, "/v1/applications/{name}/releases", READ, EACH, releases_list,
@@ -122,7 +122,7 @@ const struct route routes[] = {
           .interest = applications_interest),
 
     ROUTE(GET, "/v1/services", READ, EACH, services_list, .interest = services_interest,
-          .parameters = {"supervisor", "owner", "specs", PAGES}),
+          .parameters = {"application", "owner", "specs", PAGES}),
     ROUTE(GET, SERVICE, READ, CHILD, services_get, .interest = service_interest),
     ROUTE(PUT, SERVICE, DEPLOY, CHILD, manifests_apply, .goal = GOAL_DEPLOYED,
           .parameters = {"adopt", "abort_release", WAIT, POLICY, "force"}, .takes_yaml = true),
@@ -151,9 +151,9 @@ const struct route routes[] = {
 
     ROUTE(GET, "/v1/supervisors", READ, EACH, supervisors_list, WATCHES(SUPERVISORS),
           .parameters = {PAGES}),
-    ROUTE(GET, SUPERVISOR, READ, SUPERVISOR, supervisors_get, WATCHES(SUPERVISOR)),
-    ROUTE(PUT, SUPERVISOR, DEPLOY, SUPERVISOR, supervisors_put, .takes_yaml = true),
-    ROUTE(DELETE, SUPERVISOR, DEPLOY, SUPERVISOR, supervisors_delete,
+    ROUTE(GET, SUPERVISOR, READ, APPLICATION, supervisors_get, WATCHES(SUPERVISOR)),
+    ROUTE(PUT, SUPERVISOR, DEPLOY, APPLICATION, supervisors_put, .takes_yaml = true),
+    ROUTE(DELETE, SUPERVISOR, DEPLOY, APPLICATION, supervisors_delete,
           .goal = GOAL_SUPERVISOR_REMOVED, .parameters = {WAIT, "force"}),
     ROUTE(POST, SUPERVISOR "/children", DEPLOY, EACH, children_create, WAITS_STABLE(RUNNING),
           .takes_yaml = true),
@@ -177,10 +177,10 @@ const struct route routes[] = {
           .body_max = LIMIT_MANIFEST_BYTES, .goal = GOAL_DEPLOYED,
           .parameters = {"if_index", "if_plan", WAIT, POLICY, "force"}, .takes_yaml = true),
     ROUTE(GET, "/v1/export", READ, EACH, export_get,
-          .parameters = {"supervisor", "name", "release", "format", MIN_INDEX},
+          .parameters = {"application", "name", "release", "format", MIN_INDEX},
           .cannot_forward = true),
     ROUTE(GET, "/v1/rollouts", READ, EACH, rollouts_list, WATCHES_TOPIC(ROLLOUT),
-          .parameters = {PAGES, "owner", "supervisor", "state", "about"}),
+          .parameters = {PAGES, "owner", "application", "state", "about"}),
     ROUTE(GET, "/v1/rollouts/{id}", READ, ROLLOUT, rollouts_get, WATCHES_TOPIC(ROLLOUT)),
     ROUTE(GET, "/v1/rollouts/{id}/outcome", READ, ROLLOUT, outcome_of_rollout,
           .goal = GOAL_DEPLOYED, .parameters = {WAIT, "since"}),
@@ -275,7 +275,7 @@ const struct route routes[] = {
     ROUTE_AT(ON_LEADER, GET, "/v1/status", READ, EACH, problems_status, .describes_server = true,
              .parameters = {"about"}),
     ROUTE(GET, "/v1/targets/children", METRICS, EACH, targets_children,
-          .parameters = {"supervisor", "service", "group", "port"}),
+          .parameters = {"application", "service", "group", "port"}),
     ROUTE(GET, "/v1/targets/agents", METRICS, ANY, targets_agents),
 
     ROUTE_AT(HERE, GET, "/v1/events", READ, EACH, events_get,
@@ -360,7 +360,7 @@ const char *route_scope_name(enum route_scope scope)
 {
     static const char *const names[] = {
         [SCOPE_NONE] = "none",   [SCOPE_ALL] = "all",        [SCOPE_ANY] = "any",
-        [SCOPE_EACH] = "each",   [SCOPE_CHILD] = "child",    [SCOPE_SUPERVISOR] = "supervisor",
+        [SCOPE_EACH] = "each",   [SCOPE_CHILD] = "child",    [SCOPE_APPLICATION] = "application",
         [SCOPE_GROUP] = "group", [SCOPE_ROLLOUT] = "rollout"};
     return names[scope];
 }

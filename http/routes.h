@@ -43,14 +43,14 @@ enum route_right {
 /* What a token needs its right for. This much is checked before the body is read. A write is
  * checked again, with all that it touches, when its command is applied. */
 enum route_scope {
-    SCOPE_NONE = 1,   /* the right is not one that a token has */
-    SCOPE_ALL,        /* the whole cluster */
-    SCOPE_ANY,        /* anything: the response belongs to no scope */
-    SCOPE_EACH,       /* each object that is listed or written; any scope passes here */
-    SCOPE_CHILD,      /* the service, child or registered name in the path */
-    SCOPE_SUPERVISOR, /* the supervisor in the path */
-    SCOPE_GROUP,      /* the group in the path, or all of its members */
-    SCOPE_ROLLOUT,    /* all that the rollout in the path changes */
+    SCOPE_NONE = 1,    /* the right is not one that a token has */
+    SCOPE_ALL,         /* the whole cluster */
+    SCOPE_ANY,         /* anything: the response belongs to no scope */
+    SCOPE_EACH,        /* each object that is listed or written; any scope passes here */
+    SCOPE_CHILD,       /* the service, child or registered name in the path */
+    SCOPE_APPLICATION, /* the supervisor in the path */
+    SCOPE_GROUP,       /* the group in the path, or all of its members */
+    SCOPE_ROLLOUT,     /* all that the rollout in the path changes */
 };
 
 /* In lower case, without the prefix; static. */

@@ -67,7 +67,7 @@ export const mayAnywhere = (right) =>
 function covers(scope, child) {
   const [kind, value] = scope.split(':');
   if (kind === 'all' || !child) return kind === 'all';
-  if (kind === 'supervisor') return child.spec.supervisor === value;
+  if (kind === 'application') return child.spec.application === value;
   if (kind === 'group') return (child.groups ?? child.spec.groups ?? []).includes(value);
   return kind === 'prefix' && child.spec.name.startsWith(value);
 }

@@ -53,7 +53,7 @@ const drawers = {
 };
 let drawer = drawers.child; // the one that is open, if any is
 
-// ---- the address bar: #/children?q=…&state=…&node=…&supervisor=…, #/nodes, #/servers,
+// ---- the address bar: #/children?q=…&state=…&node=…&application=…, #/nodes, #/servers,
 // #/events, #/new/workload, and #/KIND/NAME[/TAB] for an application, workload, child or node.
 // The slash in a worker's name is escaped, unless a user has typed #/child/SERVICE/KEY.
 
@@ -86,7 +86,7 @@ function followAddress() {
       query: wanted.get('q') ?? '',
       state: wanted.get('state') ?? '',
       node: wanted.get('node') ?? '',
-      supervisor: wanted.get('supervisor') ?? ''
+      application: wanted.get('application') ?? ''
     });
     filtersHash = `#/children${query ? `?${query}` : ''}`;
   }
@@ -456,7 +456,7 @@ store.addEventListener('change', ({detail}) => {
 
 document.getElementById('search').addEventListener(
     'input', (event) => table.changeFilters({query: event.target.value}));
-for (const filter of ['node', 'supervisor']) {
+for (const filter of ['node', 'application']) {
   document.getElementById(`filter-${filter}`)
       .addEventListener('change', (event) => table.changeFilters({[filter]: event.target.value}));
 }

@@ -121,9 +121,9 @@ export class ApplicationDrawer extends Drawer {
     }
   }
 
-  #mayDeploy({name: supervisor, workloads}) {
-    const names = workloads.length > 0 ? workloads.map(({name}) => name) : [supervisor];
-    return names.every((name) => may('deploy', this.#store.workload(name, supervisor)));
+  #mayDeploy({name: application, workloads}) {
+    const names = workloads.length > 0 ? workloads.map(({name}) => name) : [application];
+    return names.every((name) => may('deploy', this.#store.workload(name, application)));
   }
 }
 
@@ -162,7 +162,7 @@ function overviewContent({name, workloads, more_workloads_after, jobs}) {
   if (workloads.length > 0)
     content.push(element('h3', {}, 'Workloads'), ...jobsLast(workloads).map(workloadRow));
   if (more_workloads_after) {
-    const href = `#/children?supervisor=${encodeURIComponent(name)}`;
+    const href = `#/children?application=${encodeURIComponent(name)}`;
     content.push(element('a', {href}, 'Find the others in the table of children'));
   }
   if (jobs.length > 0) {

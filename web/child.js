@@ -200,8 +200,8 @@ export class ChildDrawer extends Drawer {
       child.reload ? ['Last reload', child.reload.reason || child.reload.state] : null,
       [
         'Supervisor',
-        element('a', {href: `#/children?supervisor=${encodeURIComponent(spec.supervisor)}`},
-            spec.supervisor)
+        element('a', {href: `#/children?application=${encodeURIComponent(spec.application)}`},
+            spec.application)
       ],
       spec.description ? ['Description', spec.description] : null,
       ['Command', element('code', {class: 'command'}, commandText(spec.command))],

@@ -11,7 +11,7 @@ const no_filters = {
   query: '',
   state: '',
   node: '',
-  supervisor: ''
+  application: ''
 };
 const spare_rows = 8; // above and below what is seen
 const block_rows = 50; // rows are fetched in multiples of this, so most scrolling needs no request
@@ -109,13 +109,13 @@ export class ChildrenTable {
   // ---- what is shown
 
   #search() {
-    const {query, state, node, supervisor} = this.filters;
+    const {query, state, node, application} = this.filters;
     const q = query.trim();
     // An on-demand service has its card. Its workers appear only in a narrowed list.
     const kind = q || node ? '' : 'keyless';
     const {column: sort, descending} = this.sort;
     return this.#store.searches.watch(
-        'table', {q, state, node, supervisor, kind, sort, descending, ...this.#range});
+        'table', {q, state, node, application, kind, sort, descending, ...this.#range});
   }
 
   // Requests what the filters select, and draws the latest result.
@@ -132,8 +132,8 @@ export class ChildrenTable {
     this.#fillSelect('filter-node', 'node', 'All nodes',
         new Set(
             [...this.#store.nodes.map((node) => node.name), this.filters.node].filter(Boolean)));
-    this.#fillSelect('filter-supervisor', 'supervisor', 'All supervisors',
-        new Set([...this.#store.supervisors.map((one) => one.name), this.filters.supervisor].filter(
+    this.#fillSelect('filter-application', 'application', 'All supervisors',
+        new Set([...this.#store.supervisors.map((one) => one.name), this.filters.application].filter(
             Boolean)));
     this.draw();
   }

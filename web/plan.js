@@ -63,7 +63,7 @@ function stepItem(step) {
 export function planList({plan, supervisors = []}) {
   const items = [
     ...supervisors.filter(({action}) => action !== 'none').map(({action,
-      name}) => element('li', {}, `${verbs[action]} the supervisor ${name}`)),
+      name}) => element('li', {}, `${verbs[action]} the application ${name}`)),
     ...plan.filter((step) => step.action !== 'none' || step.warnings.length > 0).map(stepItem)
   ];
   return items.length > 0 ? element('ul', {class: 'plan'}, ...items)
@@ -76,7 +76,7 @@ function targetItem(target) {
   const to = release ? releaseText({number: release, git_sha}) : 'the state before it';
   const notes = [
     message,
-    target.settings && 'The settings of the supervisor are restored too.',
+    target.settings && 'The settings of the application are restored too.',
     jobs.length > 0 && `Neither run again nor undone: ${jobs.join(', ')}`,
     kept.length > 0 && `Not rolled back: ${kept.join(', ')}`,
     aborts.length > 0 && `Rollouts that are aborted: ${aborts.join(', ')}`,

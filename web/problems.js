@@ -93,7 +93,7 @@ const addresses = {
   child: childAddress,
   node: nodeAddress,
   service: workloadAddress,
-  supervisor: (name) => `#/children?supervisor=${encodeURIComponent(name)}`,
+  application: (name) => `#/children?application=${encodeURIComponent(name)}`,
 };
 
 // For each code, the fields that differ from the default. The store may not know the subject yet.

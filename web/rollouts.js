@@ -60,10 +60,10 @@ export class RolloutsView {
     });
   }
 
-  // A rollout need not have a supervisor, so the token's scope is checked for each workload.
+  // A rollout need not have an application, so the token's scope is checked for each workload.
   maySteer(id) {
-    const {workloads, supervisor} = this.#rollouts.find((one) => one.id === id) ?? {};
-    const find = (name) => this.#store.workload(name, supervisor);
+    const {workloads, application} = this.#rollouts.find((one) => one.id === id) ?? {};
+    const find = (name) => this.#store.workload(name, application);
     return (workloads?.length ? workloads : ['']).every((name) => may('deploy', find(name)));
   }
 

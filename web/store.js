@@ -81,9 +81,9 @@ export class Store extends EventTarget {
     return this.searches.result('table');
   }
 
-  // What a token's scope must cover. For a workload that is not loaded, `supervisor` is assumed.
-  workload(name, supervisor) {
-    return this.services.get(name) ?? this.children.get(name) ?? {spec: {name, supervisor}};
+  // What a token's scope must cover. For a workload that is not loaded, `application` is assumed.
+  workload(name, application) {
+    return this.services.get(name) ?? this.children.get(name) ?? {spec: {name, application}};
   }
 
   start() {

@@ -249,7 +249,7 @@ class Components:
             items = {"type": "array", "items": reference(item_name)}
             properties = {"items": items, "next_cursor": STRING_OR_NULL}
             yield name, {"type": "object", "required": list(properties), "properties": properties}
-        summary = {"description": SUMMARY_TEXT, "required": ["name", "supervisor", "restart"]}
+        summary = {"description": SUMMARY_TEXT, "required": ["name", "application", "restart"]}
         yield "ListedSpec", self.object(self.messages["ChildSpec"], COMPLETE) | summary
 
 

@@ -88,7 +88,7 @@ static void print_plan(const Brood__ApplyResponse *report)
     if (report->cluster_name != NULL) printf(" in cluster %s", report->cluster_name);
     EACH_REPEATED (const Brood__SupervisorStep, step, report, supervisors) {
         if (g_strcmp0(step->action, "none") != 0)
-            printf("; supervisor %s: %s", step->name, step->action);
+            printf("; application %s: %s", step->name, step->action);
     }
     g_autofree char *left_over = plan_left_over(report);
     printf("%s\n%s%s", options.dry_run ? " (dry run: nothing was changed)" : "", remarks->str,
@@ -172,17 +172,18 @@ const struct command apply_command = {
     .name = "apply",
     .summary = "Create and update services and children from manifests",
     .usage = "[-f] FILE|DIR... [OPTION...]",
-    .description = "Creates and updates children from manifests. A manifest is a child spec, a\n"
-                   "list of specs, or {\"supervisor\": NAME, \"children\": [...]}. All files form\n"
-                   "one release, which is checked, rolled out and, after a failure, rolled back\n"
-                   "as a whole. An entry with a 'count' is a service. Options that override\n"
-                   "'update' apply to this release only.\n\n"
-                   "  brood apply -f deploy --var release=1.4.2 --rolling 1\n\n"
-                   "The exit code is 0 if the release succeeded, with a warning if an old process\n"
-                   "was killed or a stopped workload was not tried. It is 4 if another release\n"
-                   "superseded it, 5 if a child cannot be placed on any node, 6 if the rollout\n"
-                   "failed, 7 if --timeout expired, 10 if the release was rolled back, 12 if its\n"
-                   "canaries are waiting for 'brood rollout promote', and 14 if a state was lost.",
+    .description =
+        "Creates and updates children from manifests. A manifest is a child spec, a\n"
+        "list of specs, or {\"application\": NAME, \"children\": [...]}. All files form\n"
+        "one release, which is checked, rolled out and, after a failure, rolled back\n"
+        "as a whole. An entry with a 'count' is a service. Options that override\n"
+        "'update' apply to this release only.\n\n"
+        "  brood apply -f deploy --var release=1.4.2 --rolling 1\n\n"
+        "The exit code is 0 if the release succeeded, with a warning if an old process\n"
+        "was killed or a stopped workload was not tried. It is 4 if another release\n"
+        "superseded it, 5 if a child cannot be placed on any node, 6 if the rollout\n"
+        "failed, 7 if --timeout expired, 10 if the release was rolled back, 12 if its\n"
+        "canaries are waiting for 'brood rollout promote', and 14 if a state was lost.",
     .arguments = {0, UNLIMITED},
     .options = {manifest_file_options, manifest_set_options, apply_options},
     .api = API_ON_DEMAND,

@@ -271,7 +271,7 @@ static int expand_names(const struct invocation *call, enum skipped skipped, tar
             targets_add(targets, meaning->name, meaning->stop_rank);
             continue;
         }
-        if (meaning->kind != BROOD__SELECTION__KIND__SUPERVISOR)
+        if (meaning->kind != BROOD__SELECTION__KIND__APPLICATION)
             return command_fail(
                 EXIT_NOT_FOUND,
                 "'%s' is the name of a %s, not of a service or child; see 'brood %s --help'", *text,
@@ -279,10 +279,11 @@ static int expand_names(const struct invocation *call, enum skipped skipped, tar
         /* Otherwise, repeating the removal of the service "shop" would empty the supervisor "shop".
          */
         if (skipped == SKIP_NONE && strchr(*text, '/') == NULL)
-            return command_fail(EXIT_NOT_FOUND,
-                                "'%s' is the name of a supervisor; to remove all of its workloads, "
-                                "run 'brood rm supervisor/%s'",
-                                *text, *text);
+            return command_fail(
+                EXIT_NOT_FOUND,
+                "'%s' is the name of an application; to remove all of its workloads, "
+                "run 'brood rm application/%s'",
+                *text, *text);
         EACH_REPEATED (const Brood__Selection__Workload, workload, meaning, workloads) {
             if (!is_skipped(workload, skipped))
                 targets_add(targets, workload->name, workload->stop_rank);
@@ -327,7 +328,7 @@ static const struct cli_option start_options[] = {
     {0},
 };
 
-#define SUPERVISOR_HELP "\n\nThe name of a supervisor means all of its workloads, except "
+#define SUPERVISOR_HELP "\n\nThe name of an application means all of its workloads, except "
 
 const struct command start_command = {
     .name = "start",
@@ -468,13 +469,14 @@ static int check_entry(struct api *api, const Brood__ChildSpec *entry)
     const Brood__Service *workload = resource_workload(&resource);
     if (workload == NULL) return exit_code;
     const Brood__ChildSpec *spec = workload->spec;
-    const char *supervisor = entry->supervisor != NULL ? entry->supervisor : "default";
-    if (g_strcmp0(spec->supervisor, supervisor) == 0 && g_strcmp0(spec->owner, entry->owner) == 0)
+    const char *application = entry->application != NULL ? entry->application : "default";
+    if (g_strcmp0(spec->application, application) == 0 && g_strcmp0(spec->owner, entry->owner) == 0)
         return exit_code;
-    return command_fail(EXIT_CONFLICT,
-                        "'%s' has a different supervisor or owner than in the manifest, so nothing "
-                        "was removed; see 'brood show %s'",
-                        entry->name, entry->name);
+    return command_fail(
+        EXIT_CONFLICT,
+        "'%s' has a different application or owner than in the manifest, so nothing "
+        "was removed; see 'brood show %s'",
+        entry->name, entry->name);
 }
 
 /* As expand_names, for the entries of the manifests that -f names. */
@@ -564,7 +566,7 @@ const struct command remove_command = {
         "has deployed NAME, 'brood rollback NAME' restores it, by default for a day.\n"
         "Workloads of an application that are removed together are restored together.\n"
         "SERVICE/KEY deletes a key and its stored state, which cannot be undone.\n\n"
-        "supervisor/NAME means all workloads of that supervisor. With -f, removes the\n"
+        "application/NAME means all workloads of that application. With -f, removes the\n"
         "workloads that the manifests list. Supervisors themselves are kept.",
     .arguments = {0, UNLIMITED},
     .options = {remove_options, manifest_file_options, action_options},
@@ -678,7 +680,7 @@ static int reload_supervisor(struct api *api, const Brood__Selection *supervisor
         has_reloaded = true;
     }
     if (has_reloaded) return EXIT_DONE;
-    return command_fail(EXIT_CONFLICT, "supervisor '%s' has no workload that can be reloaded",
+    return command_fail(EXIT_CONFLICT, "application '%s' has no workload that can be reloaded",
                         supervisor->name);
 }
 
@@ -690,7 +692,7 @@ static int run_reload(const struct invocation *call)
         message_autofree Brood__Selection *meaning = NULL;
         exit_code = resource_identify(call->api, call->arguments[i], false, &meaning);
         if (exit_code != EXIT_DONE) break;
-        if (meaning->kind == BROOD__SELECTION__KIND__SUPERVISOR)
+        if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION)
             exit_code = reload_supervisor(call->api, meaning, body);
         else exit_code = reload_one(call->api, call->arguments + i, body);
     }

@@ -20,7 +20,7 @@ static const struct cli_option events_options[] = {
     {"since", 0, OPTION_TEXT(&options.since, "TIME"), SINCE_HELP},
     {"after", 0, OPTION_TEXT(&options.after, "INDEX"), "Show only events after this index"},
     {"topic", 0, OPTION_TEXT(&options.topic, "TOPIC[,TOPIC]"),
-     "Filter by topic: child, service, node, cluster, supervisor, rollout, name, token or blob"},
+     "Filter by topic: child, service, node, cluster, application, rollout, name, token or blob"},
     {"name", 0, OPTION_TEXT(&options.name, "NAME"),
      "Filter by the exact name of the event's subject"},
     {0},

@@ -6,10 +6,10 @@
 #include "lib/model/manifest/readable.h"
 #include <stdio.h>
 
-static char *supervisor;
+static char *application;
 
 static const struct cli_option export_options[] = {
-    {"supervisor", 0, OPTION_TEXT(&supervisor, "NAME"), "Export only this supervisor"},
+    {"application", 0, OPTION_TEXT(&application, "NAME"), "Export only this application"},
     {0},
 };
 
@@ -19,7 +19,7 @@ static int get_manifests(struct api *api, const char *name, cJSON *manifests)
     int exit_code = EXIT_DONE;
     if (name != NULL) exit_code = resource_strip_kind(api, &name);
     if (exit_code != EXIT_DONE) return exit_code;
-    const struct api_filter filters[] = {{"name", name}, {"supervisor", supervisor}, {0}};
+    const struct api_filter filters[] = {{"name", name}, {"application", application}, {0}};
     g_autofree char *path = api_list_path("/v1/export", filters);
     g_auto(api_response) response = {0};
     if (!api_get(api, path, &response)) return api_fail(&response);

@@ -30,11 +30,11 @@ static int strip_kind(struct api *api, const char **name)
         meaning->kind == BROOD__SELECTION__KIND__ROLLOUT)
         return command_fail(EXIT_NOT_FOUND, "'%s' is not an application or workload", *name);
     *name = slash + 1;
-    if (meaning->kind == BROOD__SELECTION__KIND__SUPERVISOR) return EXIT_DONE;
+    if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION) return EXIT_DONE;
 
     /* In the paths of applications, a supervisor hides a workload of the same name. */
     message_autofree Brood__Selection *supervisor = api_fetch(
-        api, "/v1/resolve?about=supervisor/{}", *name, &brood__selection__descriptor, &response);
+        api, "/v1/resolve?about=application/{}", *name, &brood__selection__descriptor, &response);
     if (supervisor == NULL) return EXIT_DONE;
     EACH_REPEATED (const Brood__Selection__Workload, workload, supervisor, workloads)
         if (strcmp(workload->name, *name) == 0) return EXIT_DONE;
@@ -250,15 +250,15 @@ static void compare_exports(cJSON *from, cJSON *to, struct differences *differen
 
     const cJSON *old_settings = cJSON_GetArrayItem(json_member(from, "manifests"), 0);
     const cJSON *settings = cJSON_GetArrayItem(json_member(to, "manifests"), 0);
-    const char *supervisor = json_string(settings, "supervisor");
-    if (supervisor != NULL) {
+    const char *application = json_string(settings, "application");
+    if (application != NULL) {
         cJSON *diff = NULL;
         Brood__SupervisorStep *step = message_new(&brood__supervisor_step__descriptor);
-        step->name = g_strdup(supervisor);
+        step->name = g_strdup(application);
         step->action =
-            g_strdup(compare(supervisor_steps, supervisor, old_settings, settings, &diff));
+            g_strdup(compare(supervisor_steps, application, old_settings, settings, &diff));
         MESSAGE_APPEND(report, supervisors, step);
-        json_put(differences->supervisor_diffs, supervisor, cJSON_Duplicate(diff, true));
+        json_put(differences->supervisor_diffs, application, cJSON_Duplicate(diff, true));
         if (strcmp(step->action, "none") != 0) report->changed = true;
     }
     cJSON_AddBoolToObject(json, "changed", report->changed);

@@ -19,7 +19,7 @@
 
 static struct {
     bool watch;
-    char *service, *supervisor, *group, *node, *state, *prefix;
+    char *service, *application, *group, *node, *state, *prefix;
     char **meta;
     const char *about; /* the argument; may be NULL */
 } options;
@@ -27,7 +27,7 @@ static struct {
 static const struct cli_option ps_options[] = {
     {"watch", 0, OPTION_FLAG(&options.watch), "Print the list again whenever it changes"},
     {"service", 0, OPTION_TEXT(&options.service, "NAME"), "Filter by service"},
-    {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Filter by supervisor"},
+    {"application", 0, OPTION_TEXT(&options.application, "NAME"), "Filter by application"},
     {"group", 'g', OPTION_TEXT(&options.group, "NAME"), "Filter by group"},
     {"node", 0, OPTION_TEXT(&options.node, "NAME"), "Filter by node"},
     {"state", 0, OPTION_TEXT(&options.state, "STATE"), "Filter by state"},
@@ -40,7 +40,7 @@ static const struct cli_option ps_options[] = {
 static char *list_path(bool with_specs)
 {
     const struct api_filter filters[] = {{"service", options.service},
-                                         {"supervisor", options.supervisor},
+                                         {"application", options.application},
                                          {"group", options.group},
                                          {"node", options.node},
                                          {"state", options.state},
@@ -122,9 +122,9 @@ const struct command jobs_command = {
 };
 
 static const char *const wide_headings[] = {
-    "NAME",   "STATE",      "NODE",        "PID",     "RESTARTS", "SINCE",      "CPU",
-    "MEMORY", "EPOCH",      "INCARNATION", "RELEASE", "COMMIT",   "PARAMETERS", "ADDRESS",
-    "PORTS",  "SUPERVISOR", "GROUPS",      "META",    "COMMAND",  "REASON",     NULL};
+    "NAME",   "STATE",       "NODE",        "PID",     "RESTARTS", "SINCE",      "CPU",
+    "MEMORY", "EPOCH",       "INCARNATION", "RELEASE", "COMMIT",   "PARAMETERS", "ADDRESS",
+    "PORTS",  "APPLICATION", "GROUPS",      "META",    "COMMAND",  "REASON",     NULL};
 
 static void add_wide_cells(struct table *table, const Brood__Child *child,
                            const Brood__ChildUsage *usage)
@@ -137,7 +137,7 @@ static void add_wide_cells(struct table *table, const Brood__Child *child,
     cell_pairs(table, child->parameters, child->n_parameters);
     table_add(table, child->address);
     cell_ports(table, child->ports, child->n_ports);
-    table_add(table, spec->supervisor);
+    table_add(table, spec->application);
     cell_words(table, spec->groups, spec->n_groups);
     cell_pairs(table, spec->meta, spec->n_meta);
     cell_words(table, spec->command, spec->n_command);
@@ -530,7 +530,7 @@ static int run_show(const struct invocation *call)
     if (meaning->kind == BROOD__SELECTION__KIND__ROLLOUT) return rollouts_command.run(call);
     if (meaning->kind == BROOD__SELECTION__KIND__NODE)
         return show_with_children(call, nodes_command.data, meaning->name);
-    if (meaning->kind == BROOD__SELECTION__KIND__SUPERVISOR)
+    if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION)
         return show_supervisor(call, meaning->name);
     resource_autoclear struct resource resource = {.name = meaning->name};
     g_auto(api_response) response = {0};

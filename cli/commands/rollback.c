@@ -62,7 +62,7 @@ static void print_plan(const Brood__RollbackResponse *plan)
     fputs(*steps != '\0' ? steps : "No workload has to change.\n", stdout);
     EACH_REPEATED (const Brood__RollbackTarget, target, plan, targets) {
         if (target->settings)
-            printf("The settings of the supervisor %s are restored.\n", target->application);
+            printf("The settings of the application %s are restored.\n", target->application);
         print_names(target->jobs, target->n_jobs, "Jobs that are neither undone nor run again");
         print_names(target->kept, target->n_kept, "Not rolled back, so two releases will run");
         print_names(target->aborts, target->n_aborts, "Rollouts in progress that are aborted");
@@ -79,11 +79,11 @@ static int check_unambiguous(struct api *api, const char *name)
     message_autofree Brood__Service *workload =
         api_fetch(api, "/v1/services/{}", name, &brood__service__descriptor, &response);
     if (workload == NULL) return EXIT_DONE;
-    const char *own = workload->spec->supervisor;
+    const char *own = workload->spec->application;
     if (strcmp(own, name) == 0 || strcmp(own, "default") == 0) return EXIT_DONE;
     return command_fail(EXIT_USAGE,
                         "'%s' is both an application and a workload of '%s'; specify "
-                        "supervisor/%s or supervisor/%s",
+                        "application/%s or application/%s",
                         name, own, name, own);
 }
 
@@ -103,7 +103,7 @@ static int select_subject(const struct invocation *call, cJSON *body, char **pat
     int exit_code = resource_identify(call->api, word, false, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
     bool is_workload = resource_is_workload(meaning);
-    if (is_workload || meaning->kind == BROOD__SELECTION__KIND__SUPERVISOR) word = meaning->name;
+    if (is_workload || meaning->kind == BROOD__SELECTION__KIND__APPLICATION) word = meaning->name;
     *path = api_path("/v1/applications/", word, "/rollback");
     if (options.to != NOT_GIVEN) cJSON_AddNumberToObject(body, "to", (double)options.to);
     if (options.only != NULL)

@@ -9,12 +9,12 @@
 #include <stdio.h>
 
 static struct {
-    char *owner, *supervisor;
+    char *owner, *application;
 } options;
 
 static const struct cli_option filter_options[] = {
     {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Filter by owner"},
-    {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Filter by supervisor"},
+    {"application", 0, OPTION_TEXT(&options.application, "NAME"), "Filter by application"},
     {0},
 };
 
@@ -83,7 +83,7 @@ static void add_rollout_row(struct table *table, const void *item)
     cell_rollout_state(table, rollout);
     cell_progress(table, rollout);
     cell_age(table, rollout->created_at);
-    table_add(table, rollout->supervisor);
+    table_add(table, rollout->application);
     cell_author(table, rollout->by, rollout->caller);
     cell_release_numbers(table, rollout->releases, rollout->n_releases);
     cell_commit(table, rollout->git_sha);
@@ -93,7 +93,7 @@ static void add_rollout_row(struct table *table, const void *item)
 
 static const struct columns rollout_columns = {
     .type = &brood__rollout__descriptor,
-    .headings = {"ID", "KIND", "STATE", "DONE", "AGE", "SUPERVISOR", "BY", "RELEASE", "COMMIT",
+    .headings = {"ID", "KIND", "STATE", "DONE", "AGE", "APPLICATION", "BY", "RELEASE", "COMMIT",
                  "MESSAGE", "REASON"},
     .add_row = add_rollout_row,
 };
@@ -131,7 +131,7 @@ static void print_details(const Brood__Rollout *rollout)
 static int run_rollouts(const struct invocation *call)
 {
     const struct api_filter filters[] = {
-        {"owner", options.owner}, {"supervisor", options.supervisor}, {0}};
+        {"owner", options.owner}, {"application", options.application}, {0}};
     g_autofree char *path = api_list_path("/v1/rollouts", filters);
     if (call->count == 0)
         return show_list(call->api, &(struct listing){.path = path, .columns = &rollout_columns});
@@ -180,7 +180,7 @@ const struct command rollouts_watch_command = {
     .summary = "Follow a rollout until it finishes",
     .usage = "ROLLOUT|NAME... [OPTION...]",
     .description = "Follows a rollout until it finishes, with the same exit codes as\n"
-                   "'brood apply'. The NAME of a workload or supervisor means its rollouts in\n"
+                   "'brood apply'. The NAME of a workload or application means its rollouts in\n"
                    "progress, or else its latest one.",
     .arguments = {1, UNLIMITED},
     .options = {watch_options},

@@ -25,7 +25,7 @@ static const struct cli_option run_options[] = {
      "Fail if the name is taken, even by a child with the same spec"},
     {"replace", 0, OPTION_FLAG(&options.replace), "Replace the whole spec of an existing child"},
     {"adopt", 0, OPTION_FLAG(&options.adopt),
-     "Like --replace, even if the child belongs to another supervisor or owner"},
+     "Like --replace, even if the child belongs to another application or owner"},
     {"like", 0, OPTION_TEXT(&options.like, "NAME"),
      "Run a one-off job with the environment, secrets and artifacts of this service or child"},
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Validate the spec without changing anything"},
@@ -54,9 +54,9 @@ static const char *outcome(const struct api_response *response, const Brood__Chi
 static bool put_child(struct api *api, const cJSON *spec, bool begins_run,
                       struct api_response *response)
 {
-    const char *supervisor = json_string(spec, "supervisor");
+    const char *application = json_string(spec, "application");
     g_autofree char *name = url_encode(json_string(spec, "name"));
-    g_autofree char *above = url_encode(supervisor == NULL ? "default" : supervisor);
+    g_autofree char *above = url_encode(application == NULL ? "default" : application);
     g_autofree char *path =
         options.new ? g_strconcat("/v1/supervisors/", above, "/children", NULL)
                     : g_strconcat("/v1/children/", name, begins_run ? "/runs" : "", NULL);

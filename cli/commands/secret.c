@@ -16,7 +16,7 @@
  * workload, resource_workload then returns NULL. Returns the exit code. */
 static int resolve(struct api *api, struct resource *resource)
 {
-    static const char prefix[] = "supervisor/";
+    static const char prefix[] = "application/";
     if (!g_str_has_prefix(resource->name, prefix)) return resource_resolve(api, resource);
     resource->name += strlen(prefix);
     return EXIT_DONE;

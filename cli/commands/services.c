@@ -7,12 +7,12 @@
 #include <stdio.h>
 
 static struct {
-    char *owner, *supervisor;
+    char *owner, *application;
 } options;
 
 static const struct cli_option ls_options[] = {
     {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Filter by owner"},
-    {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Filter by supervisor"},
+    {"application", 0, OPTION_TEXT(&options.application, "NAME"), "Filter by application"},
     {0},
 };
 
@@ -72,7 +72,7 @@ static void add_application(void *item, cJSON *json, void *data)
 static int run_ls(const struct invocation *call)
 {
     const struct api_filter filters[] = {
-        {"owner", options.owner}, {"supervisor", options.supervisor}, {0}};
+        {"owner", options.owner}, {"application", options.application}, {0}};
     g_autofree char *path = api_list_path("/v1/applications", filters);
     g_autoptr(cJSON) document = cJSON_CreateObject();
     struct ls_output output = {.api = call->api,

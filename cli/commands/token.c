@@ -267,9 +267,9 @@ const struct command token_create_command = {
     .name = "token create",
     .summary = "Create a token for a person or a pipeline",
     .usage = "NAME OPTION...",
-    .description = "Creates a token and prints its secret, once. SCOPE is all, supervisor:NAME,\n"
+    .description = "Creates a token and prints its secret, once. SCOPE is all, application:NAME,\n"
                    "group:NAME or prefix:TEXT. Each right can be given for several scopes.\n\n"
-                   "  brood token create ci --deploy supervisor:shop --user www-data --ttl 90d\n"
+                   "  brood token create ci --deploy application:shop --user www-data --ttl 90d\n"
                    "  brood token create oncall --read all --operate prefix:web-\n"
                    "  brood token create prometheus --metrics",
     .arguments = {1, 1},

@@ -194,7 +194,7 @@ static bool resembles_manifest(const struct candidate *candidate)
         if (json_member(manifest, "children") != NULL && cJSON_GetArraySize(manifest) > 1)
             return true;
         JSON_EACH (child, json_member(manifest, "children"))
-            if (json_member(child, "name") != NULL || json_member(child, "supervisor") != NULL)
+            if (json_member(child, "name") != NULL || json_member(child, "application") != NULL)
                 return true;
     }
     return contains_command(candidate->manifests);

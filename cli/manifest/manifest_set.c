@@ -39,12 +39,12 @@ const struct cli_option manifest_set_options[] = {
     {"meta", 0, OPTION_FIELD(&options.of_child, field_pairs, "meta", "KEY=VALUE"),
      "Metadata entry for every child (repeatable)"},
     {"prune", 0, OPTION_FIELD(&options.of_manifest, field_flag, "prune", NULL),
-     "Remove unlisted children that belong to a manifest's owner (or to its supervisor, if the "
+     "Remove unlisted children that belong to a manifest's owner (or to its application, if the "
      "manifest has no owner)"},
     {"allow-empty", 0, OPTION_FIELD(&options.of_manifest, field_flag, "allow_empty", NULL),
-     "Prune even a supervisor for which the manifests list nothing"},
+     "Prune even an application for which the manifests list nothing"},
     {"adopt", 0, OPTION_FIELD(&options.of_manifest, field_flag, "adopt", NULL),
-     "Take over children that belong to another supervisor or owner"},
+     "Take over children that belong to another application or owner"},
     {"message", 'm', OPTION_FIELD(&options.of_manifest, field_text, "message", "TEXT"),
      "Description of the change, shown in the history"},
     {"git-sha", 0, OPTION_FIELD(&options.of_manifest, field_text, "git_sha", "SHA"),

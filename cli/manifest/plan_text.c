@@ -199,7 +199,7 @@ static void add_supervisors(GString *text, enum plan_style style,
     EACH_REPEATED (const Brood__SupervisorStep, supervisor, report, supervisors) {
         const char *action = supervisor->action;
         if (strcmp(action, "none") == 0) continue;
-        g_autofree char *line = g_strdup_printf("supervisor %s: %s", supervisor->name, action);
+        g_autofree char *line = g_strdup_printf("application %s: %s", supervisor->name, action);
         add_line(text, style, mark_of(action), line);
         add_diff(text, style, json_member(diffs, supervisor->name));
     }

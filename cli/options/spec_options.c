@@ -161,7 +161,7 @@ const struct cli_option spec_options[] = {
      "Run on the same node as the child NAME, and move when NAME moves"},
     {"files", 0, SPEC(field_text, "files", "MODE"),
      "What happens to the child's files: saved, local (they bind it to its node) or disposable"},
-    {"supervisor", 0, SPEC(field_text, "supervisor", "NAME"),
+    {"application", 0, SPEC(field_text, "application", "NAME"),
      "Supervisor of the child (default: 'default')"},
     {"group", 'g', SPEC(field_texts, "groups", "NAME"), "Add the child to this group (repeatable)"},
     {"meta", 0, SPEC(field_pairs, "meta", "KEY=VALUE"), "Metadata entry (repeatable)"},

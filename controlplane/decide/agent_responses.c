@@ -40,7 +40,7 @@ static void collect_secrets(const struct state *state, const struct child_record
     const struct spec *spec = child_assigned_spec(child);
     if (spec->secrets == NULL) return;
     g_autofree char *workload = child_workload_name(child);
-    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    struct secret_scope scope = secret_scope_of(spec->application, workload);
     for (char **name = spec->secrets; *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret(state, scope, *name);
         if (record == NULL) continue;
@@ -99,7 +99,7 @@ static void add_secrets(Brood__ChildSpec *spec, const struct child_record *child
 {
     if (spec->n_secrets == 0) return;
     g_autofree char *workload = child_workload_name(child);
-    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    struct secret_scope scope = secret_scope_of(spec->application, workload);
     EACH_REPEATED (Brood__SecretEntry, entry, spec, secrets) {
         const Brood__SecretRecord *record = secret_set_find(secrets, scope, secret_name(entry));
         if (record != NULL) secret_copy_value(entry->value, record->value);
@@ -153,7 +153,7 @@ static void add_route(Brood__Assignment *assignment, const struct child_record *
     if (assignment->spec->expose == NULL || assignment->adopted || route_key == NULL) return;
     assignment->workload = child_workload_name(child);
     assignment->route_secret =
-        route_secret_new(route_key, child->spec->supervisor, assignment->workload);
+        route_secret_new(route_key, child->spec->application, assignment->workload);
 }
 
 static void add_stop(Brood__Assignment *assignment, const struct child_record *child)

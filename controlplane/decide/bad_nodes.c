@@ -34,9 +34,9 @@ static bool is_evidence(const struct evaluation *evaluation, const char *node,
            GPOINTER_TO_SIZE(g_hash_table_lookup(evaluation->failed, child->name)) <= 1;
 }
 
-static bool has_all_children(const struct state *state, const char *supervisor)
+static bool has_all_children(const struct state *state, const char *application)
 {
-    return state_supervisor_counts(state, supervisor).specs == state_child_count(state);
+    return state_supervisor_counts(state, application).specs == state_child_count(state);
 }
 
 /* Evidence from a single supervisor does not count; otherwise one team could make a node
@@ -45,17 +45,17 @@ static unsigned count_evidence(const struct evaluation *evaluation, const struct
 {
     const struct state *state = evaluation->state;
     unsigned children = 0;
-    const char *supervisor = NULL; /* of the first of them */
-    bool is_shared = false;        /* their supervisors differ */
+    const char *application = NULL; /* of the first of them */
+    bool is_shared = false;         /* their supervisors differ */
     for (struct penalty_cursor at = {0};
          state_next_penalty(state, node->name, evaluation->at_ms, &at);) {
         const struct child_record *child = state_child(state, at.child);
         if (child == NULL || !is_evidence(evaluation, node->name, child, &at)) continue;
         children += 1;
-        if (supervisor == NULL) supervisor = child->spec->supervisor;
-        else if (strcmp(supervisor, child->spec->supervisor) != 0) is_shared = true;
+        if (application == NULL) application = child->spec->application;
+        else if (strcmp(application, child->spec->application) != 0) is_shared = true;
     }
-    return children > 0 && (is_shared || has_all_children(state, supervisor)) ? children : 0;
+    return children > 0 && (is_shared || has_all_children(state, application)) ? children : 0;
 }
 
 static bool fails_children(const struct evaluation *evaluation, const struct node_cursor *at)

@@ -183,8 +183,8 @@ static bool can_respond(const struct node_record *node)
 static void ask_for_places(const struct state *state, const char *service, uint32_t missing,
                            GArray *queries)
 {
-    const char *supervisor = state_service(state, service)->wanted->spec->supervisor;
-    GHashTable *used = state_supervisor_counts(state, supervisor).by_node;
+    const char *application = state_service(state, service)->wanted->spec->application;
+    GHashTable *used = state_supervisor_counts(state, application).by_node;
     EACH_NODE (node, state, NULL) {
         if (!can_respond(node) || !g_hash_table_contains(used, node->name)) continue;
         struct unused_query query = {node, service,

@@ -198,7 +198,7 @@ static bool names_selected_child(const struct selection *selection,
 /* Most subjects have been checked before their problems were raised. */
 static bool is_selected(const struct selection *selection, const Brood__ClusterProblem *problem)
 {
-    static const char *const checked[] = {"child", "service", "supervisor", "rollout", NULL};
+    static const char *const checked[] = {"child", "service", "application", "rollout", NULL};
     if (g_str_equal(problem->subject_type, "node"))
         return problem->child_count > 0 || selection_is(selection, SELECTS(NODE), problem->subject);
     return selection == NULL || g_strv_contains(checked, problem->subject_type) ||

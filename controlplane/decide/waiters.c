@@ -50,8 +50,8 @@ static bool list_matches(const struct waiter_interest *interest, const struct ev
                          const struct waiter_groups *groups)
 {
     if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
-    if (interest->supervisor != NULL && !is_same_name(interest->supervisor, event->supervisor) &&
-        !is_same_name(interest->supervisor, event->previous_supervisor)) {
+    if (interest->application != NULL && !is_same_name(interest->application, event->application) &&
+        !is_same_name(interest->application, event->previous_application)) {
         return false;
     }
     /* Events do not name a child's service. A similar name only causes a needless wake-up. */
@@ -100,13 +100,13 @@ static bool changes_node(const char *name, const struct event *event)
 
 static bool changes_supervisor(const char *name, const struct event *event)
 {
-    if (event->topic == BROOD__EVENT__TOPIC__SUPERVISOR) return is_same_name(name, event->name);
+    if (event->topic == BROOD__EVENT__TOPIC__APPLICATION) return is_same_name(name, event->name);
     if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
     /* Its counts by state. */
-    bool moves = event->previous_supervisor != NULL;
-    return (is_same_name(name, event->supervisor) &&
+    bool moves = event->previous_application != NULL;
+    return (is_same_name(name, event->application) &&
             (moves || event->state != event->previous_state)) ||
-           is_same_name(name, event->previous_supervisor);
+           is_same_name(name, event->previous_application);
 }
 
 bool waiter_interest_matches(const struct waiter_interest *interest, const struct event *event,
@@ -134,9 +134,9 @@ bool waiter_interest_matches(const struct waiter_interest *interest, const struc
                (event->topic == BROOD__EVENT__TOPIC__CHILD &&
                 g_strcmp0(event->node, event->previous_node) != 0);
     case WAITER_SUPERVISORS:
-        return event->topic == BROOD__EVENT__TOPIC__SUPERVISOR ||
+        return event->topic == BROOD__EVENT__TOPIC__APPLICATION ||
                (event->topic == BROOD__EVENT__TOPIC__CHILD &&
-                (event->state != event->previous_state || event->previous_supervisor != NULL));
+                (event->state != event->previous_state || event->previous_application != NULL));
     case WAITER_CLUSTER: return event->topic == BROOD__EVENT__TOPIC__CLUSTER;
     case WAITER_EVENTS:
         return (interest->topics & (1u << event->topic)) != 0 &&
@@ -284,8 +284,8 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
         wake_list(waiters, WAITER_NAME, replaced, event, groups, woken);
     }
     wake_list(waiters, WAITER_SUPERVISOR, event->name, event, groups, woken);
-    wake_list(waiters, WAITER_SUPERVISOR, event->supervisor, event, groups, woken);
-    wake_list(waiters, WAITER_SUPERVISOR, event->previous_supervisor, event, groups, woken);
+    wake_list(waiters, WAITER_SUPERVISOR, event->application, event, groups, woken);
+    wake_list(waiters, WAITER_SUPERVISOR, event->previous_application, event, groups, woken);
     wake_list(waiters, WAITER_NODE, event->name, event, groups, woken);
     wake_list(waiters, WAITER_NODE, event->node, event, groups, woken);
     wake_list(waiters, WAITER_NODE, event->previous_node, event, groups, woken);

@@ -35,7 +35,7 @@ struct waiter_interest {
     enum waiter_kind kind;
     const char *name;
     /* Filters of WAITER_CHILDREN; all that are set must hold before or after the event. */
-    const char *supervisor, *service, *prefix, *node, *group;
+    const char *application, *service, *prefix, *node, *group;
     int state;       /* Brood__ChildState, -1: any */
     unsigned topics; /* bit 1 << Brood__Event__Topic */
 };

@@ -1,5 +1,5 @@
 # PostgreSQL, a migration, gunicorn and HAProxy. Needs dns.yaml. See docs/guides/stateful.md.
-supervisor: guestbook
+application: guestbook
 vars:
   build: null    # what `brood artifact push guestbook.py` prints
   version: "15"  # of PostgreSQL; Debian 13 has 17

@@ -19,14 +19,14 @@ bool applications_interest(struct request *request, struct waiter_interest *inte
     *interest = (struct waiter_interest){.kind = WAITER_EVENTS,
                                          .state = -1,
                                          .topics = TOPIC(CHILD) | TOPIC(SERVICE) |
-                                                   TOPIC(SUPERVISOR) | TOPIC(ROLLOUT)};
+                                                   TOPIC(APPLICATION) | TOPIC(ROLLOUT)};
     return true;
 }
 
 /* ------------------------------------------------------------------ the list */
 
 struct filter {
-    const char *supervisor; /* or NULL */
+    const char *application; /* or NULL */
     bool with_jobs, with_removed;
     struct application_query query;
 };
@@ -34,7 +34,7 @@ struct filter {
 /* Returns false after responding with a problem. */
 static bool read_filter(struct request *request, struct filter *filter)
 {
-    *filter = (struct filter){.supervisor = request_parameter(request, "supervisor"),
+    *filter = (struct filter){.application = request_parameter(request, "application"),
                               .with_jobs = true,
                               .query.owner = request_parameter(request, "owner")};
     if (!request_flag(request, "removed", &filter->with_removed)) return false;
@@ -46,8 +46,8 @@ static bool read_filter(struct request *request, struct filter *filter)
 static Brood__Application *describe_listed(const struct application_view *view,
                                            const struct filter *filter)
 {
-    const char *supervisor = view->is_supervisor ? view->name : "default";
-    if (filter->supervisor != NULL && strcmp(filter->supervisor, supervisor) != 0) return NULL;
+    const char *application = view->is_supervisor ? view->name : "default";
+    if (filter->application != NULL && strcmp(filter->application, application) != 0) return NULL;
     message_autofree Brood__Application *shown = application_describe(view, &filter->query);
     if (shown->n_workloads == 0)
         return shown->removed && filter->with_removed ? g_steal_pointer(&shown) : NULL;

@@ -72,8 +72,8 @@ static bool passes_filter(const struct waiter_interest *filter, const struct chi
     return (filter->prefix == NULL || g_str_has_prefix(child->name, filter->prefix)) &&
            (filter->state < 0 || (int)child->state == filter->state) &&
            (filter->node == NULL || g_strcmp0(child->node, filter->node) == 0) &&
-           (filter->supervisor == NULL ||
-            strcmp(child->spec->supervisor, filter->supervisor) == 0) &&
+           (filter->application == NULL ||
+            strcmp(child->spec->application, filter->application) == 0) &&
            (filter->group == NULL || child_in_group(child, filter->group));
 }
 
@@ -97,7 +97,7 @@ bool children_interest(struct request *request, struct waiter_interest *interest
 {
     *interest = (struct waiter_interest){
         .kind = WAITER_CHILDREN,
-        .supervisor = request_parameter(request, "supervisor"),
+        .application = request_parameter(request, "application"),
         .service = request_parameter(request, "service"),
         .prefix = request_parameter(request, "prefix"),
         .node = request_parameter(request, "node"),
@@ -111,20 +111,20 @@ bool children_interest(struct request *request, struct waiter_interest *interest
 /* An empty list for a misspelt supervisor would pass any check that all children are running. */
 bool children_check_supervisor(struct request *request)
 {
-    const char *supervisor = request_parameter(request, "supervisor");
-    if (supervisor == NULL) return true;
-    bool known = state_supervisor(request_read_lock(request), supervisor) != NULL;
+    const char *application = request_parameter(request, "application");
+    if (application == NULL) return true;
+    bool known = state_supervisor(request_read_lock(request), application) != NULL;
     request_read_unlock(request);
     if (known) return true;
-    return response_problem(request, FAULT_NOT_FOUND, "/supervisor", "supervisor '%s' not found",
-                            supervisor);
+    return response_problem(request, FAULT_NOT_FOUND, "/application", "application '%s' not found",
+                            application);
 }
 
 /* Sleepers are listed only if all of them match, or a range of their names, so that no request
  * searches through them. */
 static bool selects_all_sleepers(const struct waiter_interest *filter)
 {
-    return filter->service != NULL && filter->node == NULL && filter->supervisor == NULL &&
+    return filter->service != NULL && filter->node == NULL && filter->application == NULL &&
            filter->group == NULL &&
            (filter->state < 0 || filter->state == BROOD__CHILD_STATE__STOPPED);
 }
@@ -297,15 +297,15 @@ static void put_done(struct request *request, struct apply_result *result)
 
 /* Must come before spec_canonicalise, after which an explicit "default" looks like no supervisor.
  */
-static bool check_supervisor(const Brood__ChildSpec *spec, const char *supervisor,
+static bool check_supervisor(const Brood__ChildSpec *spec, const char *application,
                              struct fault *fault)
 {
-    if (supervisor == NULL || strcmp(spec->supervisor, supervisor) == 0 ||
-        spec->supervisor == brood__child_spec__supervisor__default_value) {
+    if (application == NULL || strcmp(spec->application, application) == 0 ||
+        spec->application == brood__child_spec__application__default_value) {
         return true;
     }
-    return fault_set(fault, FAULT_INVALID, "/supervisor",
-                     "the supervisor in the body must match '%s' in the path", supervisor);
+    return fault_set(fault, FAULT_INVALID, "/application",
+                     "the application in the body must match '%s' in the path", application);
 }
 
 bool children_check_time_zone(const Brood__ChildSpec *spec, const char *at, struct fault *fault)
@@ -319,14 +319,14 @@ bool children_check_time_zone(const Brood__ChildSpec *spec, const char *at, stru
 }
 
 struct spec_reading {
-    const char *name, *supervisor, *like; /* from the request's target; each may be NULL */
+    const char *name, *application, *like; /* from the request's target; each may be NULL */
     Brood__ChildSpec **spec;
 };
 
 static bool read_spec(const cJSON *body, void *data, struct fault *fault)
 {
     const struct spec_reading *reading = data;
-    const char *name = reading->name, *supervisor = reading->supervisor;
+    const char *name = reading->name, *supervisor = reading->application;
     message_free(*reading->spec);
     Brood__ChildSpec *spec = *reading->spec =
         (void *)json_decode(&brood__child_spec__descriptor, body, "", fault);
@@ -346,19 +346,19 @@ static bool read_spec(const cJSON *body, void *data, struct fault *fault)
     if (!children_check_time_zone(spec, "", fault)) return false;
     if (!check_supervisor(spec, supervisor, fault)) return false;
     /* protobuf-c marks an unset string by the pointer to its default, which is not on the heap. */
-    if (supervisor != NULL && spec->supervisor == brood__child_spec__supervisor__default_value)
-        spec->supervisor = g_strdup(supervisor);
+    if (supervisor != NULL && spec->application == brood__child_spec__application__default_value)
+        spec->application = g_strdup(supervisor);
     spec_canonicalise(spec);
     return true;
 }
 
-/* The body as a valid, canonical spec. `name` and `supervisor` are what the path says, or NULL.
+/* The body as a valid, canonical spec. `name` and `application` are what the path says, or NULL.
  * Returns NULL after responding with a problem. */
 static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
-                                     const char *supervisor)
+                                     const char *application)
 {
     message_autofree Brood__ChildSpec *spec = NULL;
-    struct spec_reading reading = {name, supervisor, request_parameter(request, "like"), &spec};
+    struct spec_reading reading = {name, application, request_parameter(request, "like"), &spec};
     bool good = request_read_spec(request, &brood__child_spec__descriptor, read_spec, &reading);
     return good ? g_steal_pointer(&spec) : NULL;
 }

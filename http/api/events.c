@@ -189,7 +189,7 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
         if (topic < 0) {
             return fault_set(fault, FAULT_INVALID, "/topic",
                              "query parameter 'topic' accepts child, service, node, cluster, "
-                             "supervisor, rollout, name, token and blob, not '%s'",
+                             "application, rollout, name, token and blob, not '%s'",
                              *word);
         }
         *topics |= 1u << topic;

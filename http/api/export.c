@@ -41,7 +41,7 @@ struct export
 {
     const struct state *state; /* valid while the read lock is held */
     const Brood__Token *token;
-    const char *supervisor; /* NULL: any */
+    const char *application; /* NULL: any */
     bool as_yaml;
     GTree *sections; /* by the supervisor's name; those that are not written yet */
     char *after;     /* the last name that was collected */
@@ -117,7 +117,7 @@ static struct section *section_of(struct export *export, const char *name)
 {
     const struct supervisor_record *supervisor = state_supervisor(export->state, name);
     if (supervisor == NULL || supervisor->removing ||
-        (export->supervisor != NULL && strcmp(export->supervisor, name) != 0))
+        (export->application != NULL && strcmp(export->application, name) != 0))
         return NULL;
     struct section *section = g_tree_lookup(export->sections, name);
     if (section != NULL) return section;
@@ -140,7 +140,7 @@ static void visit_workload(struct export *export, const struct workload *workloa
 {
     if (is_one_off(workload)) return;
     struct section *section =
-        section_of(export, canary_accepted(export->state, workload)->spec->supervisor);
+        section_of(export, canary_accepted(export->state, workload)->spec->application);
     if (section != NULL &&
         access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, workload->name, NULL))
         add_entry(export, section, workload);
@@ -192,7 +192,7 @@ static bool collect_unrecorded(struct export *export, const char *name, bool is_
                                struct fault *fault)
 {
     if (!is_supervisor) return collect_one(export, name, fault);
-    export->supervisor = name;
+    export->application = name;
     section_of(export, name);
     return true;
 }
@@ -279,7 +279,7 @@ static cJSON *encode_entry(const struct entry *entry, const struct section *sect
     message_autofree Brood__ChildSpec *spec = spec_unpack(entry->revision->spec);
     g_clear_pointer(&spec->service, g_free);
     cJSON *object = json_encode_set_fields(&spec->base);
-    if (section->supervisor != NULL) cJSON_DeleteItemFromObject(object, "supervisor");
+    if (section->supervisor != NULL) cJSON_DeleteItemFromObject(object, "application");
     if (spec->schedule != NULL) cJSON_DeleteItemFromObject(object, "restart");
     int32_t count = entry->revision->count;
     const Brood__EntryRule *rule = entry->revision->rule;
@@ -302,7 +302,8 @@ static cJSON *manifest_new(cJSON *entry, const Brood__SupervisorSpec *supervisor
     cJSON *manifest =
         supervisor != NULL ? json_encode_set_fields(&supervisor->base) : cJSON_CreateObject();
     if (supervisor != NULL)
-        json_put(manifest, "supervisor", cJSON_DetachItemFromObjectCaseSensitive(manifest, "name"));
+        json_put(manifest, "application",
+                 cJSON_DetachItemFromObjectCaseSensitive(manifest, "name"));
     /* A default `strategy` stays: a manifest without any setting would not restore the defaults. */
     if (json_is(manifest, "on_limit", "stop_child"))
         cJSON_DeleteItemFromObject(manifest, "on_limit");
@@ -409,7 +410,7 @@ void export_get(struct request *request)
     if (!children_check_supervisor(request)) return;
     struct export *export = g_new0(struct export, 1);
     export->token = request->caller.rules;
-    export->supervisor = request_parameter(request, "supervisor");
+    export->application = request_parameter(request, "application");
     export->as_yaml = g_strcmp0(format, "yaml") == 0;
     export->sections = g_tree_new_full(compare_keys, NULL, g_free, section_free);
     request_set_data(request, export, export_free);
@@ -417,9 +418,9 @@ void export_get(struct request *request)
     if (format != NULL && !export->as_yaml && strcmp(format, "json") != 0)
         fault_set(&fault, FAULT_INVALID, "/format",
                   "query parameter 'format' must be json or yaml");
-    else if (name != NULL && export->supervisor != NULL)
-        fault_set(&fault, FAULT_INVALID, "/supervisor",
-                  "query parameters 'name' and 'supervisor' cannot be used together");
+    else if (name != NULL && export->application != NULL)
+        fault_set(&fault, FAULT_INVALID, "/application",
+                  "query parameters 'name' and 'application' cannot be used together");
     else if (name != NULL && release != 0) collect_release(export, name, release, &fault);
     else if (name != NULL) collect_one(export, name, &fault);
     else if (release != 0)
@@ -429,6 +430,6 @@ void export_get(struct request *request)
             section_of(export, supervisor->name);
     request_read_unlock(request);
     if (fault.code != FAULT_NONE) response_fault(request, &fault);
-    else if (name != NULL && export->supervisor == NULL) respond(request);
+    else if (name != NULL && export->application == NULL) respond(request);
     else slices_run(request, collect_next, respond);
 }

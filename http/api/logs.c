@@ -318,7 +318,7 @@ static uint64_t advance_inputs(struct log_stream *log, const struct state *state
 static struct waiter_interest interest_in(const struct selection *about)
 {
     struct waiter_interest interest = {WAITER_SERVICES, .state = -1};
-    if (about->kind == SELECTS(SUPERVISOR)) interest.supervisor = about->name;
+    if (about->kind == SELECTS(APPLICATION)) interest.application = about->name;
     else if (about->kind == SELECTS(NODE)) interest.node = about->name;
     else if (about->kind != SELECTS(ROLLOUT)) interest.service = about->name;
     return interest;

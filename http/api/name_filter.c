@@ -21,7 +21,7 @@ bool name_filter_read(struct request *request, enum about_need need)
     if (selection_is_readable(request->about, state, request->caller.rules, &fault) &&
         need != ABOUT_HISTORY && !selection_exists(request->about, state))
         fault_set(&fault, FAULT_NOT_FOUND, "",
-                  "service, child, rollout, supervisor or node '%s' not found", text);
+                  "service, child, rollout, application or node '%s' not found", text);
     request_read_unlock(request);
     if (fault.code == FAULT_NONE) return true;
     return response_fault(request, &fault);
@@ -91,7 +91,7 @@ static bool write_supervisor(struct request *request, GString *out)
 {
     struct workloads *workloads = request->data;
     if (!workloads->has_begun)
-        g_string_append_printf(out, "{\"kind\":\"supervisor\",\"name\":\"%s\",\"workloads\":[",
+        g_string_append_printf(out, "{\"kind\":\"application\",\"name\":\"%s\",\"workloads\":[",
                                request->about->name);
     workloads->has_begun = true;
     bool more = true;
@@ -106,7 +106,7 @@ static bool write_supervisor(struct request *request, GString *out)
 void name_filter_resolve(struct request *request)
 {
     if (!name_filter_read(request, ABOUT_REQUIRED)) return;
-    if (request->about->kind != SELECTS(SUPERVISOR)) {
+    if (request->about->kind != SELECTS(APPLICATION)) {
         Brood__Selection response = BROOD__SELECTION__INIT;
         response.kind = request->about->kind;
         response.name = (char *)request->about->name;

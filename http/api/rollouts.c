@@ -190,7 +190,7 @@ static bool is_listed(const struct request *request, const struct state *state,
     const char *wanted = request_parameter(request, "state");
     return (wanted == NULL || state_from_name(wanted) == (int)rollout->head->state) &&
            rollout_concerns(rollout, request_parameter(request, "owner"),
-                            request_parameter(request, "supervisor")) &&
+                            request_parameter(request, "application")) &&
            selection_has_rollout(request->about, rollout) &&
            access_rollout(state, request->caller.rules, BROOD__RULE__RIGHT__READ,
                           rollout->head->create_index, NULL);

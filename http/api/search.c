@@ -26,7 +26,7 @@ static const char *const kind_names[] = {"any", "job", "keyless", NULL};
 struct search {
     /* The parameters. NULL and -1 match any child. */
     char **words, **names;
-    const char *node, *supervisor, *workload;
+    const char *node, *application, *workload;
     int state, kind, order;
     bool descending, with_specs;
     uint64_t offset, limit;
@@ -103,8 +103,8 @@ static bool has_words(const struct child_record *child, char **words)
     g_autoptr(GString) text = g_string_new(NULL);
     if (child->pid != 0) g_string_printf(text, "%d", (int)child->pid);
     g_autoptr(GPtrArray) fields = child_groups(child);
-    const char *const others[] = {child->name,   child->spec->supervisor, child->node,
-                                  child->reason, spec->description,       child_key(child)};
+    const char *const others[] = {child->name,   child->spec->application, child->node,
+                                  child->reason, spec->description,        child_key(child)};
     for (size_t i = 0; i < G_N_ELEMENTS(others); i++)
         if (others[i] != NULL) g_ptr_array_add(fields, (char *)others[i]);
     EACH_POINTER (const char, field, fields) {
@@ -123,7 +123,7 @@ static bool matches(const struct search *search, const struct child_record *chil
     const struct spec *spec = child->spec;
     if (search->kind == KIND_JOB && !spec_is_job(spec) && !spec->scheduled) return false;
     if (search->kind == KIND_KEYLESS && child->is_worker) return false;
-    if (search->supervisor != NULL && strcmp(spec->supervisor, search->supervisor) != 0)
+    if (search->application != NULL && strcmp(spec->application, search->application) != 0)
         return false;
     const char *workload = spec->service != NULL ? spec->service : child->name;
     if (search->workload != NULL && strcmp(workload, search->workload) != 0) return false;
@@ -277,7 +277,7 @@ void search_get(struct request *request)
 {
     struct search *search = g_new0(struct search, 1);
     search->node = request_parameter(request, "node");
-    search->supervisor = request_parameter(request, "supervisor");
+    search->application = request_parameter(request, "application");
     search->workload = request_parameter(request, "workload");
     search->limit = LIMIT_LIST_DEFAULT;
     search->kept = g_sequence_new((GDestroyNotify)child_unref);

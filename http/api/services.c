@@ -64,7 +64,7 @@ void services_get(struct request *request)
 bool services_interest(struct request *request, struct waiter_interest *interest)
 {
     interest->kind = WAITER_SERVICES;
-    interest->supervisor = request_parameter(request, "supervisor");
+    interest->application = request_parameter(request, "application");
     return true;
 }
 
@@ -73,12 +73,12 @@ bool services_interest(struct request *request, struct waiter_interest *interest
  * otherwise a message for message_free. */
 static Brood__Service *describe_next(struct request *request, const char *after)
 {
-    const char *supervisor = request_parameter(request, "supervisor");
+    const char *application = request_parameter(request, "application");
     const char *owner = request_parameter(request, "owner");
     Brood__Service *found = NULL;
     const struct state *state = request_read_lock_again(request);
     EACH_SERVICE (service, state, after) {
-        if ((supervisor == NULL || strcmp(supervisor, service->wanted->spec->supervisor) == 0) &&
+        if ((application == NULL || strcmp(application, service->wanted->spec->application) == 0) &&
             (owner == NULL || g_strcmp0(owner, service->wanted->spec->owner) == 0) &&
             access_service(request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL)) {
             found = workload_describe(state, service);

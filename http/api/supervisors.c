@@ -49,7 +49,7 @@ void supervisors_get(struct request *request)
     }
     request_read_unlock(request);
     if (text == NULL)
-        response_problem(request, FAULT_NOT_FOUND, "", "supervisor '%s' not found", name);
+        response_problem(request, FAULT_NOT_FOUND, "", "application '%s' not found", name);
     else response_json(request, MHD_HTTP_OK, text);
 }
 

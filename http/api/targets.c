@@ -14,8 +14,8 @@
 
 struct scan {
     const Brood__Token *token;
-    const char *supervisor, *service, *group, *port; /* NULL: any */
-    char *after;                                     /* where the next batch begins */
+    const char *application, *service, *group, *port; /* NULL: any */
+    char *after;                                      /* where the next batch begins */
     GArray *found;    /* struct child_view; that of an agent has no child */
     guint written;    /* of these */
     bool has_targets; /* whether any has been written */
@@ -91,7 +91,8 @@ static bool is_target(const struct scan *scan, const struct child_record *child)
 {
     return child->state == BROOD__CHILD_STATE__RUNNING && child->ready &&
            has_port(child, scan->port) &&
-           (scan->supervisor == NULL || strcmp(child->spec->supervisor, scan->supervisor) == 0) &&
+           (scan->application == NULL ||
+            strcmp(child->spec->application, scan->application) == 0) &&
            (scan->service == NULL || g_strcmp0(child->spec->service, scan->service) == 0) &&
            (scan->group == NULL || child_in_group(child, scan->group)) &&
            access_child(scan->token, BROOD__RULE__RIGHT__METRICS, child, NULL);
@@ -126,7 +127,7 @@ static GTree *labels_of_child(const struct child_view *view)
     for (guint i = 0; i < groups->len; i++)
         g_string_append_printf(joined, "%s,", (const char *)groups->pdata[i]);
     labels_set(labels, "", "child", view->child->name);
-    labels_set(labels, "", "supervisor", view->child->spec->supervisor);
+    labels_set(labels, "", "application", view->child->spec->application);
     labels_set(labels, "", "service", view->child->spec->service);
     labels_set(labels, "", "groups", groups->len > 0 ? joined->str : NULL);
     for (size_t i = 0; i < spec->n_meta; i++)
@@ -186,7 +187,7 @@ void targets_children(struct request *request)
 {
     struct scan *scan = scan_begin(request);
     scan->token = request->caller.rules;
-    scan->supervisor = request_parameter(request, "supervisor");
+    scan->application = request_parameter(request, "application");
     scan->service = request_parameter(request, "service");
     scan->group = request_parameter(request, "group");
     scan->port = request_parameter(request, "port");

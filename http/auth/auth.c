@@ -241,7 +241,7 @@ static bool check_scope(const struct request *request, const struct state *state
     switch (request->route->scope) {
     case SCOPE_NONE:
     case SCOPE_ALL: return token_lacks(token, right, "all", NULL, fault);
-    case SCOPE_SUPERVISOR: return access_supervisor(token, right, name, fault);
+    case SCOPE_APPLICATION: return access_supervisor(token, right, name, fault);
     case SCOPE_GROUP:
         if (!access_group(state, token, right, name, fault)) return false;
         break;

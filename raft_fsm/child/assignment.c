@@ -193,7 +193,7 @@ static void unassign_with_siblings(struct state *state, struct child_record *nex
         child_give_up(state, next, "it was stopped with its siblings");
     } else {
         const struct supervisor_record *supervisor =
-            state_supervisor(state, next->spec->supervisor);
+            state_supervisor(state, next->spec->application);
         g_autofree char *reason =
             g_strdup_printf("waiting for its turn to start: %s", supervisor->restart_reason);
         child_transition(next, ON_UNASSIGNED);
@@ -414,7 +414,7 @@ void child_unassign(struct state *state, const struct child_record *child, enum 
     run_end_attempt(state, child, next, status);
     child_store(state, next, "unassigned");
     if (consequence.limit == RESTARTS_STOP_ALL) {
-        supervisor_stop_all(state, next->spec->supervisor, consequence.reason);
+        supervisor_stop_all(state, next->spec->application, consequence.reason);
     } else if (consequence.restart) {
         sibling_restart_begin(state, next,
                               consequence.wait_ms > 0 ? state->steady_ms + consequence.wait_ms : 0);
@@ -513,7 +513,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
     child_store(state, next, unchanged && !moves ? NULL : type);
     if (limit == RESTARTS_STOP_ALL)
-        supervisor_stop_all(state, next->spec->supervisor, next->rare->given_up);
+        supervisor_stop_all(state, next->spec->application, next->rare->given_up);
     return true;
 }
 

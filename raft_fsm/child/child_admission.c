@@ -11,7 +11,7 @@ bool check_supervisor_stays(const struct supervisor_record *supervisor, const ch
 {
     if (supervisor == NULL || !supervisor->removing) return true;
     fault_set(fault, FAULT_CONFLICT, field,
-              "the supervisor '%s' is being removed; waiting for its children to stop",
+              "the application '%s' is being removed; waiting for its children to stop",
               supervisor->name);
     fault->retryable = true;
     return false;
@@ -21,20 +21,21 @@ bool check_coupled_children(const Brood__SupervisorSpec *spec, size_t count, con
                             struct fault *fault)
 {
     if (!supervisor_is_coupled(spec) || count <= LIMIT_COUPLED_CHILDREN) return true;
-    return fault_set(fault, FAULT_LIMIT, field,
-                     "the supervisor '%s' would have %zu children, and the limit with one_for_all, "
-                     "rest_for_one or stop_all is %d",
-                     spec->name, count, LIMIT_COUPLED_CHILDREN);
+    return fault_set(
+        fault, FAULT_LIMIT, field,
+        "the application '%s' would have %zu children, and the limit with one_for_all, "
+        "rest_for_one or stop_all is %d",
+        spec->name, count, LIMIT_COUPLED_CHILDREN);
 }
 
 bool check_supervisor_capacity(const struct state *state, const struct capacity_request *request,
                                struct fault *fault)
 {
-    const struct supervisor_slot *slot = state_supervisor_slot(state, request->supervisor);
+    const struct supervisor_slot *slot = state_supervisor_slot(state, request->application);
     if (slot == NULL && request->spec == NULL)
-        return fault_set(fault, FAULT_NOT_FOUND, "/supervisor", "supervisor '%s' not found",
-                         request->supervisor);
-    if (slot != NULL && !check_supervisor_stays(slot->record, "/supervisor", fault)) return false;
+        return fault_set(fault, FAULT_NOT_FOUND, "/application", "application '%s' not found",
+                         request->application);
+    if (slot != NULL && !check_supervisor_stays(slot->record, "/application", fault)) return false;
     const Brood__SupervisorSpec *spec = request->spec != NULL ? request->spec : slot->record->spec;
     size_t count = supervisor_load(slot) + request->joining;
     count -= MIN(count, request->leaving);
@@ -42,8 +43,8 @@ bool check_supervisor_capacity(const struct state *state, const struct capacity_
     if (!check_coupled_children(spec, count, request->field, fault)) return false;
     if (!spec->has_max_children || count <= spec->max_children) return true;
     return fault_set(fault, FAULT_LIMIT, request->field,
-                     "the supervisor '%s' would have %zu children, and its max_children is %u",
-                     request->supervisor, count, spec->max_children);
+                     "the application '%s' would have %zu children, and its max_children is %u",
+                     request->application, count, spec->max_children);
 }
 
 bool check_cluster_capacity(const struct state *state, size_t count, const char *field,
@@ -59,7 +60,7 @@ bool check_cluster_capacity(const struct state *state, size_t count, const char 
 bool check_child_capacity(const struct state *state, const char *name, const struct spec *spec,
                           struct fault *fault)
 {
-    struct capacity_request room = {.supervisor = spec->supervisor, .field = ""};
+    struct capacity_request room = {.application = spec->application, .field = ""};
     if (!check_supervisor_capacity(state, &room, fault)) return false;
     if (state_child(state, name) != NULL) return true;
     bool is_own = spec->service == NULL && state_workload(state, name) != NULL;
@@ -95,31 +96,34 @@ static bool is_single_workload(const struct state *state, const char *name)
                                       ? revision_spec(change->from)
                                       : NULL};
     for (size_t i = 0; i < G_N_ELEMENTS(specs); i++)
-        if (specs[i] != NULL && strcmp(specs[i]->supervisor, "default") == 0) return true;
+        if (specs[i] != NULL && strcmp(specs[i]->application, "default") == 0) return true;
     return false;
 }
 
 bool check_application_name(const struct state *state, const Brood__ChildSpec *spec,
                             bool creates_supervisor, const char *field, struct fault *fault)
 {
-    if (strcmp(spec->supervisor, "default") != 0 || strcmp(spec->name, "default") == 0) return true;
+    if (strcmp(spec->application, "default") != 0 || strcmp(spec->name, "default") == 0)
+        return true;
     if (!creates_supervisor && state_supervisor(state, spec->name) == NULL) return true;
     /* It was to move into that supervisor, and the release has been rolled back. */
     if (is_single_workload(state, spec->name)) return true;
-    return fault_set(fault, FAULT_EXISTS, field,
-                     "'%s' is the name of a supervisor, so a workload without a supervisor cannot "
-                     "use it: choose another name, or set 'supervisor'",
-                     spec->name);
+    return fault_set(
+        fault, FAULT_EXISTS, field,
+        "'%s' is the name of an application, so a workload without an application cannot "
+        "use it: choose another name, or set 'application'",
+        spec->name);
 }
 
 bool check_supervisor_name(const struct state *state, const char *name, const char *field,
                            struct fault *fault)
 {
     if (state_supervisor(state, name) != NULL || !is_single_workload(state, name)) return true;
-    return fault_set(fault, FAULT_EXISTS, field,
-                     "'%s' is the name of a workload without a supervisor: choose another name, or "
-                     "apply a manifest that adopts that workload into the new supervisor",
-                     name);
+    return fault_set(
+        fault, FAULT_EXISTS, field,
+        "'%s' is the name of a workload without an application: choose another name, or "
+        "apply a manifest that adopts that workload into the new application",
+        name);
 }
 
 bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
@@ -137,7 +141,7 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
 }
 
 bool check_owner(const struct state *state, const char *name, const char *owner,
-                 const char *supervisor, const char *field, struct fault *fault)
+                 const char *application, const char *field, struct fault *fault)
 {
     const struct workload *workload = state_workload(state, name);
     if (workload == NULL) return true;
@@ -150,11 +154,11 @@ bool check_owner(const struct state *state, const char *name, const char *owner,
                          "it over",
                          what, name, old->owner);
     }
-    if (strcmp(old->supervisor, supervisor) == 0) return true;
+    if (strcmp(old->application, application) == 0) return true;
     return fault_set(fault, FAULT_CONFLICT, field,
-                     "the %s '%s' belongs to the supervisor '%s', not to '%s': choose another "
+                     "the %s '%s' belongs to the application '%s', not to '%s': choose another "
                      "name, or set adopt to take it over",
-                     what, name, old->supervisor, supervisor);
+                     what, name, old->application, application);
 }
 
 bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault)

@@ -10,7 +10,7 @@
 bool check_supervisor_stays(const struct supervisor_record *supervisor, const char *field,
                             struct fault *fault);
 struct capacity_request {
-    const char *supervisor;
+    const char *application;
     const Brood__SupervisorSpec *spec; /* set by the same command; NULL: the stored one counts */
     size_t joining, leaving;           /* children */
     const char *field;                 /* the field to report if there are too many children */
@@ -32,7 +32,7 @@ bool check_cluster_capacity(const struct state *state, size_t count, const char 
  * `adopt`. A workload belongs to its owner, or to its supervisor if it has none. A name that a
  * rollout is about to write belongs to that rollout's spec. */
 bool check_owner(const struct state *state, const char *name, const char *owner,
-                 const char *supervisor, const char *field, struct fault *fault);
+                 const char *application, const char *field, struct fault *fault);
 /* Refuses a replica or a surge replica, unless it is being removed. Accepts NULL. */
 bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault);
 /* Checks that every blob in the spec exists. The fault names `field`, or the artifact if NULL. */

@@ -35,7 +35,7 @@ static void begin_generation(const struct state *state, struct child_record *nex
 /* Takes ownership of `spec`. */
 static void replace_spec(const struct state *state, struct child_record *next, struct spec *spec)
 {
-    if (strcmp(next->spec->supervisor, spec->supervisor) != 0 ||
+    if (strcmp(next->spec->application, spec->application) != 0 ||
         next->spec->scheduled != spec->scheduled) {
         next->rare->turn = TURN(NONE); /* it no longer restarts with its former siblings */
         next->rare->stopped_by_supervisor = false;
@@ -48,7 +48,7 @@ static void replace_spec(const struct state *state, struct child_record *next, s
     string_set(&next->rare->booked_node, NULL);
     spec_unref(next->spec);
     next->spec = spec;
-    next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
+    next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->application));
 }
 
 /* The new child takes over the assignment that is ending, so the name cannot run twice. It inherits
@@ -132,7 +132,7 @@ void child_create(struct state *state, const char *name, const struct revision *
     data_inherit(state, next);
     removed_files_inherit(state, next);
     found_files_inherit(state, next);
-    next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
+    next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->application));
     if (!next->ordered) next->rare->turn = TURN(NONE);
     if (live != NULL) STRINGS_SET(next->rare, joined, live->rare->joined, live->rare->n_joined);
     child_store(state, next, "created");

@@ -9,7 +9,7 @@
 
 void child_reset_restarts(struct state *state, struct child_record *next)
 {
-    const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
+    const struct supervisor_record *supervisor = state_supervisor(state, next->spec->application);
     g_clear_pointer(&next->rare->window, message_free);
     next->rare->streak = 0;
     next->rare->exhausted = 0;
@@ -84,7 +84,7 @@ char *child_out_of_retries(const struct child_record *child)
 enum restart_limit child_count_restarts(struct state *state, struct child_record *next,
                                         uint32_t added)
 {
-    const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
+    const struct supervisor_record *supervisor = state_supervisor(state, next->spec->application);
     if (!supervisor->spec->has_max_restarts || added == 0 || next->rare->surge)
         return RESTARTS_KEPT;
     /* Each worker has its own budget, so that one key cannot stop the others. */
@@ -98,14 +98,14 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
     if (too_many) {
         g_autofree char *last = last_end(next);
         g_autofree char *reason =
-            all ? g_strdup_printf("the children of supervisor '%s' exited more often than "
+            all ? g_strdup_printf("the children of application '%s' exited more often than "
                                   "max_restarts allows (%u within %u s); the last was '%s': %s",
                                   supervisor->name, supervisor->spec->max_restarts,
                                   supervisor->spec->max_seconds, next->name, last)
-                : g_strdup_printf("exited more often than its supervisor's max_restarts allows (%u "
-                                  "within %u s); last exit: %s",
-                                  supervisor->spec->max_restarts, supervisor->spec->max_seconds,
-                                  last);
+                : g_strdup_printf(
+                      "exited more often than its application's max_restarts allows (%u "
+                      "within %u s); last exit: %s",
+                      supervisor->spec->max_restarts, supervisor->spec->max_seconds, last);
         string_set(&next->rare->given_up, reason);
         next->rare->stopped_by_supervisor = all;
         g_clear_pointer(window, message_free);

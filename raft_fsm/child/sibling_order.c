@@ -7,7 +7,7 @@
 static int compare_positions(const void *a, const void *b)
 {
     const struct sibling *left = a, *right = b;
-    int supervisors = strcmp(left->supervisor, right->supervisor);
+    int supervisors = strcmp(left->application, right->application);
     if (supervisors != 0) return supervisors;
     return left->position < right->position ? -1 : 1;
 }
@@ -15,7 +15,7 @@ static int compare_positions(const void *a, const void *b)
 static int compare_places(const void *a, const void *b)
 {
     const struct sibling *left = a, *right = b;
-    if (strcmp(left->supervisor, right->supervisor) != 0) return compare_positions(a, b);
+    if (strcmp(left->application, right->application) != 0) return compare_positions(a, b);
     if (left->child != NULL && right->child != NULL)
         return child_compare_order(left->child, right->child);
     if (left->child != right->child) return left->child == NULL ? 1 : -1;
@@ -46,7 +46,7 @@ void siblings_set_order(struct state *state, char *const *names)
     for (size_t i = 0; names[i] != NULL; i++) {
         const struct child_record *child = state_child(state, names[i]);
         if (child == NULL || !child->ordered) continue;
-        struct sibling sibling = {child, child->spec->supervisor, i};
+        struct sibling sibling = {child, child->spec->application, i};
         g_array_append_val(siblings, sibling);
     }
     g_autofree struct sibling *had = share_places(siblings);

@@ -8,7 +8,7 @@
 
 struct sibling {
     const struct child_record *child; /* NULL: it is not created yet, and would come last */
-    const char *supervisor;
+    const char *application;
     size_t position; /* in its manifest */
 };
 /* Whether the siblings are ordered as their positions are. Sorts the array of struct sibling. */

@@ -19,10 +19,10 @@ static void wait_for_turn(struct state *state, const struct child_record *child,
     child_store(state, next, "state");
 }
 
-static void begin(struct state *state, const char *supervisor, enum sibling_step step,
+static void begin(struct state *state, const char *application, enum sibling_step step,
                   const char *reason, uint64_t not_before_ms, const char *event)
 {
-    struct supervisor_record *next = supervisor_copy(state_supervisor(state, supervisor));
+    struct supervisor_record *next = supervisor_copy(state_supervisor(state, application));
     if (next->step == SIBLINGS_IDLE) next->restart_begun_ms = state->stamp_ms;
     if (next->step != SIBLINGS_STOPPING) next->step = step;
     next->restart_not_before_ms = MAX(next->restart_not_before_ms, not_before_ms);
@@ -34,7 +34,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
                            uint64_t not_before_ms)
 {
     g_assert(cause->ordered);
-    const struct supervisor_record *supervisor = state_supervisor(state, cause->spec->supervisor);
+    const struct supervisor_record *supervisor = state_supervisor(state, cause->spec->application);
     if (supervisor->removing) return;
     bool rest = supervisor->spec->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
     g_autofree char *name = g_strdup(supervisor->name);
@@ -53,9 +53,9 @@ void sibling_restart_admit(struct state *state, const struct child_record *child
 {
     g_assert(child->ordered && child->node == NULL);
     static const char reason[] = "children are started in the order of their creation";
-    const struct supervisor_record *supervisor = state_supervisor(state, child->spec->supervisor);
+    const struct supervisor_record *supervisor = state_supervisor(state, child->spec->application);
     if (supervisor->step == SIBLINGS_IDLE)
-        begin(state, child->spec->supervisor, SIBLINGS_STARTING, reason, 0, NULL);
+        begin(state, child->spec->application, SIBLINGS_STARTING, reason, 0, NULL);
     wait_for_turn(state, child, reason);
 }
 
@@ -66,9 +66,9 @@ static void end_turn(struct state *state, const struct child_record *child, cons
     child_store(state, next, event);
 }
 
-void sibling_restart_end(struct state *state, const char *supervisor)
+void sibling_restart_end(struct state *state, const char *application)
 {
-    struct supervisor_record *next = supervisor_copy(state_supervisor(state, supervisor));
+    struct supervisor_record *next = supervisor_copy(state_supervisor(state, application));
     next->step = SIBLINGS_IDLE;
     next->restart_begun_ms = next->restart_not_before_ms = 0;
     string_set(&next->restart_reason, "");
@@ -102,7 +102,7 @@ static void step_stop(struct state *state, const struct child_record *child, con
     g_autofree char *reason =
         child->rare->given_up != NULL
             ? g_strdup(child->rare->given_up)
-            : g_strdup_printf("its supervisor is restarting its children: %s", why);
+            : g_strdup_printf("its application is restarting its children: %s", why);
     shared_string_set(&next->reason, reason);
     child_want_down(state, next, -1);
     child_store(state, next, "plan_stop");
@@ -159,7 +159,7 @@ static bool advance(struct state *state, const char *name)
         return true;
     }
     if (start == NULL) {
-        state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR,
+        state_add_event(state, BROOD__EVENT__TOPIC__APPLICATION,
                         supervisor->reason[0] != '\0' ? "stopped" : "started", name, -1, -1,
                         supervisor->restart_reason);
         sibling_restart_end(state, name);

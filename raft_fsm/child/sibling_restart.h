@@ -18,7 +18,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
 /* A child of an ordered supervisor was just created: its turn comes when those before it run. */
 void sibling_restart_admit(struct state *state, const struct child_record *child);
 /* Makes the supervisor idle. The caller clears the children's turns. */
-void sibling_restart_end(struct state *state, const char *supervisor);
+void sibling_restart_end(struct state *state, const char *application);
 /* After each command: advances each restart whose children have changed, as far as it can go. */
 void sibling_restarts_advance(struct state *state);
 

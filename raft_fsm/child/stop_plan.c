@@ -175,7 +175,7 @@ GHashTable *drain_order_new(const struct state *state, const char *node, GHashTa
                                  .stop_before = needs.names,
                                  .stop_before_count = needs.count,
                                  .follows = child->spec->follows,
-                                 .ordered_by = child->ordered ? spec->supervisor : NULL,
+                                 .ordered_by = child->ordered ? spec->application : NULL,
                                  .order_index = child_order_index(child),
                                  .order_place = child->place,
                                  .leaves_with_target = !child_is_left_to_finish(child),

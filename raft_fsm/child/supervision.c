@@ -27,14 +27,14 @@ const struct supervisor_record *supervisor_to_empty(const struct state *state)
 }
 
 /* Notifies the agents whether they or the state machine restart these children from now on. */
-static void set_order(struct state *state, const char *supervisor, bool ordered)
+static void set_order(struct state *state, const char *application, bool ordered)
 {
-    g_autoptr(GPtrArray) children = state_supervised(state, supervisor);
-    if (!ordered && state_supervisor(state, supervisor)->step != SIBLINGS_IDLE)
-        sibling_restart_end(state, supervisor);
+    g_autoptr(GPtrArray) children = state_supervised(state, application);
+    if (!ordered && state_supervisor(state, application)->step != SIBLINGS_IDLE)
+        sibling_restart_end(state, application);
     for (guint i = 0; i < children->len; i++) {
         struct child_record *next = child_copy(g_ptr_array_index(children, i));
-        next->ordered = child_is_ordered_by(next, state_supervisor(state, supervisor));
+        next->ordered = child_is_ordered_by(next, state_supervisor(state, application));
         bool waited = !ordered && next->rare->turn != TURN(NONE) && next->node == NULL;
         if (waited) {
             shared_string_set(&next->reason, "");

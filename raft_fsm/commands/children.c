@@ -127,17 +127,17 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
             "this field is set by the servers; to create a service, set 'count' in a manifest");
     if (!check_application_name(state, spec, false, "/name", fault)) return false;
     bool changes_secrets = secrets_change_spec(state, result->secrets, spec);
-    struct capacity_request room = {.supervisor = spec->supervisor,
-                                    .joining = old == NULL ||
-                                               strcmp(old->spec->supervisor, spec->supervisor) != 0,
-                                    .field = "/supervisor"};
+    struct capacity_request room = {
+        .application = spec->application,
+        .joining = old == NULL || strcmp(old->spec->application, spec->application) != 0,
+        .field = "/application"};
     if (creates && !check_name_free(state, spec->name, "/name", fault)) return false;
     if (!check_blobs_exist(state, spec, NULL, fault)) return false;
     if (!check_targets(state, &command->spec, 1, "/placement/same_node_as", fault)) return false;
     if ((creates || room.joining > 0) && !check_supervisor_capacity(state, &room, fault))
         return false;
     if (!command->adopt &&
-        !check_owner(state, spec->name, spec->owner, spec->supervisor, "", fault))
+        !check_owner(state, spec->name, spec->owner, spec->application, "", fault))
         return false;
     if (!creates && !check_spec_change(state, old, command, changes_secrets, fault)) return false;
     if (!check_cluster_capacity(state, old == NULL, "", fault)) return false;
@@ -204,8 +204,8 @@ static void deliver_secrets(struct state *state, const char *name, GTree *users,
         rollout_request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
     g_tree_remove(users, name);
     if (g_tree_nnodes(users) == 0) return;
-    g_autofree char *supervisor = g_strdup(state_child(state, name)->spec->supervisor);
-    secrets_rotate(state, supervisor, users, NULL);
+    g_autofree char *application = g_strdup(state_child(state, name)->spec->application);
+    secrets_rotate(state, application, users, NULL);
 }
 
 void apply_put_child(struct state *state, const Brood__PutChild *command,
@@ -313,7 +313,7 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
         return fault_set(&result->fault, FAULT_INVALID, "/parameters",
                          "only a worker, which is named SERVICE/KEY, has parameters");
     g_autoptr(child_scope) child = state_child_or_sleeper(state, command->name);
-    if (child == NULL || state_supervisor(state, child->spec->supervisor) == NULL)
+    if (child == NULL || state_supervisor(state, child->spec->application) == NULL)
         return state_no_child(state, command->name, "", &result->fault);
     if (command->kind == BROOD__CHILD_REQUEST__KIND__REPLACE_STATE)
         return check_replace_state(state, child, command, &result->fault);

@@ -37,7 +37,7 @@ void directories_confine(const struct state *state, const Brood__Token *token,
                          Brood__ChildSpec *spec)
 {
     if (spec->n_directories == 0) return;
-    struct subject subject = {spec->name, spec->supervisor, spec->groups, spec->n_groups, NULL, 0};
+    struct subject subject = {spec->name, spec->application, spec->groups, spec->n_groups, NULL, 0};
     bool allows_root = token_allows_user(token, &subject, "root");
     g_autoptr(GPtrArray) specs = stored_specs(state, spec->name);
     EACH_REPEATED (Brood__Directory, directory, spec, directories) {

@@ -14,7 +14,7 @@ bool check_put_member(const struct state *state, const Brood__PutMember *command
         return fault_set(&result->fault, FAULT_INVALID, "/group", "invalid group name '%.64s'",
                          command->group);
     }
-    if (child == NULL || state_supervisor(state, child->spec->supervisor) == NULL)
+    if (child == NULL || state_supervisor(state, child->spec->application) == NULL)
         return state_no_child(state, command->name, "/name", &result->fault);
     result->child = child_ref(child);
     if (child->removing) {

@@ -55,7 +55,7 @@ static bool may_take(const struct checking *checking, const char *name,
                      const Brood__ChildSpec *spec)
 {
     return may_adopt(checking, spec->name) ||
-           check_owner(checking->state, name, spec->owner, spec->supervisor, "/children",
+           check_owner(checking->state, name, spec->owner, spec->application, "/children",
                        &checking->result->fault);
 }
 
@@ -106,16 +106,16 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
            check_policy(checking, old, spec);
 }
 
-static void add_joining(struct checking *checking, char *supervisor, size_t count)
+static void add_joining(struct checking *checking, char *application, size_t count)
 {
-    count += GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, supervisor));
-    g_hash_table_insert(checking->joining, supervisor, GSIZE_TO_POINTER(count));
+    count += GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, application));
+    g_hash_table_insert(checking->joining, application, GSIZE_TO_POINTER(count));
 }
 
 static void add_leaving(struct checking *checking, const struct spec *spec, size_t count)
 {
-    count += GPOINTER_TO_SIZE(g_hash_table_lookup(checking->leaving, spec->supervisor));
-    g_hash_table_insert(checking->leaving, (char *)spec->supervisor, GSIZE_TO_POINTER(count));
+    count += GPOINTER_TO_SIZE(g_hash_table_lookup(checking->leaving, spec->application));
+    g_hash_table_insert(checking->leaving, (char *)spec->application, GSIZE_TO_POINTER(count));
 }
 
 /* Replicas share the secrets of their service, so a child's own would be lost. */
@@ -207,10 +207,10 @@ static bool plan_entry(struct checking *checking, const Brood__ChildSpec *messag
         const struct child_record *child = state_child(state, message->name);
         replicas.missing = child == NULL;
         replicas.joining =
-            child == NULL || strcmp(child->spec->supervisor, message->supervisor) != 0;
+            child == NULL || strcmp(child->spec->application, message->application) != 0;
         if (strcmp(step->action, "none") == 0) spec = spec_ref(child->spec);
     }
-    add_joining(checking, message->supervisor, replicas.joining);
+    add_joining(checking, message->application, replicas.joining);
     checking->new_children += replicas.missing;
     if (old == NULL) string_set(&step->action, "create");
     else describe_update(checking, old, spec, step);
@@ -322,8 +322,9 @@ static bool record_omitted(struct checking *checking, const struct workload *ser
         g_ptr_array_add(result->left_over, g_strdup(name));
         return result->left_over->len < LIMIT_MANIFEST_CHILDREN;
     }
-    if (!checking->part->allow_empty && !g_hash_table_contains(checking->joining, spec->supervisor))
-        checking->emptied = spec->supervisor;
+    if (!checking->part->allow_empty &&
+        !g_hash_table_contains(checking->joining, spec->application))
+        checking->emptied = spec->application;
     Brood__PlanStep *step = plan_step_new(name, "delete");
     size_t leaving = 1;
     if (spec->service != NULL) {
@@ -348,7 +349,7 @@ static void find_omitted(struct checking *checking, bool prune)
     g_autoptr(GHashTable) owners = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) supervisors = g_hash_table_new(g_str_hash, g_str_equal);
     EACH_REPEATED (const Brood__ApplyManifest__Part, part, checking->command, parts) {
-        char *name = part->owner ?: part->supervisor;
+        char *name = part->owner ?: part->application;
         if ((part->prune != 0) != prune || name == NULL) continue;
         if (!g_hash_table_add(part->owner != NULL ? owners : supervisors, name)) continue;
         checking->part = part;
@@ -372,7 +373,7 @@ static bool plan_pruning(struct checking *checking)
     find_omitted(checking, false);
     if (checking->emptied == NULL) return true;
     fault_set(fault, FAULT_CONFLICT, "/prune",
-              "'prune' would empty the supervisor '%s', because the release lists nothing for it",
+              "'prune' would empty the application '%s', because the release lists nothing for it",
               checking->emptied);
     return fault_advise(fault, ADVICE_ALLOW_EMPTY, NULL, NULL);
 }
@@ -420,10 +421,10 @@ static bool check_renames(const struct checking *checking)
 
 /* The first manifest that names the supervisor, or NULL. Any others have the same settings. */
 static const Brood__ApplyManifest__Part *part_naming(const Brood__ApplyManifest *command,
-                                                     const char *supervisor)
+                                                     const char *application)
 {
-    for (size_t i = 0; supervisor != NULL && i < command->n_parts; i++)
-        if (g_strcmp0(command->parts[i]->supervisor, supervisor) == 0) return command->parts[i];
+    for (size_t i = 0; application != NULL && i < command->n_parts; i++)
+        if (g_strcmp0(command->parts[i]->application, application) == 0) return command->parts[i];
     return NULL;
 }
 
@@ -442,20 +443,20 @@ static Brood__PutSupervisor supervisor_to_put(const struct state *state,
     const struct supervisor_record *there = state_supervisor(state, name);
     if (there != NULL && !there->by_manifest) return put;
     brood__supervisor_spec__init(plain);
-    plain->name = part->supervisor;
+    plain->name = part->application;
     put.spec = plain;
     return put;
 }
 
 /* Checks against the settings that the supervisor will have once the release is applied. */
-static bool check_free_capacity(const struct checking *checking, const char *supervisor)
+static bool check_free_capacity(const struct checking *checking, const char *application)
 {
     Brood__SupervisorSpec plain;
     struct capacity_request room = {
-        .supervisor = supervisor,
-        .spec = supervisor_to_put(checking->state, checking->command, supervisor, &plain).spec,
-        .joining = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, supervisor)),
-        .leaving = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->leaving, supervisor)),
+        .application = application,
+        .spec = supervisor_to_put(checking->state, checking->command, application, &plain).spec,
+        .joining = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, application)),
+        .leaving = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->leaving, application)),
         .field = "/children"};
     return check_supervisor_capacity(checking->state, &room, &checking->result->fault);
 }
@@ -466,13 +467,13 @@ static bool plan_supervisors(const struct state *state, const Brood__ApplyManife
     size_t count = (size_t)g_tree_nnodes(state->supervisors);
     result->supervisors = g_ptr_array_new_with_free_func(message_free);
     for (size_t i = 0; i < command->n_parts; i++) {
-        const char *name = command->parts[i]->supervisor;
+        const char *name = command->parts[i]->application;
         if (part_naming(command, name) != command->parts[i]) continue;
         Brood__SupervisorSpec plain;
         Brood__PutSupervisor put = supervisor_to_put(state, command, name, &plain);
         if (put.spec != NULL && g_strcmp0(put.spec->name, name) != 0)
-            return fault_set(&result->fault, FAULT_INVALID, "/supervisor",
-                             "the settings are those of another supervisor");
+            return fault_set(&result->fault, FAULT_INVALID, "/application",
+                             "the settings are those of another application");
         struct apply_result inner = {0};
         bool fits = true;
         if (put.spec != NULL) fits = check_put_supervisor(state, &put, &inner);
@@ -487,7 +488,7 @@ static bool plan_supervisors(const struct state *state, const Brood__ApplyManife
         else step->action = g_strdup(inner.changed ? "update" : "none");
         g_ptr_array_add(result->supervisors, step);
         if (!fits)
-            fault_set(&result->fault, inner.fault.code, "/supervisor", "%s", inner.fault.detail);
+            fault_set(&result->fault, inner.fault.code, "/application", "%s", inner.fault.detail);
         apply_result_clear(&inner);
         if (!fits) return false;
     }
@@ -499,15 +500,15 @@ static bool check_application_names(const struct state *state, const Brood__Appl
 {
     g_autoptr(GHashTable) unchecked = g_hash_table_new(g_str_hash, g_str_equal);
     EACH_REPEATED (const Brood__ApplyManifest__Part, part, command, parts)
-        if (part->supervisor != NULL) g_hash_table_add(unchecked, part->supervisor);
+        if (part->application != NULL) g_hash_table_add(unchecked, part->application);
     EACH_REPEATED (const Brood__ChildSpec, spec, command, children) {
         bool is_named = g_hash_table_contains(unchecked, spec->name);
         if (!check_application_name(state, spec, is_named, "/children", fault)) return false;
-        if (strcmp(spec->name, spec->supervisor) == 0) g_hash_table_remove(unchecked, spec->name);
+        if (strcmp(spec->name, spec->application) == 0) g_hash_table_remove(unchecked, spec->name);
     }
     EACH_REPEATED (const Brood__ApplyManifest__Part, part, command, parts) {
-        if (part->supervisor != NULL && g_hash_table_contains(unchecked, part->supervisor) &&
-            !check_supervisor_name(state, part->supervisor, "/supervisor", fault))
+        if (part->application != NULL && g_hash_table_contains(unchecked, part->application) &&
+            !check_supervisor_name(state, part->application, "/application", fault))
             return false;
     }
     return true;
@@ -517,7 +518,7 @@ static bool check_application_names(const struct state *state, const Brood__Appl
 static bool repeats_supervisor(const Brood__ApplyManifest *command, size_t i)
 {
     return i > 0 &&
-           strcmp(command->children[i]->supervisor, command->children[i - 1]->supervisor) == 0;
+           strcmp(command->children[i]->application, command->children[i - 1]->application) == 0;
 }
 
 /* In the order of the entries, not of the hash, so that every server finds the same fault first. */
@@ -530,7 +531,7 @@ static bool check_capacities(const struct checking *checking)
     for (size_t i = 0; i < command->n_children; i++) {
         if (replaced == NULL) replaced = state_change(state, command->children[i]->name);
         if (!repeats_supervisor(command, i) &&
-            !check_free_capacity(checking, command->children[i]->supervisor))
+            !check_free_capacity(checking, command->children[i]->application))
             return false;
     }
     if (checking->new_services > 0 &&
@@ -554,7 +555,7 @@ static char **ordered_children(const struct state *state, const Brood__ApplyMani
     for (size_t i = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
         if (!repeats_supervisor(command, i)) {
-            const struct supervisor_record *supervisor = state_supervisor(state, spec->supervisor);
+            const struct supervisor_record *supervisor = state_supervisor(state, spec->application);
             is_ordered = supervisor != NULL && supervisor_is_ordered(supervisor);
         }
         const Brood__EntryRule *rule = g_hash_table_lookup(rules, spec->name);
@@ -563,7 +564,7 @@ static char **ordered_children(const struct state *state, const Brood__ApplyMani
         for (int32_t j = 0; j < count; j++) {
             char *name = spec->service != NULL ? replica_name(spec->name, (uint32_t)j)
                                                : g_strdup(spec->name);
-            struct sibling sibling = {state_child(state, name), spec->supervisor, names->len};
+            struct sibling sibling = {state_child(state, name), spec->application, names->len};
             if (siblings != NULL) g_array_append_val(siblings, sibling);
             g_ptr_array_add(names, name);
         }
@@ -591,13 +592,13 @@ static bool check_bound_sidecars(const struct checking *checking)
     for (size_t i = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
         const char *target = spec->placement != NULL ? spec->placement->same_node_as : NULL;
-        if (target == NULL || !spec_is_bound(spec) || !will_be_ordered(checking, spec->supervisor))
+        if (target == NULL || !spec_is_bound(spec) || !will_be_ordered(checking, spec->application))
             continue;
         for (size_t j = i + 1; j < command->n_children; j++) {
             const Brood__ChildSpec *later = command->children[j];
             bool is_target = later->service != NULL ? replica_index(later->name, target) >= 0
                                                     : strcmp(later->name, target) == 0;
-            if (is_target && strcmp(later->supervisor, spec->supervisor) == 0)
+            if (is_target && strcmp(later->application, spec->application) == 0)
                 return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
                                  "'%s' is bound to its data and must run on the same node as '%s', "
                                  "so it cannot start before that child: list it after '%s'",
@@ -619,7 +620,7 @@ static void plan_order(const struct state *state, const Brood__ApplyManifest *co
         Brood__SupervisorStep *step = result->supervisors->pdata[i];
         g_autoptr(GArray) own = g_array_new(FALSE, FALSE, sizeof(struct sibling));
         for (guint j = 0; j < all->len; j++)
-            if (strcmp(g_array_index(all, struct sibling, j).supervisor, step->name) == 0)
+            if (strcmp(g_array_index(all, struct sibling, j).application, step->name) == 0)
                 g_array_append_val(own, g_array_index(all, struct sibling, j));
         if (!siblings_are_in_order(own)) string_set(&step->action, "update");
     }

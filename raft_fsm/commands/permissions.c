@@ -151,7 +151,7 @@ static bool may_enter(struct auth_context *auth, const char *group)
 static bool may_change_supervisor(struct auth_context *auth, const char *name)
 {
     if (!access_supervisor(auth->token, DEPLOY, name, auth->fault)) return false;
-    if (token_allows(auth->token, DEPLOY, &(struct subject){.supervisor = name})) return true;
+    if (token_allows(auth->token, DEPLOY, &(struct subject){.application = name})) return true;
     if (!access_supervised(auth->state, auth->token, DEPLOY, name, auth->fault)) return false;
     EACH_WORKLOAD (workload, walk_workloads_of(auth->state, name, NULL))
         if (!access_name(auth->state, auth->token, DEPLOY, workload->name, auth->fault))
@@ -178,13 +178,13 @@ static bool may_delegate_api(struct auth_context *auth, const char *name,
 static bool may_delegate_calls(struct auth_context *auth, const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_may_call; i++) {
-        g_autofree char *supervisor = NULL;
-        const char *name = spec_callee(spec, i, &supervisor);
-        struct subject callee = {.name = name, .supervisor = supervisor};
-        if (strcmp(name, spec->name) == 0 && strcmp(supervisor, spec->supervisor) == 0) continue;
+        g_autofree char *application = NULL;
+        const char *name = spec_callee(spec, i, &application);
+        struct subject callee = {.name = name, .application = application};
+        if (strcmp(name, spec->name) == 0 && strcmp(application, spec->application) == 0) continue;
         if (!token_allows(auth->token, BROOD__RULE__RIGHT__CALL, &callee))
             return token_lacks(auth->token, BROOD__RULE__RIGHT__CALL,
-                               "the supervisor or a prefix of", spec->may_call[i], auth->fault);
+                               "the application or a prefix of", spec->may_call[i], auth->fault);
     }
     return true;
 }
@@ -208,8 +208,8 @@ static bool may_share_user(struct auth_context *auth, const Brood__ChildSpec *sp
     if (name == NULL) return true;
     const struct workload *owner = state_workload(auth->state, name);
     bool exists = owner != NULL;
-    if (!exists || strcmp(owner->wanted->spec->supervisor, spec->supervisor) != 0) {
-        struct subject absent = {.name = name, .supervisor = spec->supervisor};
+    if (!exists || strcmp(owner->wanted->spec->application, spec->application) != 0) {
+        struct subject absent = {.name = name, .application = spec->application};
         if (token_allows_user(auth->token, &absent, NULL)) return true;
         return token_lacks(auth->token, DEPLOY, "the workload", name, auth->fault);
     }
@@ -287,7 +287,7 @@ static bool may_follow(struct auth_context *auth, const Brood__ChildSpec *spec,
         return true;
     if (state_child(auth->state, target) != NULL)
         return access_name(auth->state, auth->token, OPERATE, target, auth->fault);
-    struct subject subject = {target, spec->supervisor, spec->groups, spec->n_groups, NULL, 0};
+    struct subject subject = {target, spec->application, spec->groups, spec->n_groups, NULL, 0};
     if (token_allows(auth->token, OPERATE, &subject)) return true;
     return token_lacks(auth->token, OPERATE, "the child", target, auth->fault);
 }
@@ -322,11 +322,11 @@ static struct secret_rights *secret_rights_of(struct auth_context *auth)
     return auth->secrets;
 }
 
-static bool may_use_secrets(struct auth_context *auth, const char *supervisor, const char *workload,
-                            const Brood__ChildSpec *spec)
+static bool may_use_secrets(struct auth_context *auth, const char *application,
+                            const char *workload, const Brood__ChildSpec *spec)
 {
     if (spec == NULL || spec->n_secrets == 0) return true;
-    return secret_rights_check_spec(secret_rights_of(auth), supervisor, workload, spec,
+    return secret_rights_check_spec(secret_rights_of(auth), application, workload, spec,
                                     auth->fault);
 }
 
@@ -340,21 +340,21 @@ static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
     const struct child_record *member =
         spec->service == NULL ? state_single_child(auth->state, spec->name) : NULL;
     struct subject subject = {spec->name,
-                              spec->supervisor,
+                              spec->application,
                               spec->groups,
                               spec->n_groups,
                               member != NULL ? member->rare->joined : NULL,
                               member != NULL ? member->rare->n_joined : 0};
     /* A child that crashes can have its siblings restarted or stopped. */
-    bool enters = !exists || strcmp(old->wanted->spec->supervisor, spec->supervisor) != 0;
-    if (enters && strcmp(spec->supervisor, "default") != 0 &&
-        !access_supervisor(auth->token, DEPLOY, spec->supervisor, auth->fault))
-        return refuse_field(auth, "/supervisor");
+    bool enters = !exists || strcmp(old->wanted->spec->application, spec->application) != 0;
+    if (enters && strcmp(spec->application, "default") != 0 &&
+        !access_supervisor(auth->token, DEPLOY, spec->application, auth->fault))
+        return refuse_field(auth, "/application");
     if (!token_allows(auth->token, DEPLOY, &subject)) {
         g_autofree char *what =
-            g_strdup_printf("the %s '%s' in the supervisor",
+            g_strdup_printf("the %s '%s' in the application",
                             spec->service != NULL ? "service" : "child", spec->name);
-        return token_lacks(auth->token, DEPLOY, what, spec->supervisor, auth->fault);
+        return token_lacks(auth->token, DEPLOY, what, spec->application, auth->fault);
     }
     for (size_t i = 0; i < spec->n_groups; i++) {
         bool is_member = member != NULL
@@ -375,7 +375,7 @@ static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
     if (!exists && !may_claim(auth, spec->name)) return refuse_field(auth, "/name");
     if (!may_run(auth, spec, &subject)) return false;
     if (!may_replace_all(auth, spec->name)) return false;
-    return may_use_secrets(auth, spec->supervisor, spec->name, spec);
+    return may_use_secrets(auth, spec->application, spec->name, spec);
 }
 
 /* For a change that writes no spec: a removal, a rebind, or the groups that it has joined. */
@@ -445,13 +445,13 @@ static bool may_fall_back(struct auth_context *auth, const char *name)
 
 /* The rollout is listed under that supervisor, even if it changes nothing. */
 static bool may_name_supervisor(struct auth_context *auth, const Brood__ApplyManifest *manifest,
-                                const char *supervisor)
+                                const char *application)
 {
-    if (supervisor == NULL) return true;
+    if (application == NULL) return true;
     for (size_t i = 0; i < manifest->n_children; i++)
-        if (strcmp(manifest->children[i]->supervisor, supervisor) == 0) return true;
-    if (access_supervisor(auth->token, DEPLOY, supervisor, auth->fault)) return true;
-    return refuse_field(auth, "/supervisor");
+        if (strcmp(manifest->children[i]->application, application) == 0) return true;
+    if (access_supervisor(auth->token, DEPLOY, application, auth->fault)) return true;
+    return refuse_field(auth, "/application");
 }
 
 /* Only the plan says what is pruned, and whether the supervisor changes. */
@@ -490,7 +490,7 @@ static bool may_apply(struct auth_context *auth, const Brood__Command *command)
                             auth->fault))
             return refuse_field(auth, "/prune");
     for (size_t i = 0; i < manifest->n_parts; i++)
-        if (!may_name_supervisor(auth, manifest, manifest->parts[i]->supervisor)) return false;
+        if (!may_name_supervisor(auth, manifest, manifest->parts[i]->application)) return false;
     return may_follow_plan(auth, command);
 }
 
@@ -531,7 +531,7 @@ static bool may_know_releases(struct auth_context *auth, const char *name)
         return access_name(auth->state, auth->token, DEPLOY, name, auth->fault);
     bool names_workload = strcmp(name, application->name) != 0;
     if (state_supervisor(auth->state, application->name) != NULL &&
-        token_allows(auth->token, DEPLOY, &(struct subject){.supervisor = application->name}))
+        token_allows(auth->token, DEPLOY, &(struct subject){.application = application->name}))
         return true;
     for (GTreeNode *at = g_tree_node_first(application->entries); at != NULL;
          at = g_tree_node_next(at)) {
@@ -619,7 +619,8 @@ static bool may_patch_secrets(struct auth_context *auth, const Brood__ServiceReq
     const struct workload *workload = state_workload(auth->state, request->name);
     if (workload == NULL) return may_alter(auth, request->name);
     if (!may_write(auth, workload->name, workload->wanted->spec)) return false;
-    return may_use_secrets(auth, workload->wanted->spec->supervisor, workload->name, request->spec);
+    return may_use_secrets(auth, workload->wanted->spec->application, workload->name,
+                           request->spec);
 }
 
 static bool may_put_secrets(struct auth_context *auth, const Brood__Command *command)
@@ -627,7 +628,7 @@ static bool may_put_secrets(struct auth_context *auth, const Brood__Command *com
     const Brood__PutSecrets *put = command->put_secrets;
     struct secret_scope scope;
     if (!state_secret_scope(auth->state, put->name, &scope)) return true; /* it will be refused */
-    bool is_supervisor = scope.workload[0] == '\0' && strcmp(scope.supervisor, put->name) == 0;
+    bool is_supervisor = scope.workload[0] == '\0' && strcmp(scope.application, put->name) == 0;
     if (is_supervisor && !access_supervisor(auth->token, DEPLOY, put->name, auth->fault))
         return false;
     if (!is_supervisor && !may_alter(auth, put->name)) return false;
@@ -762,11 +763,11 @@ static bool may_inherit_secrets(struct auth_context *auth, const Brood__ChildSpe
                                 const char *like)
 {
     const struct workload *source = state_workload(auth->state, like);
-    if (strcmp(job->supervisor, "default") == 0) return true; /* the values are copied */
+    if (strcmp(job->application, "default") == 0) return true; /* the values are copied */
     if (source == NULL) return true;
     const struct spec *accepted = canary_accepted(auth->state, source)->spec;
     message_autofree Brood__ChildSpec *inherited = spec_unpack(accepted);
-    return may_use_secrets(auth, job->supervisor, job->name, inherited);
+    return may_use_secrets(auth, job->application, job->name, inherited);
 }
 
 static bool may_put_child(struct auth_context *auth, const Brood__Command *command)

@@ -5,9 +5,9 @@
 #include "raft_fsm/store/workloads.h"
 #include <string.h>
 
-static void add_supervised(const struct state *state, const char *supervisor, GPtrArray *names)
+static void add_supervised(const struct state *state, const char *application, GPtrArray *names)
 {
-    EACH_WORKLOAD (workload, walk_workloads_of(state, supervisor, NULL)) {
+    EACH_WORKLOAD (workload, walk_workloads_of(state, application, NULL)) {
         if (names->len > LIMIT_RELEASE_ENTRIES) return;
         g_ptr_array_add(names, g_strdup(workload->name));
     }
@@ -28,7 +28,7 @@ GPtrArray *removal_names(const struct state *state, const Brood__RemoveWorkloads
                state_supervisor(state, application) != NULL) {
         add_supervised(state, application, names);
     } else if (workload != NULL) {
-        if (strcmp(workload->wanted->spec->supervisor, "default") == 0)
+        if (strcmp(workload->wanted->spec->application, "default") == 0)
             g_ptr_array_add(names, g_strdup(application));
     }
     return names;

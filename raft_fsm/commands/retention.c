@@ -66,8 +66,8 @@ static void remove_empty_supervisors(struct state *state)
             rollout->ended_steady_ms + (uint64_t)state->retention_ms <= state->steady_ms)
             continue;
         EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-            if (change->to != NULL) keep(expired, change->to->spec->supervisor);
-            if (change->from != NULL) keep(expired, change->from->spec->supervisor);
+            if (change->to != NULL) keep(expired, change->to->spec->application);
+            if (change->from != NULL) keep(expired, change->from->spec->application);
         }
     }
     EACH_TREE_KEY (const char, name, expired)

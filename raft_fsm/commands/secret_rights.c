@@ -62,7 +62,7 @@ static void count_user(const char *workload, const struct spec *spec, void *data
 
 static struct survey *survey_of(struct secret_rights *rights, struct secret_scope scope)
 {
-    g_autofree char *key = g_strconcat(scope.supervisor, "/", scope.workload, NULL);
+    g_autofree char *key = g_strconcat(scope.application, "/", scope.workload, NULL);
     struct survey *survey = g_hash_table_lookup(rights->surveys, key);
     if (survey != NULL) return survey;
 
@@ -96,7 +96,7 @@ static unsigned former_users(struct secret_rights *rights, struct secret_scope s
     EACH_TREE_KEY (const struct release_entry, entry, application->entries) {
         /* Before a workload was moved here, its names meant the secrets of another application. */
         if (entry->revision == NULL ||
-            strcmp(entry->revision->spec->supervisor, scope.supervisor) != 0)
+            strcmp(entry->revision->spec->application, scope.application) != 0)
             continue;
         count_user(entry->name, entry_spec(entry), &tally);
     }
@@ -108,7 +108,7 @@ static unsigned former_users(struct secret_rights *rights, struct secret_scope s
 static bool may_deploy_all_as_root(const struct secret_rights *rights, struct secret_scope scope)
 {
     struct subject application = {.name = scope.workload[0] != '\0' ? scope.workload : NULL,
-                                  .supervisor = scope.supervisor};
+                                  .application = scope.application};
     return token_allows_user(rights->token, &application, "root");
 }
 
@@ -121,7 +121,7 @@ static bool has_set(const struct secret_rights *rights, const Brood__SecretRecor
 static bool may_claim(const struct secret_rights *rights, const Brood__SecretRecord *record)
 {
     if (record->workload[0] != '\0') return state_workload(rights->state, record->workload) != NULL;
-    return access_supervisor(rights->token, DEPLOY, record->supervisor, NULL);
+    return access_supervisor(rights->token, DEPLOY, record->application, NULL);
 }
 
 static bool may_read(struct secret_rights *rights, struct secret_scope scope, const char *name)
@@ -186,11 +186,11 @@ bool secret_rights_check_change(struct secret_rights *rights, struct secret_scop
     return refuse(rights, scope, name, "change", fault);
 }
 
-bool secret_rights_check_spec(struct secret_rights *rights, const char *supervisor,
+bool secret_rights_check_spec(struct secret_rights *rights, const char *application,
                               const char *workload, const Brood__ChildSpec *spec,
                               struct fault *fault)
 {
-    struct secret_scope scope = secret_scope_of(supervisor, workload);
+    struct secret_scope scope = secret_scope_of(application, workload);
     EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
         const char *name = secret_name(entry);
         if (!entry->value->set) continue;

@@ -26,7 +26,7 @@ bool secret_rights_check_change(struct secret_rights *rights, struct secret_scop
                                 const char *name, struct fault *fault);
 /* Checks that the token may give the secrets of `spec` to `workload`, and may set the values that
  * `spec` contains. The other fields of `spec` are ignored. */
-bool secret_rights_check_spec(struct secret_rights *rights, const char *supervisor,
+bool secret_rights_check_spec(struct secret_rights *rights, const char *application,
                               const char *workload, const Brood__ChildSpec *spec,
                               struct fault *fault);
 

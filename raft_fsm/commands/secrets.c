@@ -41,7 +41,7 @@ static const Brood__SecretRecord *find_stored(const struct state *state, struct 
 
 static bool is_same_scope(struct secret_scope a, struct secret_scope b)
 {
-    return strcmp(a.supervisor, b.supervisor) == 0 && strcmp(a.workload, b.workload) == 0;
+    return strcmp(a.application, b.application) == 0 && strcmp(a.workload, b.workload) == 0;
 }
 
 struct user_filter {
@@ -53,7 +53,7 @@ struct user_filter {
 static void filter_user(const char *workload, const struct spec *spec, void *data)
 {
     const struct user_filter *filter = data;
-    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    struct secret_scope scope = secret_scope_of(spec->application, workload);
     for (char **name = spec->secrets; *name != NULL; name++) {
         if (secret_set_find(filter->values, scope, *name) == NULL) continue;
         filter->visit(workload, spec, filter->data);
@@ -132,7 +132,7 @@ static bool add_value(const struct merge *merge, struct secret_scope scope, cons
     if (given->has_value) MESSAGE_SET(&value, value, given->value);
     value.sealed_with = given->sealed_with;
     MESSAGE_SET(&value, set_at, merge->state->stamp_ms);
-    Brood__SecretRecord record = {.supervisor = (char *)scope.supervisor,
+    Brood__SecretRecord record = {.application = (char *)scope.application,
                                   .workload = (char *)scope.workload,
                                   .name = (char *)name,
                                   .value = &value,
@@ -168,8 +168,8 @@ static const Brood__SecretRecord *find_value(const struct merge *merge, struct s
 static bool add_copied_values(const struct merge *merge, const Brood__ChildSpec *spec,
                               const char *origin, const struct spec *source)
 {
-    struct secret_scope from = secret_scope_of(source->supervisor, origin);
-    struct secret_scope to = secret_scope_of(spec->supervisor, spec->name);
+    struct secret_scope from = secret_scope_of(source->application, origin);
+    struct secret_scope to = secret_scope_of(spec->application, spec->name);
     if (is_same_scope(from, to)) return true;
     EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
         const char *name = secret_name(entry);
@@ -187,7 +187,7 @@ static bool add_copied_values(const struct merge *merge, const Brood__ChildSpec 
 static bool check_complete_spec(const struct merge *merge, const Brood__ChildSpec *names)
 {
     if (names->n_secrets == 0) return true;
-    struct secret_scope scope = secret_scope_of(names->supervisor, names->name);
+    struct secret_scope scope = secret_scope_of(names->application, names->name);
     message_autofree Brood__ChildSpec *spec = message_copy(&names->base);
     EACH_REPEATED (Brood__SecretEntry, entry, spec, secrets) {
         const Brood__SecretRecord *record = find_value(merge, scope, secret_name(entry));
@@ -269,8 +269,8 @@ static bool inherit_secrets(const struct merge *merge, Brood__PutChild *put)
     const struct workload *source = state_workload(state, put->like);
     if (source == NULL) return false;
     const struct spec *accepted = canary_accepted(state, source)->spec;
-    bool shares = is_same_scope(secret_scope_of(spec->supervisor, spec->name),
-                                secret_scope_of(accepted->supervisor, source->name));
+    bool shares = is_same_scope(secret_scope_of(spec->application, spec->name),
+                                secret_scope_of(accepted->application, source->name));
     EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
         if (shares && entry->value->has_value && spec_uses_secret(accepted, secret_name(entry)))
             return fault_set(merge->fault, FAULT_CONFLICT, "/secrets",
@@ -306,7 +306,7 @@ static bool merge_specs(const struct merge *merge, Brood__Command *command)
         Brood__ChildSpec *spec = specs[i];
         const struct workload *old = state_workload(merge->state, spec->name);
         bool exists = old != NULL;
-        if (!add_given_values(merge, secret_scope_of(spec->supervisor, spec->name), spec))
+        if (!add_given_values(merge, secret_scope_of(spec->application, spec->name), spec))
             return false;
         if (exists) {
             if (!add_copied_values(merge, spec, old->name, old->wanted->spec)) return false;
@@ -340,7 +340,8 @@ static bool merge_patch(const struct merge *merge, Brood__ServiceRequest *reques
             entry->key, present->name);
     }
     secrets_add_unmentioned(spec, other);
-    if (!add_given_values(merge, secret_scope_of(spec->supervisor, spec->name), spec)) return false;
+    if (!add_given_values(merge, secret_scope_of(spec->application, spec->name), spec))
+        return false;
     secrets_keep_names(spec);
     g_hash_table_add(merge->written, spec->name);
     return check_complete_spec(merge, spec);
@@ -411,9 +412,9 @@ static bool replaces_used_value(const struct state *state, GTree *values,
     const struct workload *workload = state_workload(state, spec->name);
     if (workload == NULL) return false;
     const struct spec *stored = workload->wanted->spec;
-    if (strcmp(stored->supervisor, spec->supervisor) != 0) return false;
+    if (strcmp(stored->application, spec->application) != 0) return false;
     if (!spec_uses_secret(stored, name)) return false;
-    return is_change(secret_set_find(values, secret_scope_of(spec->supervisor, spec->name), name));
+    return is_change(secret_set_find(values, secret_scope_of(spec->application, spec->name), name));
 }
 
 bool secrets_change_spec(const struct state *state, GTree *values, const Brood__ChildSpec *spec)
@@ -506,11 +507,11 @@ static void announce(struct state *state, const Brood__SecretRecord *record, con
         state_record_child(state, child, type, NULL);
         return;
     }
-    struct event event = {.topic = is_shared ? BROOD__EVENT__TOPIC__SUPERVISOR
+    struct event event = {.topic = is_shared ? BROOD__EVENT__TOPIC__APPLICATION
                                              : BROOD__EVENT__TOPIC__SERVICE,
                           .type = type,
                           .name = secret_scope_name(secret_record_scope(record)),
-                          .supervisor = is_shared ? NULL : record->supervisor,
+                          .application = is_shared ? NULL : record->application,
                           .state = -1,
                           .previous_state = -1};
     state_emit(state, &event);
@@ -518,7 +519,7 @@ static void announce(struct state *state, const Brood__SecretRecord *record, con
 
 void secrets_claim(struct state *state, const Brood__ChildSpec *spec)
 {
-    struct secret_scope scope = secret_scope_of(spec->supervisor, spec->name);
+    struct secret_scope scope = secret_scope_of(spec->application, spec->name);
     EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
         const Brood__SecretRecord *stored = state_secret(state, scope, secret_name(entry));
         if (stored == NULL || !stored->unclaimed) continue;
@@ -557,7 +558,7 @@ uint64_t secrets_rotate(struct state *state, const char *name, GTree *users, con
     struct secret_scope scope;
     if (g_tree_nnodes(users) == 0 || !state_secret_scope(state, name, &scope)) return 0;
     struct rollout *draft = rollout_draft(state, ROLLOUT_KIND(SECRETS), NULL);
-    draft->head->supervisor = g_strdup(scope.supervisor);
+    draft->head->application = g_strdup(scope.application);
     draft->head->message = g_strdup_printf("change secrets of '%s'", secret_scope_name(scope));
     draft->head->by = g_strdup(by);
     return rotation_begin(state, draft, users);
@@ -582,7 +583,7 @@ static bool refuse_unknown_application(const struct state *state, const char *na
     if (state_child(state, name) != NULL) return state_no_workload(state, name, fault);
     return fault_set(fault, FAULT_NOT_FOUND, "",
                      "application '%s' not found; to set secrets before its first release, apply "
-                     "the manifest {supervisor: %s, children: []}",
+                     "the manifest {application: %s, children: []}",
                      name, name);
 }
 

@@ -168,7 +168,7 @@ static bool check_count(const struct state *state, const struct workload *servic
     struct replica_plan plan = {.field = "/count"};
     if (!plan_replicas(state, service->wanted->spec, (int32_t)command->count, &plan, fault))
         return false;
-    struct capacity_request room = {service->wanted->spec->supervisor, .joining = plan.missing,
+    struct capacity_request room = {service->wanted->spec->application, .joining = plan.missing,
                                     .field = "/count"};
     return check_supervisor_capacity(state, &room, fault) &&
            check_cluster_capacity(state, plan.missing, "/count", fault);

@@ -43,9 +43,9 @@ void apply_put_supervisor(struct state *state, const Brood__PutSupervisor *comma
     result->supervisor = supervisor_ref(state_supervisor(state, command->spec->name));
 }
 
-static bool has_deployed_workloads(const struct state *state, const char *supervisor)
+static bool has_deployed_workloads(const struct state *state, const char *application)
 {
-    EACH_WORKLOAD (workload, walk_workloads_of(state, supervisor, NULL))
+    EACH_WORKLOAD (workload, walk_workloads_of(state, application, NULL))
         if (workload->deployed) return true;
     return false;
 }
@@ -55,9 +55,9 @@ static bool check_none_arrives(const struct state *state, const char *name, stru
 {
     EACH_WORKLOAD (workload, walk_workloads_of(state, name, NULL)) {
         const struct child_record *child = state_single_child(state, workload->name);
-        if (child != NULL && strcmp(child->spec->supervisor, name) != 0)
+        if (child != NULL && strcmp(child->spec->application, name) != 0)
             return fault_set(fault, FAULT_CONFLICT, "",
-                             "'%s' is moving into the supervisor '%s': roll that release back, or "
+                             "'%s' is moving into the application '%s': roll that release back, or "
                              "remove the workload",
                              workload->name, name);
     }
@@ -69,7 +69,7 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);
     if (slot == NULL) {
-        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "supervisor '%s' not found",
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "application '%s' not found",
                          command->name);
     }
     result->supervisor = supervisor_ref(slot->record);
@@ -77,11 +77,11 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
         return false;
     if (strcmp(command->name, "default") == 0) {
         return fault_set(&result->fault, FAULT_CONFLICT, "",
-                         "the supervisor 'default' cannot be removed");
+                         "the application 'default' cannot be removed");
     }
     if (!command->force && has_deployed_workloads(state, command->name))
         return fault_set(&result->fault, FAULT_CONFLICT, "",
-                         "the supervisor '%s' has deployed workloads, and deleting it cannot be "
+                         "the application '%s' has deployed workloads, and deleting it cannot be "
                          "undone: remove them first, or set force",
                          command->name);
     result->changed = !slot->record->removing;
@@ -90,11 +90,11 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
 
 /* Removes workloads until about LIMIT_COMMAND_CHILDREN records have changed. Returns how many have.
  */
-static size_t remove_workloads(struct state *state, const char *supervisor)
+static size_t remove_workloads(struct state *state, const char *application)
 {
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     size_t records = 0;
-    EACH_WORKLOAD (workload, walk_workloads_of(state, supervisor, NULL)) {
+    EACH_WORKLOAD (workload, walk_workloads_of(state, application, NULL)) {
         if (records >= LIMIT_COMMAND_CHILDREN) break;
         g_ptr_array_add(names, g_strdup(workload->name));
         g_autoptr(GPtrArray) children = workload_children(state, workload->name);
@@ -105,10 +105,10 @@ static size_t remove_workloads(struct state *state, const char *supervisor)
     return records;
 }
 
-static void remove_children(struct state *state, const char *supervisor)
+static void remove_children(struct state *state, const char *application)
 {
     g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    EACH_CHILD (child, walk_supervised(state, supervisor)) {
+    EACH_CHILD (child, walk_supervised(state, application)) {
         if (children->len == LIMIT_COMMAND_CHILDREN) break;
         if (!child->removing) g_ptr_array_add(children, child_ref(child));
     }

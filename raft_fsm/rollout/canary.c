@@ -241,7 +241,7 @@ static bool is_held_back(const struct state *state, const struct change *change,
         g_strcmp0(change->from->spec->service, newest->service) != 0)
         return false;
     const struct supervisor_record *supervisor =
-        state_supervisor(state, change->from->spec->supervisor);
+        state_supervisor(state, change->from->spec->application);
     if (supervisor == NULL || supervisor->removing) return false;
     const Brood__Rollout *head = change->rollout->head;
     bool tries_sleeper = change->canary_state.uses_sleeper && !change->canary_state.has_passed;

@@ -22,7 +22,7 @@
 bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct spec *spec)
 {
     return g_strcmp0(spec->owner, part->owner) == 0 &&
-           (part->owner != NULL || g_strcmp0(spec->supervisor, part->supervisor) == 0);
+           (part->owner != NULL || g_strcmp0(spec->application, part->application) == 0);
 }
 
 int32_t entry_count(const struct state *state, const Brood__EntryRule *rule)
@@ -127,7 +127,7 @@ struct rollout *workload_draft(const struct state *state, const struct workload 
                                Brood__Rollout__Kind kind, const Brood__Pace *pace)
 {
     struct rollout *draft = rollout_draft(state, kind, pace);
-    draft->head->supervisor = g_strdup(workload->wanted->spec->supervisor);
+    draft->head->application = g_strdup(workload->wanted->spec->application);
     draft->head->owner = g_strdup(workload->wanted->spec->owner);
     rollout_add_workload(draft, workload);
     return draft;
@@ -329,14 +329,14 @@ static struct rollout *draft_of(const struct state *state, const Brood__ApplyMan
     if (command->has_stable_ms) MESSAGE_SET(&pace, stable_ms, command->stable_ms);
     if (command->force) MESSAGE_SET(&pace, max_parallel, 0);
     struct rollout *draft = rollout_draft(state, ROLLOUT_KIND(APPLY), &pace);
-    const char *supervisor = NULL, *owner = NULL;
+    const char *application = NULL, *owner = NULL;
     for (size_t i = 0; i < command->n_parts; i++) {
         const Brood__ApplyManifest__Part *part = command->parts[i];
-        supervisor =
-            i == 0 || g_strcmp0(supervisor, part->supervisor) == 0 ? part->supervisor : NULL;
+        application =
+            i == 0 || g_strcmp0(application, part->application) == 0 ? part->application : NULL;
         owner = i == 0 || g_strcmp0(owner, part->owner) == 0 ? part->owner : NULL;
     }
-    draft->head->supervisor = g_strdup(supervisor);
+    draft->head->application = g_strdup(application);
     draft->head->owner = g_strdup(owner);
     draft->head->message = g_strdup(release->message);
     draft->head->git_sha = g_strdup(release->git_sha);

@@ -40,12 +40,12 @@ static void warn_of_rollback(const struct state *state, const struct change *cha
         return;
     }
     /* Only a workload that becomes its own application takes its values along. */
-    bool joins_supervisor = strcmp(target->supervisor, present->supervisor) != 0 &&
-                            strcmp(target->supervisor, "default") != 0;
+    bool joins_supervisor = strcmp(target->application, present->application) != 0 &&
+                            strcmp(target->application, "default") != 0;
     if (joins_supervisor && target->secrets != NULL)
         MESSAGE_APPEND(step, warnings,
                        g_strdup_printf("it will use the secrets of '%s', which may be older",
-                                       target->supervisor));
+                                       target->application));
 }
 
 void change_preview(const struct state *state, const struct change *change,

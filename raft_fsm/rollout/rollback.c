@@ -112,7 +112,7 @@ static bool is_in_place(const struct state *state, const struct change *change, 
 /* Whether the workload would become an application with the name of an unrelated supervisor. */
 static bool clashes_with_supervisor(const struct state *state, const struct change *change)
 {
-    if (strcmp(change->to->spec->supervisor, "default") != 0 || change->from == NULL) return false;
+    if (strcmp(change->to->spec->application, "default") != 0 || change->from == NULL) return false;
     if (strcmp(application_name(change->name, revision_spec(change->from)), change->name) == 0)
         return false;
     return strcmp(change->name, "default") != 0 && state_supervisor(state, change->name) != NULL;
@@ -126,7 +126,7 @@ static bool check_names(const struct state *state, const struct change *change, 
         return false;
     if (clashes_with_supervisor(state, change))
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "cannot move '%s' back: a supervisor has taken its name", change->name);
+                         "cannot move '%s' back: an application has taken its name", change->name);
     const struct revision *from = change->from, *to = change->to;
     bool adds_replicas = to->count >= 0 && (from == NULL || to->count > from->count);
     return !adds_replicas ||
@@ -157,7 +157,7 @@ static bool check_target(const struct state *state, const struct change *change,
 {
     if (change->unchanged) return true;
     if (change->to == NULL) return check_can_delete(state, change->name, fault);
-    struct capacity_request room = {.supervisor = change->to->spec->supervisor, .field = ""};
+    struct capacity_request room = {.application = change->to->spec->application, .field = ""};
     if (!check_supervisor_capacity(state, &room, fault)) return false;
     if (!check_names(state, change, fault)) return false;
     if (!workload_check_keeps_data(state, change->name, change->to->count, "", fault)) return false;
@@ -175,7 +175,7 @@ static bool is_job_of_reused_name(const struct state *state, const struct releas
     const struct workload *now = state_workload(state, latest->name);
     if (latest->revision == NULL || !spec_is_job(entry_spec(latest))) return false;
     if (now == NULL) return false;
-    if (strcmp(now->wanted->spec->supervisor, latest->revision->spec->supervisor) == 0)
+    if (strcmp(now->wanted->spec->application, latest->revision->spec->application) == 0)
         return false;
     return now->create_index > latest->rollout;
 }
@@ -401,7 +401,7 @@ static void describe_draft(const struct state *state, const struct rollback *rol
     for (guint i = 0; i < rollback->targets->len; i++) {
         const Brood__RollbackTarget *target = rollback->targets->pdata[i];
         bool is_supervisor = state_supervisor(state, target->application) != NULL;
-        keep_common(&head->supervisor, is_supervisor ? target->application : "default", i == 0);
+        keep_common(&head->application, is_supervisor ? target->application : "default", i == 0);
         keep_common(&head->git_sha, target->git_sha, i == 0);
         keep_common(&head->message, target->message, i == 0);
     }

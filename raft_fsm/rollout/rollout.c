@@ -251,7 +251,7 @@ void rollout_restart_siblings(struct state *state, const struct rollout *rollout
     EACH_IN (const struct step, step, rollout->steps, rollout->step_count) {
         if (step->state != STEP(FAILED) || step_target(step) == NULL) continue;
         const struct supervisor_record *supervisor =
-            state_supervisor(state, step_target(step)->supervisor);
+            state_supervisor(state, step_target(step)->application);
         if (supervisor == NULL || supervisor->reason[0] == '\0') continue;
         g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
         EACH_POINTER (const struct child_record, child, children) {

@@ -59,7 +59,7 @@ bool worker_check_record(const struct state *state, const struct workload *servi
     if (state_child(state, name) != NULL && state_sleeper(state, name) != NULL)
         return fault_set(fault, FAULT_UNAVAILABLE, "",
                          "the worker's process from before its removal is still stopping");
-    struct capacity_request room = {service->wanted->spec->supervisor, .field = ""};
+    struct capacity_request room = {service->wanted->spec->application, .field = ""};
     if (!check_supervisor_capacity(state, &room, fault)) return false;
     if (worker_exists(state, name)) return true;
     Brood__OnDemand limits = worker_limits(service);
@@ -81,7 +81,7 @@ bool worker_check_wake(const struct state *state, const struct workload *service
     /* Under a full supervisor, it can wait for another worker of the service to give way. */
     const struct worker_places *places = service_places(state, service->name);
     bool can_wait = places->holders + places->leavers > 0;
-    struct capacity_request room = {service->wanted->spec->supervisor, .joining = 1, .field = ""};
+    struct capacity_request room = {service->wanted->spec->application, .joining = 1, .field = ""};
     return (can_wait || check_supervisor_capacity(state, &room, fault)) &&
            check_cluster_capacity(state, 1, "", fault);
 }

@@ -89,7 +89,7 @@ static bool plan_replica(const char *name, const struct child_record *child, voi
     if (child != NULL && child_is_replica_of(child, spec->service)) {
         plan->outdated += child_is_in_doubt(child) ? !child_lost_spec_is(child, spec)
                                                    : !spec_equal(child->spec, spec);
-        plan->joining += strcmp(child->spec->supervisor, spec->supervisor) != 0;
+        plan->joining += strcmp(child->spec->application, spec->application) != 0;
         plan->stopped += child->desired == BROOD__DESIRED__DESIRED_STOPPED;
         plan->kept += 1;
         return true;
@@ -104,7 +104,7 @@ static bool plan_replica(const char *name, const struct child_record *child, voi
                          "the service '%s' needs the name '%s' for a replica, but a child with "
                          "that name already exists",
                          spec->service, name);
-    plan->joining += strcmp(child->spec->supervisor, spec->supervisor) != 0;
+    plan->joining += strcmp(child->spec->application, spec->application) != 0;
     g_ptr_array_add(plan->adopted, (void *)child);
     return check_not_managed(child, plan->field, fault);
 }

@@ -132,7 +132,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
 
 static const char *restore_supervisor(struct state *state, Brood__SnapshotSupervisor *message)
 {
-    if (message->spec->name == NULL) return "a supervisor has no name";
+    if (message->spec->name == NULL) return "an application has no name";
     struct supervisor_record *record = supervisor_record_new(message->spec);
     record->by_manifest = message->by_manifest;
     record->window = g_steal_pointer(&message->window);
@@ -272,8 +272,8 @@ static const char *restore_child(struct state *state, Brood__SnapshotChild *mess
     const char *fault = restore_prefetch(child, message->prefetch);
     if (message->has_versions && child->files == NULL) fault = "a child's versions are invalid";
     if (fault == NULL) fault = child_check_invariants(child);
-    if (fault == NULL && state_supervisor_slot(state, child->spec->supervisor) == NULL)
-        fault = "a child belongs to a supervisor that does not exist";
+    if (fault == NULL && state_supervisor_slot(state, child->spec->application) == NULL)
+        fault = "a child belongs to an application that does not exist";
     if (fault == NULL && child->node != NULL && state_node_slot(state, child->node) == NULL)
         fault = "a child runs on a node that does not exist";
     if (fault == NULL && (unsigned)child->state >= CHILD_STATES)

@@ -11,7 +11,7 @@ struct subject access_subject(const char *name, const struct spec *spec,
                               const struct child_record *member)
 {
     struct subject subject = {.name = name,
-                              .supervisor = spec->supervisor,
+                              .application = spec->application,
                               .groups = spec->groups,
                               .group_count = spec->group_count};
     if (member != NULL) {
@@ -76,33 +76,33 @@ bool access_callee(const struct state *state, const struct child_record *caller,
     const struct spec *callee = service != NULL ? service->wanted->spec : child->spec;
     message_autofree Brood__ChildSpec *spec = spec_unpack(caller->spec);
     for (size_t i = 0; i < spec->n_may_call; i++) {
-        g_autofree char *supervisor = NULL;
-        const char *listed = spec_callee(spec, i, &supervisor);
-        if (strcmp(supervisor, callee->supervisor) == 0 &&
+        g_autofree char *application = NULL;
+        const char *listed = spec_callee(spec, i, &application);
+        if (strcmp(application, callee->application) == 0 &&
             (strcmp(listed, name) == 0 || g_strcmp0(listed, callee->service) == 0))
             return true;
     }
     return fault_set(fault, FAULT_FORBIDDEN, "/to",
                      "permission denied: 'may_call' of '%s' does not list '%s' (under another "
-                     "supervisor, list it as SUPERVISOR/NAME)",
+                     "application, list it as APPLICATION/NAME)",
                      caller->name, name);
 }
 
 /* All tokens share the supervisor "default", so a prefix that happens to match does not cover
  * it. */
-bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *supervisor,
+bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *application,
                        struct fault *fault)
 {
-    struct subject subject = {.name = strcmp(supervisor, "default") != 0 ? supervisor : NULL,
-                              .supervisor = supervisor};
+    struct subject subject = {.name = strcmp(application, "default") != 0 ? application : NULL,
+                              .application = application};
     if (token_allows(token, right, &subject)) return true;
-    return token_lacks(token, right, "the supervisor", supervisor, fault);
+    return token_lacks(token, right, "the application", application, fault);
 }
 
 bool access_supervised(const struct state *state, const Brood__Token *token,
-                       Brood__Rule__Right right, const char *supervisor, struct fault *fault)
+                       Brood__Rule__Right right, const char *application, struct fault *fault)
 {
-    EACH_CHILD (child, walk_supervised(state, supervisor))
+    EACH_CHILD (child, walk_supervised(state, application))
         if (!access_child(token, right, child, fault)) return false;
     return true;
 }
@@ -127,7 +127,7 @@ static bool access_head(const Brood__Token *token, Brood__Rule__Right right,
 {
     g_autofree char *caller = g_strconcat("token:", token->name, NULL);
     if (g_strcmp0(head->caller, caller) == 0 ||
-        token_allows(token, right, &(struct subject){.supervisor = head->supervisor}))
+        token_allows(token, right, &(struct subject){.application = head->application}))
         return true;
     return token_lacks(token, right, "the rollout", head->id, fault);
 }
@@ -161,9 +161,11 @@ static bool access_child_event(const struct state *state, const Brood__Token *to
                                const struct event *event)
 {
     g_autoptr(child_scope) child = state_child_or_sleeper(state, event->name);
-    return token_allows(token, READ,
-                        &(struct subject){.name = event->name, .supervisor = event->supervisor}) ||
-           token_allows(token, READ, &(struct subject){.supervisor = event->previous_supervisor}) ||
+    return token_allows(
+               token, READ,
+               &(struct subject){.name = event->name, .application = event->application}) ||
+           token_allows(token, READ,
+                        &(struct subject){.application = event->previous_application}) ||
            (child != NULL && event->index >= child->create_index &&
             access_child(token, READ, child, NULL));
 }
@@ -172,8 +174,9 @@ static bool access_service_event(const struct state *state, const Brood__Token *
                                  const struct event *event)
 {
     const struct workload *service = state_service(state, event->name);
-    return token_allows(token, READ,
-                        &(struct subject){.name = event->name, .supervisor = event->supervisor}) ||
+    return token_allows(
+               token, READ,
+               &(struct subject){.name = event->name, .application = event->application}) ||
            (service != NULL && event->index >= service->create_index &&
             access_service(token, READ, service, NULL));
 }
@@ -187,7 +190,7 @@ bool access_event(const struct state *state, const Brood__Token *token, const st
     case BROOD__EVENT__TOPIC__CLUSTER: return true;
     case BROOD__EVENT__TOPIC__CHILD: return access_child_event(state, token, event);
     case BROOD__EVENT__TOPIC__SERVICE: return access_service_event(state, token, event);
-    case BROOD__EVENT__TOPIC__SUPERVISOR: return access_supervisor(token, READ, event->name, NULL);
+    case BROOD__EVENT__TOPIC__APPLICATION: return access_supervisor(token, READ, event->name, NULL);
     case BROOD__EVENT__TOPIC__NAME: return access_registered(token, READ, event->name, NULL);
     case BROOD__EVENT__TOPIC__ROLLOUT: {
         /* The id may have belonged to an application that has been removed since. */

@@ -15,7 +15,7 @@ bool access_service(const Brood__Token *token, Brood__Rule__Right right,
 /* Checks a service, child or registered name. An unknown name is allowed: names are not secret. */
 bool access_name(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                  const char *name, struct fault *fault);
-bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *supervisor,
+bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *application,
                        struct fault *fault);
 /* Checks the group itself, or else each member; and each replica of the service with that name. */
 bool access_group(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
@@ -28,7 +28,7 @@ bool access_change(const struct state *state, const Brood__Token *token, Brood__
                    const struct change *change, struct fault *fault);
 /* Checks each child of the supervisor. */
 bool access_supervised(const struct state *state, const Brood__Token *token,
-                       Brood__Rule__Right right, const char *supervisor, struct fault *fault);
+                       Brood__Rule__Right right, const char *application, struct fault *fault);
 /* Checks a registered name, which need not exist. */
 bool access_registered(const Brood__Token *token, Brood__Rule__Right right, const char *name,
                        struct fault *fault);

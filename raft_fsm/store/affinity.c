@@ -87,7 +87,7 @@ bool sidecar_is_tied(const struct state *state, const struct child_record *child
     const struct child_record *target = state_child(state, child->spec->follows);
     return target == NULL || child->rare->turn != TURN(STARTS) ||
            target->rare->turn != TURN(WAITS) ||
-           strcmp(child->spec->supervisor, target->spec->supervisor) != 0;
+           strcmp(child->spec->application, target->spec->application) != 0;
 }
 
 const char *sidecar_refusal(const struct state *state, const struct child_record *child,
@@ -129,7 +129,7 @@ struct sidecar_load state_sidecar_load(const struct state *state, const struct c
         if (strcmp(sidecar->name, child->name) == 0 || !child_wants_to_run(sidecar)) continue;
         bool is_there = child->node != NULL && g_strcmp0(sidecar->node, child->node) == 0;
         following.children += is_there;
-        if (strcmp(sidecar->spec->supervisor, child->spec->supervisor) == 0) {
+        if (strcmp(sidecar->spec->application, child->spec->application) == 0) {
             following.memory_bytes += sidecar->spec->memory_bytes;
             following.has_bound = following.has_bound || (is_there && sidecar->spec->bound);
         }

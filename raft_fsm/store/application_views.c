@@ -28,7 +28,7 @@ static GPtrArray *list_workloads(const struct application_view *view,
     GPtrArray *found = g_ptr_array_new();
     if (!view->is_supervisor) {
         const struct workload *own = state_workload(view->state, view->name);
-        if (own != NULL && strcmp(own->wanted->spec->supervisor, "default") == 0 &&
+        if (own != NULL && strcmp(own->wanted->spec->application, "default") == 0 &&
             g_strcmp0(own->name, query->workloads_after) > 0 && is_wanted(view, query, own))
             g_ptr_array_add(found, (void *)own);
         return found;
@@ -319,7 +319,7 @@ static void add_secrets(const struct application_view *view, Brood__Application 
                            &(struct secret_users){view, by_secret});
 
     bool sees_all = !view->is_supervisor ||
-                    token_allows(view->token, READ, &(struct subject){.supervisor = view->name});
+                    token_allows(view->token, READ, &(struct subject){.application = view->name});
     EACH_POINTER (const Brood__SecretRecord, record, records) {
         GTree *workloads = g_hash_table_lookup(by_secret, record->name);
         if (sees_all || g_tree_nnodes(workloads) > 0)

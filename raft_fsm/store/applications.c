@@ -97,7 +97,7 @@ void applications_free(struct applications *applications)
 
 const char *application_name(const char *workload, const struct spec *spec)
 {
-    return strcmp(spec->supervisor, "default") != 0 ? spec->supervisor : workload;
+    return strcmp(spec->application, "default") != 0 ? spec->application : workload;
 }
 
 /* For g_free. */

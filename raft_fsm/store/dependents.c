@@ -121,7 +121,7 @@ void dependents_count(struct dependents *index, const struct child_record *child
     count_edge(index, child, RELATION_FOLLOWS, child->spec->follows, one_more);
     count_edge(index, child, RELATION_WAITS_FOR, child->assigned->stop_after, one_more);
     if (child->ordered)
-        count_edge(index, child, RELATION_ORDERED_BY, child->spec->supervisor, one_more);
+        count_edge(index, child, RELATION_ORDERED_BY, child->spec->application, one_more);
 }
 
 static const void *next_in_range(struct record_walk *walk)
@@ -148,7 +148,7 @@ struct record_walk walk_suspended(const struct state *state)
 
 static bool are_ordered_siblings(const struct child_record *a, const struct child_record *b)
 {
-    return a->ordered && b->ordered && g_str_equal(a->spec->supervisor, b->spec->supervisor);
+    return a->ordered && b->ordered && g_str_equal(a->spec->application, b->spec->application);
 }
 
 /* Like dependents_find, without the siblings. Their order overrides what their specs declare. */
@@ -174,7 +174,7 @@ static const struct child_record *find_declared(const struct state *state,
 static struct edge later_siblings_key(const struct child_record *child, enum dependent_phase phase)
 {
     return (struct edge){RELATION_ORDERED_BY, phase,
-                         child->ordered ? child->spec->supervisor : NULL, child};
+                         child->ordered ? child->spec->application : NULL, child};
 }
 
 const struct child_record *dependents_find(const struct state *state,

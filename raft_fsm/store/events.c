@@ -23,8 +23,8 @@ struct event *event_new(const struct event *draft, struct string_cache *strings)
     if (draft->name != NULL) event->name = memcpy(event->name_bytes, draft->name, name_size);
     if (draft->by == NULL || draft->from == NULL || draft->request_id == NULL)
         event->by = event->from = event->request_id = NULL;
-    event->supervisor = string_cache_get(strings, event->supervisor);
-    event->previous_supervisor = string_cache_get(strings, event->previous_supervisor);
+    event->application = string_cache_get(strings, event->application);
+    event->previous_application = string_cache_get(strings, event->previous_application);
     event->node = string_cache_get(strings, event->node);
     event->previous_node = string_cache_get(strings, event->previous_node);
     event->reason = string_cache_get(strings, event->reason);
@@ -37,8 +37,8 @@ struct event *event_new(const struct event *draft, struct string_cache *strings)
 void event_unref(struct event *event)
 {
     if (event == NULL || !g_atomic_int_dec_and_test(&event->references)) return;
-    shared_string_unref(event->supervisor);
-    shared_string_unref(event->previous_supervisor);
+    shared_string_unref(event->application);
+    shared_string_unref(event->previous_application);
     shared_string_unref(event->node);
     shared_string_unref(event->previous_node);
     shared_string_unref(event->reason);
@@ -66,8 +66,8 @@ void event_to_message(const struct event *event, Brood__Event *message)
     MESSAGE_SET(message, topic, event->topic);
     message->type = (char *)event->type;
     message->name = (char *)event->name;
-    message->supervisor = (char *)event->supervisor;
-    message->previous_supervisor = (char *)event->previous_supervisor;
+    message->application = (char *)event->application;
+    message->previous_application = (char *)event->previous_application;
     message->node = (char *)event->node;
     message->previous_node = (char *)event->previous_node;
     message->reason = (char *)event->reason;
@@ -98,8 +98,8 @@ struct event *event_from_message(const Brood__Event *message, struct string_cach
                           .at_ms = message->at,
                           .type = g_intern_string(message->type),
                           .name = message->name,
-                          .supervisor = message->supervisor,
-                          .previous_supervisor = message->previous_supervisor,
+                          .application = message->application,
+                          .previous_application = message->previous_application,
                           .node = message->node,
                           .previous_node = message->previous_node,
                           .reason = message->reason,

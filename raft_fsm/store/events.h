@@ -18,10 +18,10 @@ struct event {
     Brood__Event__Topic topic;
     uint64_t index;
     uint64_t at_ms;
-    const char *type;                /* a static string, such as "created" */
-    const char *name;                /* of the child, node or supervisor */
-    const char *supervisor;          /* a child's; NULL for others */
-    const char *previous_supervisor; /* the one that the child has just left, or NULL */
+    const char *type;                 /* a static string, such as "created" */
+    const char *name;                 /* of the child, node or supervisor */
+    const char *application;          /* a child's; NULL for others */
+    const char *previous_application; /* the one that the child has just left, or NULL */
     const char *node, *previous_node;
     const char *reason;
     const char *by, *from, *request_id; /* the caller, or NULL */

@@ -16,9 +16,9 @@ const char *state_route_key(const struct state *state)
     return state->route_key;
 }
 
-char *route_secret_new(const char *route_key, const char *supervisor, const char *workload)
+char *route_secret_new(const char *route_key, const char *application, const char *workload)
 {
-    g_autofree char *subject = g_strjoin("/", supervisor, workload, NULL);
+    g_autofree char *subject = g_strjoin("/", application, workload, NULL);
     return g_compute_hmac_for_string(G_CHECKSUM_SHA256, (const guchar *)route_key,
                                      strlen(route_key), subject, -1);
 }
@@ -131,20 +131,20 @@ static void add_workload(Brood__Routes *routes, const struct state *state,
     const struct workload *service =
         child != NULL ? state_service(state, name) : state_workload(state, name);
     Brood__RouteWorkload route = BROOD__ROUTE_WORKLOAD__INIT;
-    const char *supervisor = NULL;
+    const char *application = NULL;
     if (service != NULL) {
         if (!access_service(token, BROOD__RULE__RIGHT__CALL, service, NULL)) return;
-        supervisor = service->wanted->spec->supervisor;
+        application = service->wanted->spec->application;
         route.on_demand = service->wanted->count == COUNT_ON_DEMAND;
         route.stopped = service->stopped;
     } else if (child != NULL && child->spec->service == NULL) {
         if (!access_child(token, BROOD__RULE__RIGHT__CALL, child, NULL)) return;
-        supervisor = child->spec->supervisor;
+        application = child->spec->application;
         route.stopped = child->removing || child->desired == BROOD__DESIRED__DESIRED_STOPPED;
     } else {
         return; /* it has been removed, and its last replicas are stopping */
     }
-    g_autofree char *secret = route_secret_new(state->route_key, supervisor, name);
+    g_autofree char *secret = route_secret_new(state->route_key, application, name);
     route.name = (char *)name;
     route.secret = secret;
     MESSAGE_APPEND(routes, workloads, message_copy(&route.base));

@@ -22,7 +22,7 @@ uint64_t state_routes_index(const struct state *state);
 const char *state_route_key(const struct state *state);
 /* Returns a workload's secret in hexadecimal, for g_free. It depends on the supervisor, because a
  * name can pass to another owner. */
-char *route_secret_new(const char *route_key, const char *supervisor, const char *workload);
+char *route_secret_new(const char *route_key, const char *application, const char *workload);
 /* Returns the id of the secrets key that is mixed into the secrets, borrowed, or NULL. */
 const char *state_route_secrets_key(const struct state *state);
 /* Records that id (NULL: none), and returns whether it has changed. */

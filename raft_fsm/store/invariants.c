@@ -41,7 +41,7 @@ const char *child_check_invariants(const struct child_record *child)
         return "a child that will not be restarted has no node, but is not marked as failed";
     if ((unsigned)child->rare->turn > TURN(STARTS) ||
         (child->rare->turn != TURN(NONE) && !child->ordered))
-        return "a child is queued for an ordered start, but its supervisor does not order "
+        return "a child is queued for an ordered start, but its application does not order "
                "its children";
     if (child->rare->n_tried_nodes > LIMIT_TRIED_NODES)
         return "a child was tried on too many nodes";
@@ -112,7 +112,7 @@ static bool audit_child(const struct child_record *child, struct audit *audit)
     const struct state *state = audit->state;
     const struct child_slot *slot = state_child_slot(state, child->name);
     const struct supervisor_slot *supervisor =
-        state_supervisor_slot(state, child->spec->supervisor);
+        state_supervisor_slot(state, child->spec->application);
     audit->broken = child_check_invariants(child);
     if (audit->broken != NULL) return false;
     if (slot == NULL || slot->record != child) {
@@ -124,16 +124,16 @@ static bool audit_child(const struct child_record *child, struct audit *audit)
                (child_is_impaired(child) ? child : NULL)) {
         audit->broken = "the index of impaired children is wrong";
     } else if (supervisor == NULL) {
-        audit->broken = "a child belongs to a supervisor that does not exist";
+        audit->broken = "a child belongs to an application that does not exist";
     } else if (name_set_get(supervisor->children, child->name) != slot->name) {
-        audit->broken = "a supervisor's child index does not match the state";
+        audit->broken = "an application's child index does not match the state";
     } else if (child->spec->service != NULL && !child->removing &&
                state_service_of(state, child) == NULL) {
         audit->broken = "a replica belongs to a service that does not exist";
     } else if (child_is_single(child) && state_workload(state, child->name) == NULL) {
         audit->broken = "a child has no workload";
     } else if (child->ordered != child_is_ordered_by(child, supervisor->record)) {
-        audit->broken = "a child does not match its supervisor's strategy";
+        audit->broken = "a child does not match its application's strategy";
     } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {
         audit->broken = "a child is queued for an ordered start, but its siblings are not "
                         "restarting";
@@ -188,7 +188,7 @@ static bool audit_supervisor(const struct supervisor_record *record, struct audi
     for (size_t i = 0; i < CHILD_STATES; i++)
         counted += slot->by_state[i];
     if (counted != name_set_count(slot->children))
-        audit->broken = "a supervisor's counts are wrong";
+        audit->broken = "an application's counts are wrong";
     size_t waiting = 0, assigned = 0;
     EACH_CHILD (child, walk_supervised(audit->state, record->name)) {
         waiting += child->rare->turn != TURN(NONE);
@@ -199,9 +199,9 @@ static bool audit_supervisor(const struct supervisor_record *record, struct audi
     for (gpointer count; g_hash_table_iter_next(&each, NULL, &count);)
         assigned -= GPOINTER_TO_SIZE(count);
     if (waiting != slot->waiting || assigned != 0)
-        audit->broken = "a supervisor's count of queued or assigned children is wrong";
+        audit->broken = "an application's count of queued or assigned children is wrong";
     if (record->step == SIBLINGS_STARTING && waiting == 0)
-        audit->broken = "a supervisor is starting its children in order, but none is queued";
+        audit->broken = "an application is starting its children in order, but none is queued";
     audit->supervised -= counted;
     return audit->broken == NULL;
 }
@@ -292,6 +292,6 @@ const char *state_check_invariants(const struct state *state)
     if (!replica_counts_are_current(state)) return "the counts of a service's replicas are wrong";
     if (state->era.index > state->index)
         return "the current era starts at an index that is higher than the cluster's index";
-    if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";
+    if (state_supervisor(state, "default") == NULL) return "the application 'default' is missing";
     return rollouts_check_invariants(state) ?: applications_check_invariants(state);
 }

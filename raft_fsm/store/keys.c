@@ -265,7 +265,7 @@ const struct child_record *sleeper_load(struct state *state, const char *name)
     const struct key_record *key = key_table_get(table, name);
     if (key == NULL) return NULL;
     const struct workload *service = state_service(state, table->head->workload);
-    if (state_supervisor(state, service->wanted->spec->supervisor) == NULL) return NULL;
+    if (state_supervisor(state, service->wanted->spec->application) == NULL) return NULL;
     struct child_record *loaded = key_as_child(state, key);
     key_table_remove(table, key);
     data_forget(state, loaded->name); /* the name was free while its service was removed */
@@ -282,7 +282,7 @@ void sleeper_delete(struct state *state, const struct key_record *key, const cha
     struct event event = {.topic = BROOD__EVENT__TOPIC__CHILD,
                           .type = "removed",
                           .name = key->name,
-                          .supervisor = service->wanted->spec->supervisor,
+                          .application = service->wanted->spec->application,
                           .reason = reason,
                           .state = -1,
                           .previous_state = BROOD__CHILD_STATE__STOPPED,

@@ -19,7 +19,7 @@ static bool is_one_off_job(const struct spec *spec)
 
 static bool has_supervisor(const struct spec *spec)
 {
-    return strcmp(spec->supervisor, "default") != 0;
+    return strcmp(spec->application, "default") != 0;
 }
 
 /* ---------------------------------------------------------------- recording */
@@ -77,11 +77,11 @@ static void parts_add_workload(const struct state *state, GTree *parts, struct r
 }
 
 /* A new supervisor must not inherit the history of a removed workload that had its name. */
-static void drop_namesake(struct state *state, const char *supervisor)
+static void drop_namesake(struct state *state, const char *application)
 {
-    if (application_is_single(state_application(state, supervisor)) &&
-        application_stored_spec(state, supervisor, supervisor) == NULL)
-        application_drop(state, supervisor);
+    if (application_is_single(state_application(state, application)) &&
+        application_stored_spec(state, application, application) == NULL)
+        application_drop(state, application);
 }
 
 static uint64_t next_number(const struct state *state, const char *application)

@@ -390,14 +390,14 @@ static bool matches(const char *wanted, const char *value)
     return wanted == NULL || g_strcmp0(wanted, value) == 0;
 }
 
-bool rollout_concerns(const struct rollout *rollout, const char *owner, const char *supervisor)
+bool rollout_concerns(const struct rollout *rollout, const char *owner, const char *application)
 {
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         const struct spec *spec = change_spec(change);
-        if (spec != NULL && matches(owner, spec->owner) && matches(supervisor, spec->supervisor))
+        if (spec != NULL && matches(owner, spec->owner) && matches(application, spec->application))
             return true;
     }
-    return matches(owner, rollout->head->owner) && matches(supervisor, rollout->head->supervisor);
+    return matches(owner, rollout->head->owner) && matches(application, rollout->head->application);
 }
 
 bool rollout_only_watches(const struct rollout *rollout)
@@ -672,7 +672,7 @@ void rollout_announce(struct state *state, struct rollout *rollout, const char *
     struct event event = {.topic = BROOD__EVENT__TOPIC__ROLLOUT,
                           .type = type,
                           .name = head->id,
-                          .supervisor = head->supervisor,
+                          .application = head->application,
                           .reason = head->reason[0] != '\0' ? head->reason : releases,
                           .state = (int)head->state,
                           .previous_state = -1,

@@ -13,9 +13,9 @@
 
 /* ------------------------------------------------------------------- scopes */
 
-struct secret_scope secret_scope_of(const char *supervisor, const char *workload)
+struct secret_scope secret_scope_of(const char *application, const char *workload)
 {
-    return (struct secret_scope){supervisor, strcmp(supervisor, "default") == 0 ? workload : ""};
+    return (struct secret_scope){application, strcmp(application, "default") == 0 ? workload : ""};
 }
 
 bool state_secret_scope(const struct state *state, const char *name, struct secret_scope *scope)
@@ -27,23 +27,23 @@ bool state_secret_scope(const struct state *state, const char *name, struct secr
     }
     const struct workload *workload = state_workload(state, name);
     if (workload == NULL) return false;
-    *scope = secret_scope_of(workload->wanted->spec->supervisor, workload->name);
+    *scope = secret_scope_of(workload->wanted->spec->application, workload->name);
     return true;
 }
 
 const char *secret_scope_name(struct secret_scope scope)
 {
-    return scope.workload[0] != '\0' ? scope.workload : scope.supervisor;
+    return scope.workload[0] != '\0' ? scope.workload : scope.application;
 }
 
 struct secret_scope secret_record_scope(const Brood__SecretRecord *record)
 {
-    return (struct secret_scope){record->supervisor, record->workload};
+    return (struct secret_scope){record->application, record->workload};
 }
 
 static int compare_scopes(struct secret_scope a, struct secret_scope b)
 {
-    int order = strcmp(a.supervisor, b.supervisor);
+    int order = strcmp(a.application, b.application);
     return order != 0 ? order : strcmp(a.workload, b.workload);
 }
 
@@ -52,7 +52,7 @@ static int compare_scopes(struct secret_scope a, struct secret_scope b)
 static void clear_record(void *data)
 {
     Brood__SecretRecord *record = data;
-    g_free(record->supervisor);
+    g_free(record->application);
     g_free(record->workload);
     g_free(record->name);
     g_free(record->set_by);
@@ -78,7 +78,7 @@ static int compare_records(const void *a, const void *b, void *data G_GNUC_UNUSE
 
 static Brood__SecretRecord search_key(struct secret_scope scope, const char *name)
 {
-    return (Brood__SecretRecord){.supervisor = (char *)scope.supervisor,
+    return (Brood__SecretRecord){.application = (char *)scope.application,
                                  .workload = (char *)scope.workload,
                                  .name = (char *)name};
 }
@@ -92,7 +92,7 @@ void secret_set_put(GTree *set, const Brood__SecretRecord *record)
 {
     Brood__SecretRecord *copy = g_atomic_rc_box_new(Brood__SecretRecord);
     brood__secret_record__init(copy);
-    copy->supervisor = g_strdup(record->supervisor);
+    copy->application = g_strdup(record->application);
     copy->workload = g_strdup(record->workload);
     copy->name = g_strdup(record->name);
     copy->set_by = g_strdup(record->set_by);
@@ -130,8 +130,8 @@ bool secrets_follow_rollback(struct state *state, const char *workload, const st
                              const struct spec *target)
 {
     if (present == NULL || target == NULL || target->secrets == NULL) return false;
-    struct secret_scope from = secret_scope_of(present->supervisor, workload);
-    struct secret_scope to = secret_scope_of(target->supervisor, workload);
+    struct secret_scope from = secret_scope_of(present->application, workload);
+    struct secret_scope to = secret_scope_of(target->application, workload);
     if (to.workload[0] == '\0') return false;
     bool changed = false;
     for (char **name = target->secrets; *name != NULL; name++) {
@@ -182,7 +182,7 @@ struct user_walk {
 static void visit_spec(struct user_walk *walk, const char *workload, const struct spec *spec)
 {
     if (spec == NULL || spec->secrets == NULL || spec == walk->previous) return;
-    if (compare_scopes(secret_scope_of(spec->supervisor, workload), walk->scope) != 0) return;
+    if (compare_scopes(secret_scope_of(spec->application, workload), walk->scope) != 0) return;
     walk->previous = spec;
     walk->visit(workload, spec, walk->data);
 }
@@ -220,10 +220,10 @@ void state_each_secret_user(const struct state *state, struct secret_scope scope
         visit_workload(&walk, state, scope.workload);
         return;
     }
-    if (state_supervisor(state, scope.supervisor) == NULL) return;
-    EACH_WORKLOAD (workload, walk_workloads_of(state, scope.supervisor, NULL))
+    if (state_supervisor(state, scope.application) == NULL) return;
+    EACH_WORKLOAD (workload, walk_workloads_of(state, scope.application, NULL))
         visit_spec(&walk, workload->name, workload->wanted->spec);
-    EACH_CHILD (child, walk_supervised(state, scope.supervisor))
+    EACH_CHILD (child, walk_supervised(state, scope.application))
         visit_child(&walk, child);
     EACH_ACTIVE_ROLLOUT (rollout, state)
         EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
@@ -261,7 +261,7 @@ static bool is_needed(const struct state *state, struct secret_scope scope, cons
 
 void secrets_drop_spec(struct state *state, const char *workload, const struct spec *spec)
 {
-    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    struct secret_scope scope = secret_scope_of(spec->application, workload);
     for (char **name = spec->secrets; name != NULL && *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret(state, scope, *name);
         if (record != NULL && !is_needed(state, scope, *name))
@@ -272,7 +272,7 @@ void secrets_drop_spec(struct state *state, const char *workload, const struct s
 bool state_check_has_secrets(const struct state *state, const char *workload,
                              const struct spec *spec, struct fault *fault)
 {
-    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    struct secret_scope scope = secret_scope_of(spec->application, workload);
     for (char **name = spec->secrets; name != NULL && *name != NULL; name++) {
         if (state_secret(state, scope, *name) != NULL) continue;
         fault_set(fault, FAULT_CONFLICT, "",
@@ -299,7 +299,7 @@ bool child_has_old_secrets(const struct state *state, const struct child_record 
     const struct spec *spec = child_assigned_spec(child);
     if (spec->secrets == NULL || !depends_on_epoch(child)) return false;
     g_autofree char *workload = child_workload_name(child);
-    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    struct secret_scope scope = secret_scope_of(spec->application, workload);
     for (char **name = spec->secrets; *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret(state, scope, *name);
         if (record != NULL && record->index > child->epoch) return true;

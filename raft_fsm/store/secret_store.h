@@ -10,11 +10,11 @@
 /* Identifies an application. Its name would not do, because a supervisor must never get the secrets
  * of a former workload of the same name. */
 struct secret_scope {
-    const char *supervisor;
+    const char *application;
     const char *workload; /* "" unless the supervisor is the default one */
 };
 /* The scope of a workload of that supervisor. It borrows from the arguments. */
-struct secret_scope secret_scope_of(const char *supervisor, const char *workload);
+struct secret_scope secret_scope_of(const char *application, const char *workload);
 /* The scope of the supervisor `name`, or else of the workload `name`. False if neither exists. */
 bool state_secret_scope(const struct state *state, const char *name, struct secret_scope *scope);
 /* The name of the application. */

@@ -12,7 +12,7 @@ static bool exists(const struct state *state, int kind, const char *name)
     case SELECTS(CHILD):
         return state_child(state, name) != NULL || state_sleeper(state, name) != NULL;
     case SELECTS(ROLLOUT): return state_rollout(state, rollout_number(state, name)) != NULL;
-    case SELECTS(SUPERVISOR): return state_supervisor(state, name) != NULL;
+    case SELECTS(APPLICATION): return state_supervisor(state, name) != NULL;
     default: return state_node(state, name) != NULL;
     }
 }
@@ -66,7 +66,7 @@ bool selection_is_readable(const struct selection *selection, const struct state
     const char *name = selection->name;
     switch (selection->kind) {
     case SELECTS(NODE): return true;
-    case SELECTS(SUPERVISOR): return access_supervisor(token, right, name, fault);
+    case SELECTS(APPLICATION): return access_supervisor(token, right, name, fault);
     case SELECTS(ROLLOUT):
         return access_rollout(state, token, right, rollout_number(state, name), fault);
     default: return access_name(state, token, right, name, fault);
@@ -84,7 +84,7 @@ GPtrArray *selection_children(const struct selection *selection, const struct st
     GPtrArray *children = g_ptr_array_new();
     if (selection->kind == SELECTS(NODE))
         add_children(children, walk_assigned(state, selection->name, 0));
-    if (selection->kind == SELECTS(SUPERVISOR))
+    if (selection->kind == SELECTS(APPLICATION))
         add_children(children, walk_supervised(state, selection->name));
     GHashTableIter names;
     g_hash_table_iter_init(&names, selection->workloads);
@@ -109,7 +109,7 @@ static bool has_workload(const struct selection *selection, const char *name)
 bool selection_has_child(const struct selection *selection, const struct child_record *child)
 {
     return has_workload(selection, child->name) || has_workload(selection, child->spec->service) ||
-           selection_is(selection, SELECTS(SUPERVISOR), child->spec->supervisor) ||
+           selection_is(selection, SELECTS(APPLICATION), child->spec->application) ||
            selection_is(selection, SELECTS(NODE),
                         child->node != NULL ? child->node : child->previous_node);
 }
@@ -117,7 +117,7 @@ bool selection_has_child(const struct selection *selection, const struct child_r
 bool selection_has_service(const struct selection *selection, const struct workload *service)
 {
     return has_workload(selection, service->name) ||
-           selection_is(selection, SELECTS(SUPERVISOR), service->wanted->spec->supervisor);
+           selection_is(selection, SELECTS(APPLICATION), service->wanted->spec->application);
 }
 
 bool selection_has_supervisor(const struct selection *selection, const struct state *state,
@@ -125,14 +125,14 @@ bool selection_has_supervisor(const struct selection *selection, const struct st
 {
     EACH_CHILD (child, walk_supervised(state, name))
         if (selection_has_child(selection, child)) return true;
-    return selection_is(selection, SELECTS(SUPERVISOR), name);
+    return selection_is(selection, SELECTS(APPLICATION), name);
 }
 
 bool selection_has_rollout(const struct selection *selection, const struct rollout *rollout)
 {
     if (selection == NULL || selection->kind == SELECTS(ROLLOUT))
         return selection_is(selection, SELECTS(ROLLOUT), rollout->head->id);
-    if (selection->kind == SELECTS(SUPERVISOR))
+    if (selection->kind == SELECTS(APPLICATION))
         return rollout_concerns(rollout, NULL, selection->name);
     /* A rollout must not be steered through the name of a workload that it leaves alone. */
     const struct change *change = rollout_find_change(rollout, selection->name);
@@ -165,8 +165,8 @@ bool selection_has_event(const struct selection *selection, const struct state *
     const struct rollout *rollout;
     switch (event->topic) {
     case BROOD__EVENT__TOPIC__NODE: return selection_is(selection, SELECTS(NODE), event->name);
-    case BROOD__EVENT__TOPIC__SUPERVISOR:
-        return selection_is(selection, SELECTS(SUPERVISOR), event->name);
+    case BROOD__EVENT__TOPIC__APPLICATION:
+        return selection_is(selection, SELECTS(APPLICATION), event->name);
     case BROOD__EVENT__TOPIC__ROLLOUT:
         /* There is one for each step, and the events of the children say more. */
         if (selection->kind != SELECTS(ROLLOUT) && strcmp(event->type, "progress") == 0)
@@ -185,7 +185,7 @@ bool selection_has_event(const struct selection *selection, const struct state *
             return false;
     }
     return has_workload(selection, event->name) ||
-           selection_is(selection, SELECTS(SUPERVISOR), event->supervisor) ||
+           selection_is(selection, SELECTS(APPLICATION), event->application) ||
            selection_is(selection, SELECTS(NODE), event->node) ||
            selection_is(selection, SELECTS(NODE), event->previous_node) ||
            (event->topic == BROOD__EVENT__TOPIC__CHILD &&

@@ -212,7 +212,8 @@ static bool can_return(const struct state *state, const struct workload *workloa
     for (char **sum = good->blobs; sum != NULL && *sum != NULL; sum++)
         if (state_blob(state, *sum) == NULL) return false;
     return g_strcmp0(good->service, wanted->service) == 0 &&
-           strcmp(good->supervisor, wanted->supervisor) == 0 && !needs_other_secrets(good, wanted);
+           strcmp(good->application, wanted->application) == 0 &&
+           !needs_other_secrets(good, wanted);
 }
 
 const struct revision *workload_serving(const struct state *state, const struct workload *workload)

@@ -274,15 +274,15 @@ static const void *next_supervised(struct record_walk *walk)
     return name != NULL ? child_slot_of(name)->record : NULL;
 }
 
-struct record_walk walk_supervised(const struct state *state, const char *supervisor)
+struct record_walk walk_supervised(const struct state *state, const char *application)
 {
-    return walk_supervised_after(state, supervisor, NULL);
+    return walk_supervised_after(state, application, NULL);
 }
 
-struct record_walk walk_supervised_after(const struct state *state, const char *supervisor,
+struct record_walk walk_supervised_after(const struct state *state, const char *application,
                                          const char *after)
 {
-    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
+    const struct supervisor_slot *slot = state_supervisor_slot(state, application);
     struct record_walk walk = {.next = next_supervised};
     if (slot != NULL) walk.names = name_set_after(slot->children, after);
     return walk;
@@ -317,9 +317,9 @@ GPtrArray *state_assigned(const struct state *state, const char *node, uint64_t 
     return children_collect(walk_assigned(state, node, after));
 }
 
-GPtrArray *state_supervised(const struct state *state, const char *supervisor)
+GPtrArray *state_supervised(const struct state *state, const char *application)
 {
-    return children_collect(walk_supervised(state, supervisor));
+    return children_collect(walk_supervised(state, application));
 }
 
 bool state_next_node(const struct state *state, struct node_cursor *cursor)
@@ -394,9 +394,9 @@ uint64_t state_kill_count(const struct state *state)
     return state->kills;
 }
 
-struct supervisor_counts state_supervisor_counts(const struct state *state, const char *supervisor)
+struct supervisor_counts state_supervisor_counts(const struct state *state, const char *application)
 {
-    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
+    const struct supervisor_slot *slot = state_supervisor_slot(state, application);
     struct supervisor_counts counts = {0};
     if (slot == NULL) return counts;
     counts.specs = (uint32_t)name_set_count(slot->children);

@@ -24,7 +24,7 @@
 struct spec {
     gatomicrefcount references;
     uint32_t size;         /* of `packed` */
-    char *supervisor;      /* stored after `packed`, like the next two */
+    char *application;     /* stored after `packed`, like the next two */
     char *owner;           /* or NULL */
     char *service;         /* whose template it is, or NULL */
     char *follows;         /* placement.same_node_as, or NULL */
@@ -350,14 +350,14 @@ bool state_next_penalty(const struct state *state, const char *node, uint64_t at
  * index. */
 struct record_walk walk_assigned(const struct state *state, const char *node, uint64_t after);
 /* The children of a supervisor, by name. */
-struct record_walk walk_supervised(const struct state *state, const char *supervisor);
-struct record_walk walk_supervised_after(const struct state *state, const char *supervisor,
+struct record_walk walk_supervised(const struct state *state, const char *application);
+struct record_walk walk_supervised_after(const struct state *state, const char *application,
                                          const char *after);
 
 /* The same two as arrays of references, which stay valid while the state changes. The caller unrefs
  * the array. */
 GPtrArray *state_assigned(const struct state *state, const char *node, uint64_t after);
-GPtrArray *state_supervised(const struct state *state, const char *supervisor);
+GPtrArray *state_supervised(const struct state *state, const char *application);
 
 /* The members of a group, by name, from the first after `after` (NULL: from the beginning). */
 struct record_walk walk_members(const struct state *state, const char *group, const char *after);
@@ -387,7 +387,8 @@ struct supervisor_counts {
     uint32_t waiting;    /* children that have a turn in a restart of siblings */
     GHashTable *by_node; /* name → count (GPOINTER_TO_SIZE); NULL: no such supervisor. Borrowed */
 };
-struct supervisor_counts state_supervisor_counts(const struct state *state, const char *supervisor);
+struct supervisor_counts state_supervisor_counts(const struct state *state,
+                                                 const char *application);
 /* The index of the last change of any child, or of the cluster. */
 uint64_t state_children_index(const struct state *state);
 uint64_t state_cluster_index(const struct state *state);

@@ -138,7 +138,7 @@ static void unindex_assignment(struct state *state, struct child_slot *slot)
 static void unindex_child(struct state *state, struct child_slot *slot)
 {
     const struct child_record *child = slot->record;
-    struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->supervisor);
+    struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->application);
     count_child(state, supervisor, child, false);
     count_on_node(supervisor, child->node, false);
     name_set_remove(supervisor->children, slot->name);
@@ -159,7 +159,7 @@ static void index_assignment(struct state *state, struct child_slot *slot)
 static void index_child(struct state *state, struct child_slot *slot)
 {
     const struct child_record *child = slot->record;
-    struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->supervisor);
+    struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->application);
     count_child(state, supervisor, child, true);
     count_on_node(supervisor, child->node, true);
     name_set_put(supervisor->children, slot->name);
@@ -181,13 +181,13 @@ static void add_slot(struct state *state, struct child_record *child)
 static void change_slot(struct state *state, struct child_slot *slot, struct child_record *next)
 {
     const struct child_record *old = slot->record;
-    if (strcmp(old->spec->supervisor, next->spec->supervisor) != 0) {
+    if (strcmp(old->spec->application, next->spec->application) != 0) {
         unindex_child(state, slot);
         slot->record = next;
         index_child(state, slot);
         return;
     }
-    struct supervisor_slot *supervisor = state_supervisor_slot(state, next->spec->supervisor);
+    struct supervisor_slot *supervisor = state_supervisor_slot(state, next->spec->application);
     count_child(state, supervisor, old, false);
     count_child(state, supervisor, next, true);
     if (g_strcmp0(old->node, next->node) != 0) {
@@ -238,13 +238,13 @@ static void add_child_event(struct state *state, const char *type, const struct 
 {
     const struct child_record *shown = next != NULL ? next : old;
     g_assert(shown != NULL);
-    bool has_left = old != NULL && strcmp(old->spec->supervisor, shown->spec->supervisor) != 0;
+    bool has_left = old != NULL && strcmp(old->spec->application, shown->spec->application) != 0;
     struct event event = {
         .topic = BROOD__EVENT__TOPIC__CHILD,
         .type = type,
         .name = shown->name,
-        .supervisor = shown->spec->supervisor,
-        .previous_supervisor = has_left ? old->spec->supervisor : NULL,
+        .application = shown->spec->application,
+        .previous_application = has_left ? old->spec->application : NULL,
         .node = next != NULL ? next->node : NULL,
         .previous_node = old != NULL ? old->node : NULL,
         .reason = reason,
@@ -326,7 +326,7 @@ void state_unload_child(struct state *state, const char *name)
     struct child_record *old = child_ref(state_child(state, name));
     blobs_record_child(state->blobs, old, NULL);
     exposed_record_child(state, old, NULL);
-    struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
+    struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->application);
     state->children_index = state->index;
     changes_record_child(state, old, NULL);
     unindex_child(state, state_child_slot(state, old->name));
@@ -453,7 +453,7 @@ void state_store_supervisor(struct state *state, struct supervisor_record *next,
 {
     next->modify_index = state->index;
     state->specs_index = state->index;
-    state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, NULL);
+    state_add_event(state, BROOD__EVENT__TOPIC__APPLICATION, type, next->name, -1, -1, NULL);
     state_load_supervisor(state, next);
     state_supervisor_slot(state, next->name)->used_ms = state->steady_ms;
 }
@@ -462,7 +462,7 @@ void state_store_supervision(struct state *state, struct supervisor_record *next
                              const char *reason)
 {
     if (type != NULL)
-        state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, reason);
+        state_add_event(state, BROOD__EVENT__TOPIC__APPLICATION, type, next->name, -1, -1, reason);
     if (next->step != SIBLINGS_IDLE) g_tree_insert(state->restarting, g_strdup(next->name), NULL);
     state_load_supervisor(state, next);
 }
@@ -479,7 +479,7 @@ void state_remove_supervisor(struct state *state, const char *name)
 {
     g_assert(state_supervisor_counts(state, name).specs == 0);
     state->specs_index = state->index;
-    state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, "removed", name, -1, -1, NULL);
+    state_add_event(state, BROOD__EVENT__TOPIC__APPLICATION, "removed", name, -1, -1, NULL);
     application_drop(state, name);
     secrets_erase(state, secret_scope_of(name, ""));
     g_tree_remove(state->supervisors, name);

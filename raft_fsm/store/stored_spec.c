@@ -13,7 +13,7 @@
 /* With room for `size` packed bytes. */
 static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
 {
-    size_t supervisor_size = strlen(message->supervisor) + 1;
+    size_t supervisor_size = strlen(message->application) + 1;
     size_t owner_size = message->owner != NULL ? strlen(message->owner) + 1 : 0;
     size_t service_size = message->service != NULL ? strlen(message->service) + 1 : 0;
     size_t total =
@@ -21,12 +21,12 @@ static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
     struct spec *spec = g_malloc(MAX(total, sizeof *spec));
     *spec = (struct spec){.size = (uint32_t)size};
     g_atomic_ref_count_init(&spec->references);
-    spec->supervisor = memcpy(spec->packed + size, message->supervisor, supervisor_size);
+    spec->application = memcpy(spec->packed + size, message->application, supervisor_size);
     if (message->owner != NULL)
-        spec->owner = memcpy(spec->supervisor + supervisor_size, message->owner, owner_size);
+        spec->owner = memcpy(spec->application + supervisor_size, message->owner, owner_size);
     if (message->service != NULL)
-        spec->service =
-            memcpy(spec->supervisor + supervisor_size + owner_size, message->service, service_size);
+        spec->service = memcpy(spec->application + supervisor_size + owner_size, message->service,
+                               service_size);
     return spec;
 }
 

@@ -148,7 +148,7 @@ static bool has_too_many_workers(const struct key_table *table)
 static uint32_t supervisor_room(const struct state *state, const char *service)
 {
     const struct supervisor_slot *slot =
-        state_supervisor_slot(state, state_service(state, service)->wanted->spec->supervisor);
+        state_supervisor_slot(state, state_service(state, service)->wanted->spec->application);
     if (slot == NULL) return LIMIT_CHILDREN;
     const Brood__SupervisorSpec *spec = slot->record->spec;
     uint32_t limit = supervisor_is_coupled(spec) ? LIMIT_COUPLED_CHILDREN : LIMIT_CHILDREN;
@@ -209,8 +209,8 @@ char *service_explain_saturation(const struct state *state, const char *service)
     const struct key_table *table = state_key_table(state, service);
     const struct workload *record = state_service(state, service);
     if (table->places.holders < table->max_running && supervisor_room(state, service) == 0)
-        return g_strdup_printf("the supervisor '%s' has reached its limit on children, and %s",
-                               record->wanted->spec->supervisor, explain_staying(record));
+        return g_strdup_printf("the application '%s' has reached its limit on children, and %s",
+                               record->wanted->spec->application, explain_staying(record));
     return g_strdup_printf("the service '%s' has reached its on_demand.max_running of %u, and %s",
                            service, table->max_running, explain_staying(record));
 }

@@ -151,7 +151,7 @@ static void replace_record(struct state *state, const struct workload *old, stru
     const struct spec *from = old != NULL ? old->wanted->spec : &none;
     const struct spec *to = next != NULL ? next->wanted->spec : &none;
     if (old != NULL) g_ptr_array_add(store->retired, workload_ref(old));
-    reindex(store->by_supervisor, from->supervisor, to->supervisor, name);
+    reindex(store->by_supervisor, from->application, to->application, name);
     reindex(store->by_owner, from->owner, to->owner, name);
     blobs_count_spec(state->blobs, to, 1);
     blobs_count_spec(state->blobs, from, -1);
@@ -171,7 +171,7 @@ static void announce(struct state *state, const struct workload *workload, const
     struct event event = {.topic = BROOD__EVENT__TOPIC__SERVICE,
                           .type = type,
                           .name = workload->name,
-                          .supervisor = workload->wanted->spec->supervisor,
+                          .application = workload->wanted->spec->application,
                           .state = -1,
                           .previous_state = -1};
     state_emit(state, &event);
@@ -265,10 +265,10 @@ struct record_walk walk_services(const struct state *state, const char *after)
     return workload_set_walk(state->workloads->services, after);
 }
 
-struct record_walk walk_workloads_of(const struct state *state, const char *supervisor,
+struct record_walk walk_workloads_of(const struct state *state, const char *application,
                                      const char *after)
 {
-    return workload_set_walk(g_hash_table_lookup(state->workloads->by_supervisor, supervisor),
+    return workload_set_walk(g_hash_table_lookup(state->workloads->by_supervisor, application),
                              after);
 }
 

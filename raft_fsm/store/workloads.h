@@ -47,11 +47,11 @@ bool state_no_workload(const struct state *state, const char *name, struct fault
 
 /* Loops (walk.h) in the order of names, from the first after `after` (NULL: all). */
 #define EACH_WORKLOAD(each, walk) EACH_RECORD(workload, each, walk)
-#define EACH_SERVICE(each, state, after) EACH_WORKLOAD(each, walk_services(state, after))
+#define EACH_SERVICE(each, state, after) EACH_WORKLOAD (each, walk_services(state, after))
 struct record_walk walk_workloads(const struct state *state, const char *after);
 struct record_walk walk_services(const struct state *state, const char *after);
 /* Those whose wanted spec has this supervisor, or this owner. */
-struct record_walk walk_workloads_of(const struct state *state, const char *supervisor,
+struct record_walk walk_workloads_of(const struct state *state, const char *application,
                                      const char *after);
 struct record_walk walk_owned(const struct state *state, const char *owner);
 size_t state_service_count(const struct state *state);

@@ -115,7 +115,7 @@ def place(fleet, count):
         client = fleet.client()
         for part in range(count // 1000):
             manifest = {
-                "supervisor": f"part{part}",
+                "application": f"part{part}",
                 "children": [{"name": f"part{part}", "count": 1000, "command": SLEEP}],
             }
             while (await client.request(fleet.leader, "POST", "/v1/apply", json.dumps(manifest)))[

@@ -38,12 +38,12 @@ static Brood__Command *release(const char *head, const char *prefix, unsigned co
 }
 
 /* Adds `count` entries in as many releases as that takes. */
-static void add_entries(const char *supervisor, unsigned count, unsigned per_release,
+static void add_entries(const char *application, unsigned count, unsigned per_release,
                         const char *fields)
 {
-    g_autofree char *head = g_strdup_printf("'supervisor':'%s'," AT_ONCE, supervisor);
+    g_autofree char *head = g_strdup_printf("'application':'%s'," AT_ONCE, application);
     for (unsigned i = 0; i < count; i += per_release) {
-        g_autofree char *prefix = g_strdup_printf("%s%ux", supervisor, i);
+        g_autofree char *prefix = g_strdup_printf("%s%ux", application, i);
         submit(release(head, prefix, MIN(per_release, count - i), per_release, fields));
     }
 }
@@ -73,7 +73,7 @@ static void build_cluster(void)
 /* Creates, replaces, rolls back and prunes the entries. */
 static void cycle_release(unsigned count, unsigned per_manifest, const char *fields)
 {
-    static const char head[] = "'supervisor':'big','prune':true," AT_ONCE;
+    static const char head[] = "'application':'big','prune':true," AT_ONCE;
     g_autofree char *first = g_strdup_printf("'command':['x']%s", fields);
     g_autofree char *second = g_strdup_printf("'command':['y']%s", fields);
     submit(by_team(release(head, "r", count, per_manifest, first)));
@@ -118,17 +118,17 @@ static void rollouts(void)
 
 static void manifests(void)
 {
-    situation = "1,000 manifests for the largest supervisor";
-    submit(release("'supervisor':'fleet'," AT_ONCE, "m", 1000, 1, "'command':['x']"));
+    situation = "1,000 manifests for the largest application";
+    submit(release("'application':'fleet'," AT_ONCE, "m", 1000, 1, "'command':['x']"));
     settle(NULL);
     situation = "too many per-node replicas";
     if (offer(by_team(
-            release("'supervisor':'big'", "p", 1000, 1000, "'command':['x'],'count':'per_node'"))))
+            release("'application':'big'", "p", 1000, 1000, "'command':['x'],'count':'per_node'"))))
         remove_supervisor("big");
-    situation = "pruning the largest supervisor";
+    situation = "pruning the largest application";
     if (records > LIMIT_RELEASE_CHILDREN)
-        offer(
-            apply_manifest("{'supervisor':'fleet','prune':true,'allow_empty':true,'children':[]}"));
+        offer(apply_manifest(
+            "{'application':'fleet','prune':true,'allow_empty':true,'children':[]}"));
     situation = "1,000 owners beside the most services";
     add_entries("idle", up_to(LIMIT_SERVICES - 1000), 1000, "'command':['x'],'count':0");
     g_autoptr(GString) text = g_string_new(NULL);
@@ -330,14 +330,14 @@ static void change_strategy(const char *name)
 
 static void supervisors(void)
 {
-    situation = "the largest one_for_all supervisor";
+    situation = "the largest one_for_all application";
     add_entries("all", up_to(LIMIT_COUPLED_CHILDREN), 1000, "'command':['x']");
     settle(NULL);
     change_strategy("all");
     submit(report_spent(state, "all0x0"));
     submit(put_supervisor("all", -1));
     remove_supervisor("all");
-    situation = "the largest supervisor";
+    situation = "the largest application";
     change_strategy("fleet");
     submit(by_team(delete_supervisor("fleet")));
     remove_supervisor("fleet");
@@ -349,7 +349,7 @@ static void removals(void)
     unsigned entries = up_to(LIMIT_RELEASE_ENTRIES);
     g_autofree char *fields =
         g_strdup_printf("'command':['x'],'count':%u", up_to(LIMIT_RELEASE_CHILDREN) / entries);
-    submit(release("'supervisor':'big'," AT_ONCE, "r", entries, 100, fields));
+    submit(release("'application':'big'," AT_ONCE, "r", entries, 100, fields));
     tick();
     settle(NULL);
     submit(by_team(remove_workloads("{'application':'big'}")));

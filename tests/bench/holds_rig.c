@@ -108,8 +108,8 @@ Brood__Command *by_team(Brood__Command *command)
     if (token_id == NULL) {
         struct apply_result result = {0};
         message_autofree Brood__Command *create = create_token(
-            "{'name':'team','rules':[{'right':'deploy','scope':'supervisor:big','users':['root']},"
-            "{'right':'deploy','scope':'supervisor:fleet','users':['root']}]}");
+            "{'name':'team','rules':[{'right':'deploy','scope':'application:big','users':['root']},"
+            "{'right':'deploy','scope':'application:fleet','users':['root']}]}");
         MESSAGE_SET(create, at_ms, now_ms);
         state_apply(state, create, &result);
         token_id = g_strdup(result.token->token->id);

@@ -8,7 +8,7 @@
 
 #define STEPS 100 /* in one measurement, because a single step is too short for the report */
 #define PER_NODE_SERVICES 20
-#define MANIFEST_HEAD "'supervisor':'paced','prune':true"
+#define MANIFEST_HEAD "'application':'paced','prune':true"
 
 static Brood__Command *release_of(unsigned entries, const char *update, const char *program,
                                   const char *fields)

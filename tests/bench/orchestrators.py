@@ -102,7 +102,7 @@ class BroodCluster(Orchestrator):
             if node
         }
         child = {"name": name, "count": count, "command": self.command(tag or name)}
-        manifest = {"supervisor": name, "children": [{**child, "placement": placement}]}
+        manifest = {"application": name, "children": [{**child, "placement": placement}]}
         if rolling:
             manifest["update"] = {"max_parallel": 1, "stable_ms": 1000}
         self.send("POST", "apply", manifest)

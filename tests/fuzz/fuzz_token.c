@@ -10,13 +10,14 @@
 #define HASH "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 static const char lead_text[] =
     "{\"name\":\"a\",\"rules\":[{\"right\":\"admin\",\"scope\":\"prefix:ab\",\"users\":[\"w\"]},"
-    "{\"right\":\"admin\",\"scope\":\"group:ab\"},{\"right\":\"admin\",\"scope\":\"supervisor:ab\"}"
+    "{\"right\":\"admin\",\"scope\":\"group:ab\"},{\"right\":\"admin\",\"scope\":\"application:"
+    "ab\"}"
     "]}";
 
 static void check_within(const Brood__Token *given, const Brood__Token *lead, char *word)
 {
     const struct subject subjects[] = {
-        {.name = word}, {.supervisor = word}, {.groups = &word, .group_count = 1}};
+        {.name = word}, {.application = word}, {.groups = &word, .group_count = 1}};
     for (const struct subject *at = subjects; at < subjects + G_N_ELEMENTS(subjects); at++) {
         g_assert(!token_allows(given, BROOD__RULE__RIGHT__READ, at) ||
                  token_allows(lead, BROOD__RULE__RIGHT__ADMIN, at));

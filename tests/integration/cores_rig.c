@@ -268,7 +268,7 @@ Brood__Command *rig_child(const char *name, const char *json)
     brood__child_spec__free_unpacked(command->put_child->spec, NULL);
     command->put_child->spec = spec;
     spec->name = g_strdup(name);
-    spec->supervisor = g_strdup("shop");
+    spec->application = g_strdup("shop");
     spec->n_command = 1;
     spec->command = g_new0(char *, 1);
     spec->command[0] = g_strdup("/bin/work");

@@ -282,9 +282,10 @@ START_TEST(a_child_over_the_restart_limit_fails_without_its_siblings)
     }
     rig_end(rig, "x", 2, 0);
     ck_assert_str_eq(rig_state(rig, "x"), "failed");
-    ck_assert_str_eq(rig_get(rig, "x")->reason,
-                     "exited more often than its supervisor's max_restarts allows (3 within 10 s); "
-                     "last exit: exited with code 2; run 'brood restart x' to try again");
+    ck_assert_str_eq(
+        rig_get(rig, "x")->reason,
+        "exited more often than its application's max_restarts allows (3 within 10 s); "
+        "last exit: exited with code 2; run 'brood restart x' to try again");
     ck_assert_str_eq(rig_state(rig, "y"), "running");
     ck_assert_uint_gt(child_fencing_token(rig_get(rig, "y")), fence);
     rig_wait(rig, 600000);
@@ -342,7 +343,7 @@ static void try_stop_all(const char *strategy, const char *stops)
     g_string_truncate(rig->log, 0);
     rig_end(rig, "c", 1, 0);
     static const char why[] =
-        "the children of supervisor 'shop' exited more often than max_restarts allows (2 "
+        "the children of application 'shop' exited more often than max_restarts allows (2 "
         "within 60 s); the last was 'c': exited with code 1";
     if (stops != NULL) rig_expect(rig, stops);
     for (const char *const *name = (const char *const[]){"a", "b", "c", NULL}; *name != NULL;

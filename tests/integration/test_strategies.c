@@ -45,7 +45,7 @@ static unsigned supervisor_events(const char *type)
     unsigned count = 0;
     for (uint64_t i = events_first_position(events); i < events_end_position(events); i++) {
         const struct event *event = events_at(events, i);
-        count += event->topic == BROOD__EVENT__TOPIC__SUPERVISOR && strcmp(event->type, type) == 0;
+        count += event->topic == BROOD__EVENT__TOPIC__APPLICATION && strcmp(event->type, type) == 0;
     }
     return count;
 }

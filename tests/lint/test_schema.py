@@ -26,13 +26,13 @@ CONTEXT = {
     "schedule.": {"schedule": {"every_ms": 1000}},
     "time_limit": {"restart": "temporary"},
     "hooks.": {"hooks": {"stop": [{"command": ["/bin/true"]}]}},
-    "max_": {"supervisor": "s", "max_restarts": 1},
+    "max_": {"application": "s", "max_restarts": 1},
 }
 SPEC = {"name": "a", "command": ["/bin/true"]}
 # Files in YAML's flow style, where SPEC stands for the required fields; and whether they are valid.
 SAMPLES = {
     "{SPEC}": True,
-    "[{SPEC}, {supervisor: s, children: []}]": True,
+    "[{SPEC}, {application: s, children: []}]": True,
     "{spec: {SPEC}, state: running}": True,
     "{items: [{spec: {SPEC}}]}": True,
     "{SPEC, user: null, health: null, restart: null, env: null}": True,

@@ -280,7 +280,7 @@ static void release(const char *program, void (*on_result)(void *data, enum faul
     callers.releases++;
     g_autofree char *on_demand = on_demand_json();
     g_autofree char *manifest = g_strdup_printf(
-        "{'supervisor':'default','update':{'stable_ms':500},'children':[{'name':'" SERVICE "',"
+        "{'application':'default','update':{'stable_ms':500},'children':[{'name':'" SERVICE "',"
         "'count':'on_demand','on_demand':%s,'channel':true,'shutdown_ms':1000,"
         "'handoff_timeout_ms':1000,'command':['%s','%u']}],'message':'%u'}",
         on_demand, program, callers.releases, callers.releases);

@@ -457,28 +457,28 @@ static bool check_earlier(const struct child_record *other, struct place_in_orde
 static bool starts_before_the_rest(const struct state *state, const struct child_record *child)
 {
     struct place_in_order place = {child, child->rare->turn == TURN(STARTS)};
-    if (state_supervisor(state, child->spec->supervisor)->spec->strategy !=
+    if (state_supervisor(state, child->spec->application)->spec->strategy !=
         BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE)
         return false;
-    EACH_CHILD (each, walk_supervised(state, child->spec->supervisor))
+    EACH_CHILD (each, walk_supervised(state, child->spec->application))
         if (!check_earlier(each, &place)) break;
     return place.first;
 }
 
 /* Every child that a sibling restart is about to start must have ended first. */
-static void check_all_stopped(const struct state *state, const char *supervisor)
+static void check_all_stopped(const struct state *state, const char *application)
 {
     for (guint i = 0; i < checks.live->len; i++) {
         const struct task *task = checks.live->pdata[i];
         const struct child_record *child = state_child(state, task->name);
-        if (child == NULL || strcmp(child->spec->supervisor, supervisor) != 0) continue;
+        if (child == NULL || strcmp(child->spec->application, application) != 0) continue;
         if (child->rare->turn == TURN(NONE) || checks.exempt[task->node] > 0) continue;
         bool is_older = task->epoch != child->epoch || child->node == NULL;
         if (is_older && process_may_overlap(task->name)) continue;
         /* A stray from before a recovery: its name is held back, which check_alone verifies. */
         if (is_older && !state_may_place(state, child, NULL, 0)) continue;
         if (starts_before_the_rest(state, child)) continue;
-        world_fail("'%s' starts its children again, and %s still lives on n%u", supervisor,
+        world_fail("'%s' starts its children again, and %s still lives on n%u", application,
                    task->name, task->node);
     }
 }
@@ -495,7 +495,7 @@ static void follow_events(const struct state *state)
         } else if (event->topic == BROOD__EVENT__TOPIC__NODE) {
             if (strcmp(event->type, "condition") == 0) coverage_count(COVERED_NODE_CONDITION);
             if (strcmp(event->type, "removed") == 0) coverage_count(COVERED_NODE_REMOVED);
-        } else if (event->topic == BROOD__EVENT__TOPIC__SUPERVISOR) {
+        } else if (event->topic == BROOD__EVENT__TOPIC__APPLICATION) {
             if (strcmp(event->type, "restarting") == 0) coverage_count(COVERED_PLAN_BEGUN);
             if (strcmp(event->type, "started") == 0) coverage_count(COVERED_PLAN_DONE);
             if (strcmp(event->type, "limit") == 0) coverage_count(COVERED_STOPPED_ALL);

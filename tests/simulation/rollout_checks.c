@@ -610,7 +610,7 @@ static void check_rotated(const struct state *state, const Brood__Rollout *head,
         if (replica->node == NULL || replica->want_down || !spec_uses_secret(spec, "TOKEN"))
             continue;
         const Brood__SecretRecord *token =
-            state_secret(state, secret_scope_of(spec->supervisor, name), "TOKEN");
+            state_secret(state, secret_scope_of(spec->application, name), "TOKEN");
         if (token == NULL || replica->epoch < token->index)
             world_fail("%s has ended well, and %s has an old secret", head->id, replica->name);
     }

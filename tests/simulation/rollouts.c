@@ -134,7 +134,7 @@ static Brood__Command *draw_apply(void)
     g_autofree char *count =
         g_strdup_printf("%u", limit_count(draw(2) == 0 ? 4 : 2 + draw(COUNT_MAX - 1)));
     g_autoptr(GString) text = g_string_new(NULL);
-    g_string_printf(text, "{'supervisor':'app','message':'%u','git_sha':'%u',%s'children':[",
+    g_string_printf(text, "{'application':'app','message':'%u','git_sha':'%u',%s'children':[",
                     rollouts.releases, rollouts.releases, update);
     append_entry(text, SERVICE_COUNTED, count);
     if (rollouts.has_per_node)

@@ -206,7 +206,7 @@ static bool do_event(char **words)
         g_autofree char *json = g_strdup_printf("{\"name\":\"%s\",\"command\":[\"/bin/work\"]%s%s}",
                                                 name, members[0] != '\0' ? "," : "", members);
         workload_submit(workload_put(name, json, false), NULL, NULL);
-    } else if (strcmp(verb, "supervisor") == 0) {
+    } else if (strcmp(verb, "application") == 0) {
         g_autofree char *members = g_strjoinv(" ", words + 2);
         g_autofree char *json = g_strdup_printf("{%s}", members);
         workload_submit(workload_supervisor(name, json), NULL, NULL);

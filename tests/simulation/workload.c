@@ -158,7 +158,7 @@ static char *describe(const Brood__Command *command)
             command->child_request->name,
             command->child_request->node != NULL ? command->child_request->node : "");
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
-        return g_strdup_printf("put supervisor %s", command->put_supervisor->spec->name);
+        return g_strdup_printf("put application %s", command->put_supervisor->spec->name);
     case BROOD__COMMAND__KIND_PUT_CLUSTER:
         return json_encode_text(&command->put_cluster->base, NULL);
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
@@ -313,10 +313,10 @@ static void submit_supervisors(void)
 /* The fields that affect placement and stops, for g_free. Limits, paths and targets are only for
  * supervisors without an order, in which a pending child holds up no other. A target has a lower
  * number, so there is no cycle. */
-static char *draw_placement(const char *name, const char *supervisor)
+static char *draw_placement(const char *name, const char *application)
 {
     GString *text = g_string_new(NULL);
-    bool may_wait = strcmp(supervisor, "all") != 0 && strcmp(supervisor, "rest") != 0;
+    bool may_wait = strcmp(application, "all") != 0 && strcmp(application, "rest") != 0;
     uint64_t name_hash = random_of(name),
              number = g_ascii_strtoull(strchr(name, '-') + 1, NULL, 10);
     if (may_wait && name_hash / 307 % 2 == 0)
@@ -350,20 +350,20 @@ static char *draw_spec(const char *name)
     int shutdown_ms = shutdowns[name_hash / 17 % 5];
     /* A child that ignores SIGTERM needs a finite shutdown_ms, or it would never stop. */
     if (process_behaviour(name, 0, 0).ignores_sigterm) shutdown_ms = MAX(shutdown_ms, 0);
-    const char *supervisor = supervisors[name_hash / 29 % G_N_ELEMENTS(supervisors)].name;
-    g_autofree char *placement = draw_placement(name, supervisor);
+    const char *application = supervisors[name_hash / 29 % G_N_ELEMENTS(supervisors)].name;
+    g_autofree char *placement = draw_placement(name, application);
     const char *restart = restarts[name_hash / 3 % 5];
     /* In a gentle world no agent may end a process on its own. */
     bool is_limited =
         strcmp(restart, "temporary") == 0 && name_hash / 307 % 2 == 0 && !workload.options.gentle;
     return g_strdup_printf(
-        "{%s%s,\"name\":\"%s\",\"supervisor\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT
+        "{%s%s,\"name\":\"%s\",\"application\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT
         "\"],"
         "\"restart\":\"%s\",\"shutdown_ms\":%d,\"partition\":\"%s\",\"retain_ms\":20000,"
         "\"channel\":%s,\"handoff_timeout_ms\":1000,"
         "\"backoff\":{\"max_ms\":%d},"
         "\"restart_limit\":{\"max\":%u,\"within_ms\":30000}}",
-        is_limited ? "\"retries\":2,\"time_limit_ms\":8000," : "", placement, name, supervisor,
+        is_limited ? "\"retries\":2,\"time_limit_ms\":8000," : "", placement, name, application,
         random_below(RANDOM_WORKLOAD, 12) == 0 ? "/no/such" : "/bin/work",
         random_below(RANDOM_WORKLOAD, 3), restart, shutdown_ms,
         name_hash / 101 % 6 == 0    ? "hold"

@@ -21,7 +21,7 @@ static gboolean add_item(gpointer name, gpointer value, gpointer data)
                              .stop_before_count = spec->n_stop_before,
                              .follows =
                                  spec->placement != NULL ? spec->placement->same_node_as : NULL,
-                             .ordered_by = assignment->ordered ? spec->supervisor : NULL,
+                             .ordered_by = assignment->ordered ? spec->application : NULL,
                              .order_index = assignment->order_index,
                              .order_place = assignment->order_place,
                              .per_node = assignment->per_node};

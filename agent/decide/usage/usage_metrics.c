@@ -119,16 +119,16 @@ static struct row row_of_child(const struct usage_child *child, const struct usa
 {
     const Brood__ChildSpec *spec = child->spec;
     g_autofree char *name = metric_label_escape(child->subject.name);
-    char *labels = g_strdup_printf("{name=\"%s\",service=\"%s\",supervisor=\"%s\"}", name,
-                                   spec->service != NULL ? spec->service : "", spec->supervisor);
+    char *labels = g_strdup_printf("{name=\"%s\",service=\"%s\",application=\"%s\"}", name,
+                                   spec->service != NULL ? spec->service : "", spec->application);
     return make_row(labels, sample, spec->limits);
 }
 
 /* With the cumulative values of the worker's service. The others are unknown. */
 static struct row row_of_service(const struct usage_table *table, const struct usage_child *worker)
 {
-    char *labels = g_strdup_printf("{service=\"%s\",supervisor=\"%s\"}", worker->spec->service,
-                                   worker->spec->supervisor);
+    char *labels = g_strdup_printf("{service=\"%s\",application=\"%s\"}", worker->spec->service,
+                                   worker->spec->application);
     struct row row = make_row(labels, NULL, NULL);
     for (enum usage_value value = 0; value < USAGE_VALUES; value++)
         row.values[value] = usage_table_workers_total(table, &worker->subject, value);

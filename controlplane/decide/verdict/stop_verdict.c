@@ -32,7 +32,7 @@ static bool is_about_request(const struct evaluation *evaluation, const struct e
     }
     switch (expected->goal) {
     case GOAL_DRAINED: return g_strcmp0(event->node, expected->name) == 0;
-    case GOAL_SUPERVISOR_REMOVED: return g_strcmp0(event->supervisor, expected->name) == 0;
+    case GOAL_SUPERVISOR_REMOVED: return g_strcmp0(event->application, expected->name) == 0;
     default: return is_about_workload(evaluation->state, event, expected->name);
     }
 }

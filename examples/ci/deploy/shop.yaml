@@ -1,4 +1,4 @@
-supervisor: shop
+application: shop
 owner: git:shop
 prune: true
 vars: [build]  # the checksum that `brood artifact push` prints

@@ -51,7 +51,7 @@ bool child_token_check_access(const Brood__ApiAccess *api, const struct json_pat
         const char *right = json_enum_name(&brood__rule__right__descriptor, (int)rule->right);
         struct json_path field = json_path_key(&whole, right);
         return json_path_refuse(
-            &field, fault, "'%s' must be all, supervisor:NAME, group:NAME or prefix:TEXT", right);
+            &field, fault, "'%s' must be all, application:NAME, group:NAME or prefix:TEXT", right);
     }
     return true;
 }

@@ -73,7 +73,7 @@ static const char *scope_value(const char *scope, const char *kind)
 bool token_scope_is_valid(const char *scope)
 {
     const char *value;
-    if ((value = scope_value(scope, "supervisor:")) != NULL) return name_is_valid(value);
+    if ((value = scope_value(scope, "application:")) != NULL) return name_is_valid(value);
     if ((value = scope_value(scope, "group:")) != NULL) return name_is_valid(value);
     if ((value = scope_value(scope, "prefix:")) == NULL) return strcmp(scope, "all") == 0;
     g_autofree char *longer = g_strconcat(value, "x", NULL);
@@ -113,7 +113,7 @@ static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
                           "must be read, operate, deploy, admin, call, metrics or backup");
     if (rule->scope == NULL || !token_scope_is_valid(rule->scope))
         return rule_fault(fault, i, "scope",
-                          "must be all, supervisor:NAME, group:NAME or prefix:TEXT");
+                          "must be all, application:NAME, group:NAME or prefix:TEXT");
     if (is_single_purpose(rule->right) && strcmp(rule->scope, "all") != 0)
         return rule_fault(fault, i, "scope", "must be 'all' for the 'metrics' and 'backup' rights");
     if (!token_rule_takes_users(rule) && rule->n_users > 0)
@@ -183,8 +183,8 @@ bool token_rule_grants(const Brood__Rule *rule, Brood__Rule__Right right)
 static bool covers(const Brood__Rule *rule, const struct subject *subject)
 {
     const char *value;
-    if ((value = scope_value(rule->scope, "supervisor:")) != NULL)
-        return g_strcmp0(subject->supervisor, value) == 0;
+    if ((value = scope_value(rule->scope, "application:")) != NULL)
+        return g_strcmp0(subject->application, value) == 0;
     if ((value = scope_value(rule->scope, "prefix:")) != NULL)
         return subject->name != NULL && g_str_has_prefix(subject->name, value);
     if ((value = scope_value(rule->scope, "group:")) != NULL) {

@@ -22,7 +22,7 @@ bool token_kind_joins(Brood__Token__Kind kind);
 /* Validates all fields of a request for a user token or a join token. */
 bool token_request_check(const Brood__TokenRequest *request, struct fault *fault);
 bool token_check_rules(Brood__Rule *const *rules, size_t count, struct fault *fault);
-/* Whether it is "all", "supervisor:NAME", "group:NAME" or "prefix:TEXT". */
+/* Whether it is "all", "application:NAME", "group:NAME" or "prefix:TEXT". */
 bool token_scope_is_valid(const char *scope);
 /* Whether the rule may have `users`. Admin with scope "all" may not, because it can create any
  * token. */
@@ -34,7 +34,7 @@ bool token_check_time(const Brood__Token *token, uint64_t now_ms, struct fault *
  * member it is the whole cluster, which only the scope "all" covers. */
 struct subject {
     const char *name; /* of a child, a supervisor or a group: for a prefix */
-    const char *supervisor;
+    const char *application;
     char *const *groups;
     size_t group_count;
     char *const *joined; /* more groups */

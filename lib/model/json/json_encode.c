@@ -276,7 +276,7 @@ static bool is_in_summary(const ProtobufCFieldDescriptor *field, const Brood__Ch
 {
     switch (field->offset) {
     case offsetof(Brood__ChildSpec, name):
-    case offsetof(Brood__ChildSpec, supervisor):
+    case offsetof(Brood__ChildSpec, application):
     case offsetof(Brood__ChildSpec, service):
     case offsetof(Brood__ChildSpec, owner):
     case offsetof(Brood__ChildSpec, description):

@@ -90,7 +90,7 @@ static const struct {
     {"/channel/", {"/may_call/"}},
     {"/max_restarts/", {"/max_seconds/"}},
     {"/owner/", {"/prune/", "/owner/"}},
-    {"/supervisor/", {"/prune/"}},
+    {"/application/", {"/prune/"}},
     {"/forking/", {"/pid_file/"}},
     {"/url/", {"/sha256/"}},
     {"/artifacts/", {NULL}},

@@ -106,7 +106,7 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error)
 
 static const char *supervisor_of(const cJSON *object)
 {
-    const char *name = json_string(object, "supervisor");
+    const char *name = json_string(object, "application");
     return name != NULL ? name : "default";
 }
 
@@ -118,12 +118,12 @@ static cJSON *children_of(const cJSON *manifest)
 
 /* The first manifest before `end` (NULL: of all) that is for this supervisor and names it; NULL:
  * there is none. */
-static cJSON *find_manifest(const cJSON *manifests, const char *supervisor, const cJSON *end)
+static cJSON *find_manifest(const cJSON *manifests, const char *application, const cJSON *end)
 {
     cJSON *manifest = manifests->child;
     for (; manifest != NULL && manifest != end; manifest = manifest->next) {
-        bool names_it = json_member(manifest, "supervisor") != NULL;
-        if (names_it && strcmp(supervisor_of(manifest), supervisor) == 0 &&
+        bool names_it = json_member(manifest, "application") != NULL;
+        if (names_it && strcmp(supervisor_of(manifest), application) == 0 &&
             children_of(manifest) != NULL) {
             return manifest;
         }
@@ -177,7 +177,7 @@ static bool move_settings(cJSON *to, cJSON *from, GError **error)
             cJSON_AddItemToObject(to, item->string, cJSON_DetachItemViaPointer(from, item));
         } else if (!is_same_setting(there, item)) {
             return error_set(error, ERROR_INVALID,
-                             "two manifests of supervisor '%s' have different values for '%s'",
+                             "two manifests of application '%s' have different values for '%s'",
                              supervisor_of(to), item->string);
         }
     }

@@ -73,14 +73,14 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
 static bool read_supervisor(const cJSON *object, Brood__ApplyManifest__Part *part,
                             struct fault *fault)
 {
-    const cJSON *name = member(object, "supervisor");
+    const cJSON *name = member(object, "application");
     if (name != NULL) {
         if (!cJSON_IsString(name)) {
-            return fault_set(fault, FAULT_INVALID, "/supervisor", "must be a string, not %s",
+            return fault_set(fault, FAULT_INVALID, "/application", "must be a string, not %s",
                              json_kind(name));
         }
-        if (!name_check(name->valuestring, "/supervisor", fault)) return false;
-        part->supervisor = g_strdup(name->valuestring);
+        if (!name_check(name->valuestring, "/application", fault)) return false;
+        part->application = g_strdup(name->valuestring);
     }
     g_autoptr(cJSON) spec = members_of(&brood__supervisor_spec__descriptor, object);
     if (spec->child == NULL) return true;
@@ -89,10 +89,10 @@ static bool read_supervisor(const cJSON *object, Brood__ApplyManifest__Part *par
     if (part->supervisor_spec == NULL) return false;
     if (name == NULL) {
         return fault_set(
-            fault, FAULT_INVALID, "/supervisor",
-            "'supervisor' is required when the manifest sets a strategy or supervisor limits");
+            fault, FAULT_INVALID, "/application",
+            "'application' is required when the manifest sets a strategy or application limits");
     }
-    part->supervisor_spec->name = g_strdup(part->supervisor);
+    part->supervisor_spec->name = g_strdup(part->application);
     return supervisor_check(part->supervisor_spec, "", fault);
 }
 
@@ -168,12 +168,12 @@ static bool read_flags(struct reading *reading, const cJSON *object)
     if (!read_flag(object, "prune", &prune, fault)) return false;
     if (!read_flag(object, "adopt", &reading->adopt, fault)) return false;
     MESSAGE_SET(reading->part, prune, prune);
-    if (prune && reading->part->supervisor == NULL && reading->part->owner == NULL) {
+    if (prune && reading->part->application == NULL && reading->part->owner == NULL) {
         reading->part->owner = g_strdup(common_owner(member(object, "children")));
         if (reading->part->owner == NULL)
             return fault_set(
                 fault, FAULT_INVALID, "/prune",
-                "'prune' requires 'supervisor' or 'owner', to select the children that it "
+                "'prune' requires 'application' or 'owner', to select the children that it "
                 "may delete");
         return true;
     }
@@ -234,15 +234,17 @@ static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
                             const Brood__ApplyManifest__Part *part, const struct json_path *path,
                             struct fault *fault)
 {
-    if (part->supervisor == NULL) return true;
-    if (member(object, "supervisor") != NULL && strcmp(spec->supervisor, part->supervisor) != 0) {
-        return json_path_refuse_key(path, "supervisor", fault,
-                                    "the manifest is for the supervisor '%s': put children of "
+    if (part->application == NULL) return true;
+    if (member(object, "application") != NULL &&
+        strcmp(spec->application, part->application) != 0) {
+        return json_path_refuse_key(path, "application", fault,
+                                    "the manifest is for the application '%s': put children of "
                                     "other supervisors in a separate manifest",
-                                    part->supervisor);
+                                    part->application);
     }
-    if (spec->supervisor != brood__child_spec__supervisor__default_value) g_free(spec->supervisor);
-    spec->supervisor = g_strdup(part->supervisor);
+    if (spec->application != brood__child_spec__application__default_value)
+        g_free(spec->application);
+    spec->application = g_strdup(part->application);
     return true;
 }
 
@@ -414,14 +416,14 @@ static bool share_settings(const struct reading *reading)
     for (size_t i = 0; i + 1 < reading->manifest->part_count; i++) {
         Brood__ApplyManifest__Part *other = reading->manifest->parts[i];
         const Brood__SupervisorSpec *own = part->supervisor_spec, *its = other->supervisor_spec;
-        if (g_strcmp0(other->supervisor, part->supervisor) != 0 || (own == NULL && its == NULL))
+        if (g_strcmp0(other->application, part->application) != 0 || (own == NULL && its == NULL))
             continue;
         if (own == NULL) part->supervisor_spec = message_copy(&its->base);
         else if (its == NULL) other->supervisor_spec = message_copy(&own->base);
         else if (!message_equal(&own->base, &its->base))
-            return fault_set(reading->fault, FAULT_INVALID, "/supervisor",
-                             "another manifest has different settings for the supervisor '%s'",
-                             part->supervisor);
+            return fault_set(reading->fault, FAULT_INVALID, "/application",
+                             "another manifest has different settings for the application '%s'",
+                             part->application);
     }
     return true;
 }

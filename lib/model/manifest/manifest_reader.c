@@ -11,7 +11,7 @@ const struct reader_shape reader_manifests = {{&brood__release__descriptor},
                                               {"manifests", "prune", "adopt"}};
 const struct reader_shape reader_manifest = {
     {&brood__release__descriptor, &brood__supervisor_spec__descriptor},
-    {"supervisor", "prune", "adopt", "children"}};
+    {"application", "prune", "adopt", "children"}};
 const struct reader_shape reader_entry = {
     {&brood__child_spec__descriptor}, {"count", "keep_count", "after", "update", "initial_state"}};
 
@@ -241,7 +241,7 @@ static bool convert_field(struct reader *reader, const ProtobufCFieldDescriptor 
 static void convert_other(struct reader *reader, const char *key, cJSON *value,
                           const struct json_path *at)
 {
-    if (strcmp(key, "supervisor") == 0) convert_text(value);
+    if (strcmp(key, "application") == 0) convert_text(value);
     if (strcmp(key, "update") == 0)
         convert_value(reader, find_field(&reader_manifest, key), value, at);
     const struct reader_shape *shape = NULL;

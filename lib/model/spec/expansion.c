@@ -103,7 +103,7 @@ static bool is_defined(const struct checking *checking, const char *name, enum e
     } groups[] = {
         {{"BROOD_NAME"}, true},
         {{"BROOD_SERVICE", "BROOD_REPLICA"}, spec->service != NULL},
-        {{"BROOD_NODE", "BROOD_ADDRESS", "BROOD_SUPERVISOR", "BROOD_DATA_DIR", "BROOD_FENCE",
+        {{"BROOD_NODE", "BROOD_ADDRESS", "BROOD_APPLICATION", "BROOD_DATA_DIR", "BROOD_FENCE",
           "BROOD_EPOCH", "BROOD_INCARNATION", "BROOD_RELEASE"},
          all},
         {{"BROOD_KEY"}, all && checking->has_key},

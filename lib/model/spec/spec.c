@@ -533,7 +533,7 @@ const char *spec_callee(const Brood__ChildSpec *spec, size_t i, char **superviso
 {
     const char *entry = spec->may_call[i], *slash = strchr(entry, '/');
     *supervisor =
-        slash != NULL ? g_strndup(entry, (gsize)(slash - entry)) : g_strdup(spec->supervisor);
+        slash != NULL ? g_strndup(entry, (gsize)(slash - entry)) : g_strdup(spec->application);
     return slash != NULL ? slash + 1 : entry;
 }
 
@@ -543,10 +543,10 @@ static bool check_callees(const Brood__ChildSpec *spec, const struct json_path *
     struct json_path list = json_path_key(at, "may_call");
     for (size_t i = 0; i < spec->n_may_call; i++) {
         struct json_path item = json_path_index(&list, i);
-        g_autofree char *supervisor = NULL;
-        const char *name = spec_callee(spec, i, &supervisor);
+        g_autofree char *application = NULL;
+        const char *name = spec_callee(spec, i, &application);
         if (!check_name(name, &item, fault)) return false;
-        if (!check_name(supervisor, &item, fault)) return false;
+        if (!check_name(application, &item, fault)) return false;
     }
     if (spec->n_may_call == 0 || spec->channel) return true;
     return json_path_refuse(&list, fault, "'may_call' requires 'channel'");
@@ -704,9 +704,9 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 {
     struct json_path path = json_path_start(at);
     struct json_path name = json_path_key(&path, "name");
-    struct json_path supervisor = json_path_key(&path, "supervisor");
+    struct json_path supervisor = json_path_key(&path, "application");
     if (!check_name(spec->name, &name, fault)) return false;
-    if (!check_name(spec->supervisor, &supervisor, fault)) return false;
+    if (!check_name(spec->application, &supervisor, fault)) return false;
     if (!field_rules_check(child_spec_rules, &spec->base, &path, fault)) return false;
     if (!owner_check(spec->owner, at, fault)) return false;
     if (!check_process(spec, &path, fault)) return false;

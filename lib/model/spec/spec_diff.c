@@ -135,7 +135,7 @@ bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
     if (has_change(child_spec_rules, FIELD_CHANGE_RESTART, &a->base, &b->base)) return true;
     /* The same names may have other values in another application. */
-    if (b->n_secrets > 0 && strcmp(a->supervisor, b->supervisor) != 0) return true;
+    if (b->n_secrets > 0 && strcmp(a->application, b->application) != 0) return true;
     /* A process that was not started as a job may never end, and make every due time overlap. */
     if (b->schedule != NULL && a->restart != BROOD__RESTART_POLICY__TEMPORARY) return true;
     /* A directory becomes a copy, or stops being one, only at a start. */

@@ -39,7 +39,7 @@ static Brood__ChildSpec *environment_of(const Brood__ChildSpec *source)
     if (source->placement != NULL) BORROW_LIST(placement, source->placement, require);
 #undef BORROW_LIST
     spec.placement = &placement;
-    spec.supervisor = source->supervisor;
+    spec.application = source->application;
     spec.user = source->user;
     if (source->dynamic_user) MESSAGE_SET(&spec, dynamic_user, true);
     spec.cwd = source->cwd;
@@ -91,7 +91,7 @@ Brood__ChildSpec *spec_inherit(const Brood__ChildSpec *own, const Brood__ChildSp
     drop_overridden(spec->ports, &spec->n_ports);
     if (spec->process != NULL) drop_overridden(spec->process->rlimits, &spec->process->n_rlimits);
     bool shares_user = spec->dynamic_user && source->dynamic_user &&
-                       strcmp(spec->supervisor, source->supervisor) == 0;
+                       strcmp(spec->application, source->application) == 0;
     if (shares_user && spec->dynamic_user_of == NULL)
         spec->dynamic_user_of = g_strdup(source->dynamic_user_of ?: source->name);
     if (!spec_check(spec, "", fault)) return NULL;

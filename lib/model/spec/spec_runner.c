@@ -116,7 +116,7 @@ bool spec_same_user(const Brood__ChildSpec *one, const Brood__ChildSpec *other)
 {
     if (one->dynamic_user != other->dynamic_user) return false;
     if (g_strcmp0(one->dynamic_user_of, other->dynamic_user_of) != 0) return false;
-    if (one->dynamic_user) return strcmp(one->supervisor, other->supervisor) == 0;
+    if (one->dynamic_user) return strcmp(one->application, other->application) == 0;
     return g_strcmp0(one->user, other->user) == 0;
 }
 

@@ -163,7 +163,7 @@ INPUTS = [
     ("a.conf", "[program:a]\ncommand=a %%(here)s\n", DONE, '"%(here)s"'),
     ("a.service", UNIT + "Environment=" + "A=1 " * 9000, USAGE, "limit of 8192"),
     ("letter", "Dear reader,\n", USAGE, "unknown format"),
-    ("shop.yaml", "supervisor: shop\nchildren: []\n", USAGE, "unknown format"),
+    ("shop.yaml", "application: shop\nchildren: []\n", USAGE, "unknown format"),
     pytest.param(
         "ecosystem.config.js --evaluate",
         PROGRAM,

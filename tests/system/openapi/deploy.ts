@@ -10,7 +10,7 @@ async function release(version: string, script: string) {
     const blob = createHash("sha256").update(program).digest("hex");
     await ok(brood.pushBlob(blob, new Blob([program])));
     const manifest: brood.Manifest = {
-        supervisor: "shop",
+        application: "shop",
         update: { max_parallel: 1, stable_ms: 0, on_failure: "rollback" },
         children: [{
             name: "web",
@@ -27,7 +27,7 @@ async function release(version: string, script: string) {
 }
 
 async function runningVersions() {
-    const { items } = await ok(brood.listChildren({ supervisor: "shop", state: "running" }));
+    const { items } = await ok(brood.listChildren({ application: "shop", state: "running" }));
     return items.map((child) => child.meta.version);
 }
 

@@ -85,7 +85,7 @@ def test_a_generated_typescript_client_deploys(typescript_client, cluster):
         assert yaml.safe_load(file) == cluster.api(
             "GET", "/openapi.json"
         ), "/openapi.json differs from docs/openapi.yaml"
-    rule = {"right": "deploy", "scope": "supervisor:shop", "users": [getpass.getuser()]}
+    rule = {"right": "deploy", "scope": "application:shop", "users": [getpass.getuser()]}
     token = cluster.api("POST", "/v1/tokens", {"name": "ci", "rules": [rule]}, status=201)["secret"]
     call(
         "node",

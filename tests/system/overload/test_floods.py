@@ -48,24 +48,24 @@ def populate(cluster, replicas):
     """Returns the name to use for each collection in a path."""
     simulated = SPEC | {"placement": ON_SIMULATED_NODES, "update": {"stable_ms": 0}}
     for number in range(1, replicas // 1000):
-        cluster.apply([simulated | {"name": f"bulk{number}", "count": 1000}], supervisor="bulk")
+        cluster.apply([simulated | {"name": f"bulk{number}", "count": 1000}], application="bulk")
     job = simulated | {
         "schedule": {"cron": "0 3 29 2 *"},
         "env": {f"SETTING_{number}": "value" for number in range(40)},
     }
-    cluster.apply([job | {"name": f"job{number}"} for number in range(1000)], supervisor="jobs")
+    cluster.apply([job | {"name": f"job{number}"} for number in range(1000)], application="jobs")
     real = REPLIES | {"placement": {"require": ["node == n1"]}, "reload": {"signal": "SIGCONT"}}
     cluster.put(real | {"name": "web", "groups": ["front"]})
     cluster.apply(
         [real | {"name": "room", "count": "on_demand"}, real | {"name": "few", "count": 5}],
-        supervisor="rooms",
+        application="rooms",
     )
     cluster.api("POST", "/v1/services/room/workers/lobby/call?timeout_ms=30000", b"1")
     cluster.api("POST", "/v1/names/web/call", b"1")
     shop = [simulated | {"name": "api", "count": 990, "groups": ["front"]}]
     return {
         **dict.fromkeys(["children", "names", "members", "data"], "web"),
-        "rollouts": cluster.apply(shop, supervisor="shop")["rollout"],
+        "rollouts": cluster.apply(shop, application="shop")["rollout"],
         "services": "api",
         "workers": "lobby",
         "applications": "shop",
@@ -97,7 +97,7 @@ def valid_request(route, operation, names):
     if path.startswith("/v1/services/api") and "count" in (body or {}):
         body["count"] = 990
     if path == "/v1/apply":
-        body = {"supervisor": "many", "children": [SPEC | {"name": f"m{n}"} for n in range(1000)]}
+        body = {"application": "many", "children": [SPEC | {"name": f"m{n}"} for n in range(1000)]}
     target = f"{path}?{'&'.join(filter(None, query))}"
     return route["method"], target, None if body is None else json.dumps(body)
 

@@ -172,7 +172,7 @@ def crash_loop(cluster):
 def paused_rollout_and_failed_jobs(cluster):
     job = {"restart": "temporary", "command": ["false"]}
     rollout = cluster.apply(
-        [job | {"name": "migrate"}], supervisor="db", update={"on_failure": "pause"}
+        [job | {"name": "migrate"}], application="db", update={"on_failure": "pause"}
     )["rollout"]
     agree(cluster, "paused rollout", f"rollout {rollout}")
     cluster.put(job | {"name": "nightly", "schedule": {"cron": "0 3 29 2 *"}}, wait=None)

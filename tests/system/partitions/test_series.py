@@ -319,7 +319,7 @@ def random_round(cluster, number, dice, seconds):
         assert found.status == 200, f"server {server} at revision {index}"
     service = cluster.api("GET", "/v1/services/w")
     entry = {**service["spec"], "count": service["count"]}
-    cluster.api("POST", "/v1/apply", {"supervisor": "default", "prune": True, "children": [entry]})
+    cluster.api("POST", "/v1/apply", {"application": "default", "prune": True, "children": [entry]})
     return rows, len(writer.acknowledged)
 
 

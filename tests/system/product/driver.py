@@ -30,7 +30,7 @@ class Style(typing.NamedTuple):
     """The choices between equivalent ways to make a request."""
 
     http: bool = False
-    several_files: bool = False  # a manifest for each entry, instead of one for each supervisor
+    several_files: bool = False  # a manifest for each entry, instead of one for each application
     repeated: bool = False  # a second request follows when the first has ended
     resent: bool = False  # an HTTP client stops waiting, and sends the same Idempotency-Key again
 
@@ -176,14 +176,14 @@ class Driver:
             entries.insert(0, (workloads["web"], *self.migration(workloads)))
         manifests = {}
         for workload, entry, policy in entries:
-            head = {"supervisor": workload.supervisor, "git_sha": commit_of(workloads)}
+            head = {"application": workload.application, "git_sha": commit_of(workloads)}
             if workload.uses_secret:
-                value = secrets.get(workload.supervisor)
+                value = secrets.get(workload.application)
                 entry["secrets"] = {"SECRET": value} if value else ["SECRET"]
             if self.style.several_files:
                 manifests[entry["name"]] = head | policy | {"children": [entry]}
             else:
-                manifest = manifests.setdefault(workload.supervisor, head | {"children": []})
+                manifest = manifests.setdefault(workload.application, head | {"children": []})
                 manifest["children"].append(entry | policy)
         return list(manifests.values())
 
@@ -351,7 +351,7 @@ class Driver:
         return self.send(["rm", name] + ["--purge"] * purge, "DELETE", path)
 
     def remove_application(self, name):
-        return self.send(["rm", f"supervisor/{name}"], "DELETE", f"applications/{name}?wait")
+        return self.send(["rm", f"application/{name}"], "DELETE", f"applications/{name}?wait")
 
     def run(self, name, version, like=None, replace=False):
         options = ([f"like={like}"] if like else []) + ["replace"] * replace

@@ -24,7 +24,7 @@ class Workload(typing.NamedTuple):
 
     version: str  # also selects the behaviour: see recorder.c
     count: int | str | None = None  # None is written as `count: 1`, or not at all
-    supervisor: str = "shop"
+    application: str = "shop"
     max_parallel: int | None = None  # a number adds an update policy, `ready` and `reload`
     note: str | None = None  # metadata, which changes without a restart
     canary: int = 0
@@ -148,7 +148,7 @@ class Model:
 
     def secret(self, name):
         workload = self.workloads[name]
-        return self.secrets[workload.supervisor] if workload.uses_secret else NO_SECRET
+        return self.secrets[workload.application] if workload.uses_secret else NO_SECRET
 
     def rotate(self, application, kind="secret"):
         """Gives the application a new value, KIND.APPLICATION.SERIAL, and returns it."""

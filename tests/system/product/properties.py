@@ -267,7 +267,7 @@ def a_rollback_ends_in_exactly_its_plan(seen):
         check_planned_change(seen, steps[name], before, after)
     targets = {target["application"]: target for target in preview["targets"]}
     for process in journal.alive:
-        target = targets.get(seen.after.workloads[process.workload].supervisor)
+        target = targets.get(seen.after.workloads[process.workload].application)
         if target and target["git_sha"] and process.workload not in target["kept"]:
             assert process.version == version_in(seen, target, process.workload), target
 

@@ -25,7 +25,7 @@ def manifest(stage, commit, directory, canary=0):
         "worker": daemon,
     }
     return {
-        "supervisor": stage,
+        "application": stage,
         "git_sha": commit * 5,
         "message": MESSAGES[commit],
         "update": {"stable_ms": 0},
@@ -49,7 +49,7 @@ def test_the_running_commit_is_found_and_the_application_is_rolled_back(cluster,
     for stage, commit in ("shop", FIRST), ("staging", SECOND), ("shop", SECOND):
         cluster.api("POST", "/v1/apply?wait", manifest(stage, commit, cluster.public_directory()))
     wait_processes("shop", SECOND)
-    rights = ("--read", "all", "--deploy", "supervisor:shop", "--user", "root")
+    rights = ("--read", "all", "--deploy", "application:shop", "--user", "root")
     token = cluster.run("token", "create", "ann", *rights).stdout.strip()
     with Browser(flags=["--ignore-certificate-errors"]) as browser:
         page = View(None, browser, screenshots)

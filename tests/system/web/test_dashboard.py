@@ -674,7 +674,7 @@ def test_remove_takes_a_child_off_the_table(view):
 def roll_out(view, script, **update):
     """Returns the rollout's id, and the selector of its card."""
     manifest = {
-        "supervisor": "dash",
+        "application": "dash",
         "message": "Faster <b>checkout</b>",
         "git_sha": "4f2a9c1e77",
         "by": "ann",

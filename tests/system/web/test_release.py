@@ -13,7 +13,7 @@ from tests.system.web.webdriver import Browser
 pytestmark = pytest.mark.needs("chromedriver", "npm")
 
 MANIFEST = """\
-supervisor: shop
+application: shop
 message: First release
 children:
   - name: web
@@ -81,7 +81,7 @@ def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, scre
         cluster.api("POST", "/v1/services/web/scale?wait", {"count": count})
 
     cluster.api("PATCH", "/v1/cluster", {"name": "production"})
-    rights = ("--read", "all", "--deploy", "supervisor:shop", "--user", "root")
+    rights = ("--read", "all", "--deploy", "application:shop", "--user", "root")
     token = cluster.run("token", "create", "ann", *rights).stdout.strip()
     with Browser(flags=["--ignore-certificate-errors"]) as browser:
         page = Page(None, browser, screenshots)

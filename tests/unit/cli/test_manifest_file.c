@@ -53,8 +53,8 @@ START_TEST(a_file_may_contain_a_child_a_list_or_a_manifest)
     expect_manifests("one.json", "[{\"children\":[{\"name\":\"a\",\"command\":[\"x\"]}]}]");
     write_file("list.yaml", "- name: a\n- name: b\n");
     expect_manifests("list.yaml", "[{\"children\":[{\"name\":\"a\"},{\"name\":\"b\"}]}]");
-    write_file("whole.yml", "supervisor: shop\nchildren:\n  - name: a\n");
-    expect_manifests("whole.yml", "[{\"supervisor\":\"shop\",\"children\":[{\"name\":\"a\"}]}]");
+    write_file("whole.yml", "application: shop\nchildren:\n  - name: a\n");
+    expect_manifests("whole.yml", "[{\"application\":\"shop\",\"children\":[{\"name\":\"a\"}]}]");
 }
 END_TEST
 
@@ -63,31 +63,31 @@ START_TEST(a_folder_is_read_in_the_order_of_its_names)
     write_file("b.yaml", "name: b\n---\nname: c\n");
     write_file("a.json", "[{\"name\":\"a\"}]");
     write_file("d.json", "{\"children\":[{\"name\":\"d\"}]}");
-    write_file("e.json", "{\"supervisor\":\"shop\",\"children\":[]}");
+    write_file("e.json", "{\"application\":\"shop\",\"children\":[]}");
     write_file("notes.txt", "not a manifest");
     write_file(".hidden.json", "nor this");
     expect_manifests(NULL, "[{\"children\":[{\"name\":\"a\"},{\"name\":\"b\"},{\"name\":\"c\"},"
-                           "{\"name\":\"d\"}]},{\"supervisor\":\"shop\",\"children\":[]}]");
+                           "{\"name\":\"d\"}]},{\"application\":\"shop\",\"children\":[]}]");
 }
 END_TEST
 
 START_TEST(a_child_joins_the_manifest_of_its_supervisor)
 {
-    write_file("a.json", "[{\"name\":\"a\",\"supervisor\":\"shop\"}]");
-    write_file("b.json", "{\"supervisor\":\"shop\",\"children\":[{\"name\":\"b\"}]}");
-    expect_manifests(NULL, "[{\"supervisor\":\"shop\",\"children\":[{\"name\":\"b\"},"
-                           "{\"name\":\"a\",\"supervisor\":\"shop\"}]}]");
-    write_file("c.json", "{\"name\":\"c\",\"supervisor\":\"other\"}");
-    expect_manifests(NULL, "[{\"children\":[{\"name\":\"c\",\"supervisor\":\"other\"}]},"
-                           "{\"supervisor\":\"shop\",\"children\":[{\"name\":\"b\"},"
-                           "{\"name\":\"a\",\"supervisor\":\"shop\"}]}]");
+    write_file("a.json", "[{\"name\":\"a\",\"application\":\"shop\"}]");
+    write_file("b.json", "{\"application\":\"shop\",\"children\":[{\"name\":\"b\"}]}");
+    expect_manifests(NULL, "[{\"application\":\"shop\",\"children\":[{\"name\":\"b\"},"
+                           "{\"name\":\"a\",\"application\":\"shop\"}]}]");
+    write_file("c.json", "{\"name\":\"c\",\"application\":\"other\"}");
+    expect_manifests(NULL, "[{\"children\":[{\"name\":\"c\",\"application\":\"other\"}]},"
+                           "{\"application\":\"shop\",\"children\":[{\"name\":\"b\"},"
+                           "{\"name\":\"a\",\"application\":\"shop\"}]}]");
 }
 END_TEST
 
 START_TEST(an_update_policy_stays_with_the_entries_of_its_manifest)
 {
-    const char *with = "{\"supervisor\":\"shop\",\"update\":{\"canary\":1},\"children\":[]}";
-    const char *without = "{\"supervisor\":\"shop\",\"children\":[{\"name\":\"db\"}]}";
+    const char *with = "{\"application\":\"shop\",\"update\":{\"canary\":1},\"children\":[]}";
+    const char *without = "{\"application\":\"shop\",\"children\":[{\"name\":\"db\"}]}";
     const char *first = _i == 0 ? with : without, *second = _i == 0 ? without : with;
     write_file("a.json", first);
     write_file("b.json", second);
@@ -99,17 +99,17 @@ END_TEST
 START_TEST(manifests_of_the_same_supervisor_are_merged)
 {
     write_file("a.json",
-               "{\"supervisor\":\"shop\",\"max_children\":2,\"children\":[{\"name\":\"a\"}]}");
-    write_file("b.json", "{\"supervisor\":\"other\",\"prune\":true,\"children\":[]}");
+               "{\"application\":\"shop\",\"max_children\":2,\"children\":[{\"name\":\"a\"}]}");
+    write_file("b.json", "{\"application\":\"other\",\"prune\":true,\"children\":[]}");
     write_file("c.json",
-               "{\"supervisor\":\"shop\",\"prune\":true,\"children\":[{\"name\":\"c\"}]}");
+               "{\"application\":\"shop\",\"prune\":true,\"children\":[{\"name\":\"c\"}]}");
     expect_manifests(NULL,
-                     "[{\"supervisor\":\"shop\",\"max_children\":2,\"children\":[{\"name\":\"a\"},"
+                     "[{\"application\":\"shop\",\"max_children\":2,\"children\":[{\"name\":\"a\"},"
                      "{\"name\":\"c\"}],\"prune\":true},"
-                     "{\"supervisor\":\"other\",\"prune\":true,\"children\":[]}]");
-    write_file("d.json", "{\"supervisor\":\"shop\",\"max_children\":3,\"children\":[]}");
-    expect_manifests(NULL,
-                     "two manifests of supervisor 'shop' have different values for 'max_children'");
+                     "{\"application\":\"other\",\"prune\":true,\"children\":[]}]");
+    write_file("d.json", "{\"application\":\"shop\",\"max_children\":3,\"children\":[]}");
+    expect_manifests(
+        NULL, "two manifests of application 'shop' have different values for 'max_children'");
 }
 END_TEST
 

@@ -29,7 +29,7 @@ START_TEST(only_d_and_a_number_is_a_rollout)
 }
 END_TEST
 
-#define SPEC(name, more) "'name':'" name "','spec':{'name':'" name "','supervisor':'s'" more "}"
+#define SPEC(name, more) "'name':'" name "','spec':{'name':'" name "','application':'s'" more "}"
 #define TEMPLATE(name) SPEC(name, ",'service':'" name "'")
 
 START_TEST(a_service_as_the_api_shows_it_is_read_as_a_service)
@@ -39,7 +39,7 @@ START_TEST(a_service_as_the_api_shows_it_is_read_as_a_service)
         manifests, parse("{" TEMPLATE("b") ",'count':2,'replicas':1,'update':{'canary':1}}"),
         NULL));
     expect_json(manifests,
-                "[{'children':[{'name':'b','supervisor':'s','count':2,'update':{'canary':1}}]}]");
+                "[{'children':[{'name':'b','application':'s','count':2,'update':{'canary':1}}]}]");
 }
 END_TEST
 

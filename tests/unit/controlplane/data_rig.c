@@ -79,7 +79,7 @@ void restore_from_snapshot(void)
 Brood__Command *manifest(const char *name, const char *count, const char *fields)
 {
     return apply_manifest(
-        "{'supervisor':'s','children':[{'name':'%s','command':['/bin/db'],%s%s}]}", name, count,
+        "{'application':'s','children':[{'name':'%s','command':['/bin/db'],%s%s}]}", name, count,
         fields);
 }
 

@@ -45,11 +45,11 @@ static const char *any_name(const struct draw *draw)
 
 /* ------------------------------------------------------------------ specs */
 
-static void append_entry(const struct draw *draw, GString *text, const char *supervisor,
+static void append_entry(const struct draw *draw, GString *text, const char *application,
                          bool is_service)
 {
-    g_string_append_printf(text, "{'name':'%s','supervisor':'%s','command':['%zu'],'user':'%s'",
-                           any_name(draw), supervisor, below(draw, 3),
+    g_string_append_printf(text, "{'name':'%s','application':'%s','command':['%zu'],'user':'%s'",
+                           any_name(draw), application, below(draw, 3),
                            one_in(draw, 12) ? ONE_OF(draw, "nobody", "root") : INTRUDER);
     if (one_in(draw, 6))
         g_string_append_printf(text, ",'groups':['" INTRUDER "','%s']", PICK(draw, groups));
@@ -89,10 +89,10 @@ static Brood__Command *manifest_if_valid(GString *text)
 
 static Brood__Command *random_manifest(const struct draw *draw)
 {
-    const char *supervisor = any_supervisor(draw);
+    const char *application = any_supervisor(draw);
     g_autoptr(GString) text = g_string_new("{");
     if (one_in(draw, 2)) {
-        g_string_append_printf(text, "'supervisor':'%s',", supervisor);
+        g_string_append_printf(text, "'application':'%s',", application);
         if (one_in(draw, 3)) g_string_append(text, "'strategy':'one_for_all',");
     }
     if (one_in(draw, 2)) g_string_append_printf(text, "'owner':'%s',", ONE_OF(draw, "ci", "own"));
@@ -102,7 +102,7 @@ static Brood__Command *random_manifest(const struct draw *draw)
         g_string_append_printf(text, "'update':{'stable_ms':1000,'on_failure':'%s'},",
                                ONE_OF(draw, "rollback", "rollback", "pause"));
     g_string_append(text, "'allow_empty':true,'children':[");
-    if (!one_in(draw, 8)) append_entry(draw, text, supervisor, one_in(draw, 2));
+    if (!one_in(draw, 8)) append_entry(draw, text, application, one_in(draw, 2));
     g_string_append(text, "]}");
     return manifest_if_valid(text);
 }
@@ -298,7 +298,7 @@ static Brood__Command *random_create_token(const struct draw *draw)
                                    "{'name':'helper','rules':[{'right':'backup','scope':'all'}]}"));
     const char *name = ONE_OF(draw, "bank", "helper");
     const char *scope =
-        ONE_OF(draw, "supervisor:shop", "prefix:shop", "group:shop", "supervisor:bank", "all");
+        ONE_OF(draw, "application:shop", "prefix:shop", "group:shop", "application:bank", "all");
     const char *user = one_in(draw, 4) ? "root" : INTRUDER;
     g_autofree char *text =
         g_strdup_printf("{'name':'%s','rules':[{'right':'deploy','scope':'%s','users':['%s']}]}",

@@ -55,7 +55,7 @@ START_TEST(one_supervisor_does_not_spoil_a_node_for_the_others)
     fail_on("a", "n1"), fail_on("b", "n1"), fail_on("c", "n1");
     run_on("a", "n2"), run_on("b", "n2"), run_on("c", "n2");
     Brood__Command *put = put_child("ledger", "/bin/true");
-    put->put_child->spec->supervisor = g_strdup("bank");
+    put->put_child->spec->application = g_strdup("bank");
     ck_assert_int_eq(apply_code(state, put_supervisor("bank", -1)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, put), FAULT_NONE);
     ck_assert_uint_eq(evaluate(120000), 0);

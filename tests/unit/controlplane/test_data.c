@@ -600,7 +600,7 @@ END_TEST
     "{'name':'db','command':['/bin/db'],'placement':{'same_node_as':'web'}," STATE_DIRECTORY "}"
 #define TARGET "{'name':'web','command':['/bin/web']}"
 #define ORDERED(children)                                                                          \
-    apply_manifest("{'supervisor':'s','strategy':'rest_for_one','children':[" children "]}")
+    apply_manifest("{'application':'s','strategy':'rest_for_one','children':[" children "]}")
 
 START_TEST(a_sidecar_is_not_bound_before_its_target_has_a_node)
 {

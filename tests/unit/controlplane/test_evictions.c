@@ -328,7 +328,7 @@ END_TEST
 static Brood__Command *put_sibling(const char *name)
 {
     Brood__Command *command = put_child(name, "/bin/true");
-    command->put_child->spec->supervisor = g_strdup("shop");
+    command->put_child->spec->application = g_strdup("shop");
     return command;
 }
 

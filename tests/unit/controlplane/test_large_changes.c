@@ -17,7 +17,7 @@ static Brood__Command *entries(const char *prefix, unsigned count, const char *f
     g_autoptr(GString) text = g_string_new(NULL);
     for (unsigned i = 0; i < count; i++)
         g_string_append_printf(
-            text, "%s{'supervisor':'big','children':[{'name':'%s%u','command':['x']%s}]}",
+            text, "%s{'application':'big','children':[{'name':'%s%u','command':['x']%s}]}",
             i > 0 ? "," : "", prefix, i, fields);
     return apply_manifest("{'manifests':[%s]}", text->str);
 }
@@ -140,7 +140,7 @@ END_TEST
 START_TEST(pruning_has_the_limit_of_a_release)
 {
     static const char empty[] =
-        "{'supervisor':'big','prune':true,'allow_empty':true,'children':[]}";
+        "{'application':'big','prune':true,'allow_empty':true,'children':[]}";
     DO(entries("a", LIMIT_RELEASE_ENTRIES / 2, ""));
     DO(entries("b", LIMIT_RELEASE_ENTRIES / 2, ""));
     DO(entries("c", 1, ""));

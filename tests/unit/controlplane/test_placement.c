@@ -417,7 +417,7 @@ START_TEST(a_target_prefers_memory_for_the_sidecars_of_its_own_supervisor)
     boot("n2", 4, "boot");
     must(put_supervisor("other", -1));
     must(_i == 0 ? MANIFEST(ENTRY("vip", GIB_3 FOLLOWS("db")))
-                 : MANIFEST(ENTRY("vip", ",'supervisor':'other'" GIB_3 FOLLOWS("db"))));
+                 : MANIFEST(ENTRY("vip", ",'application':'other'" GIB_3 FOLLOWS("db"))));
     deploy(MANIFEST(ENTRY("db", GIB_1)));
     EXPECT(_i == 0 ? "db:n2 vip:n2" : "db:n1 vip:-");
 }
@@ -453,7 +453,7 @@ START_TEST(a_sidecar_may_come_before_its_target_in_a_supervisors_order)
 {
     boot("n1", 4, "boot");
     boot("n2", 4, "boot");
-    deploy(apply_manifest("{'supervisor':'ha','strategy':'one_for_all','children':[" ENTRY(
+    deploy(apply_manifest("{'application':'ha','strategy':'one_for_all','children':[" ENTRY(
         "vip", FOLLOWS("db")) "," ENTRY("db", "") "]}"));
     ck_assert_ptr_nonnull(child("db")->node);
     ck_assert_pstr_eq(child("vip")->node, child("db")->node);
@@ -525,11 +525,11 @@ END_TEST
 START_TEST(a_bound_sidecar_that_starts_first_returns_to_a_node_that_is_avoided)
 {
     boot("n1", 4, "boot");
-    deploy(apply_manifest("{'supervisor':'ha','children':[" ENTRY(
+    deploy(apply_manifest("{'application':'ha','children':[" ENTRY(
         "db", BOUND("'same_node_as':'web'")) "," ENTRY("web", BOUND("")) "]}"));
     /* A manifest that has the strategy and both children would be refused. */
     deploy(apply_manifest(
-        "{'supervisor':'ha','strategy':'one_for_all','children':[" ENTRY("web", BOUND("")) "]}"));
+        "{'application':'ha','strategy':'one_for_all','children':[" ENTRY("web", BOUND("")) "]}"));
     ck_assert(child("db")->ordered && child("db")->place < child("web")->place);
     must(node_condition("n1", MACHINE(CHILDREN_FAIL)));
     deploy(report_spent(state, "web"));

@@ -339,7 +339,7 @@ END_TEST
 START_TEST(a_waiting_replica_stops_at_its_turn_in_a_restart_of_its_siblings)
 {
     add_three_nodes();
-    must(apply_manifest("{'supervisor':'shop','strategy':'one_for_all','children':["
+    must(apply_manifest("{'application':'shop','strategy':'one_for_all','children':["
                         "{'name':'web','count':2,'command':['/bin/true']},"
                         "{'name':'x','command':['/bin/true']},"
                         "{'name':'y','command':['/bin/true']}]}"));

@@ -500,7 +500,7 @@ START_TEST(a_manifest_prunes_a_scheduled_job)
 {
     apply_job("/bin/a", EVERY_MINUTE);
     submit(
-        apply_manifest("{'supervisor':'default','children':[],'prune':true,'allow_empty':true}"));
+        apply_manifest("{'application':'default','children':[],'prune':true,'allow_empty':true}"));
     ck_assert_ptr_null(job());
     ck_assert_uint_eq(state_schedules_wake_at_ms(state), UINT64_MAX);
 }

@@ -24,7 +24,8 @@
 #define PASSIVE_STEPS 500
 #define KIND(name) BROOD__COMMAND__KIND_##name
 
-static const char *const scopes[] = {"supervisor:" INTRUDER, "prefix:" INTRUDER, "group:" INTRUDER};
+static const char *const scopes[] = {"application:" INTRUDER, "prefix:" INTRUDER,
+                                     "group:" INTRUDER};
 
 /* The kinds that need a right for the scope "all", or that only servers and agents propose. */
 static const Brood__Command__KindCase reserved_kinds[] = {KIND(REGISTER_NODE),
@@ -185,7 +186,7 @@ static uint64_t deploy(const char *token, Brood__Command *manifest)
 
 static void set_up_victim(void)
 {
-    deploy(victim, apply_manifest("{'supervisor':'bank','owner':'ci','children':["
+    deploy(victim, apply_manifest("{'application':'bank','owner':'ci','children':["
                                   "{'name':'ledger'," BANK ",'groups':['pay','tier-0','shop-fans',"
                                   "'mail.group','tier-n1','shop-was.next']},"
                                   "{'name':'bin-0'," BANK "},"
@@ -194,7 +195,7 @@ static void set_up_victim(void)
                                   "'schedule':{'every_ms':86400000}},"
                                   "{'name':'web'," BANK ",'count':2}]}"));
     must(victim, put_supervisor("bank-empty", -1));
-    deploy(victim, apply_manifest("{'supervisor':'bank','children':[{'name':'gone'," BANK "}]}"));
+    deploy(victim, apply_manifest("{'application':'bank','children':[{'name':'gone'," BANK "}]}"));
     must(victim, child_request("gone", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));
     must(victim, put_member("pay", "db", false));
     must(NULL, put_member("shop-twin", "db", false));
@@ -204,14 +205,14 @@ static void set_up_victim(void)
     must(NULL, put_supervisor("shop-idle", -1));
     deploy(NULL, apply_manifest(
                      "{'children':[{'name':'stray','user':'shop','command':['bank']},"
-                     "{'name':'cache-0','user':'shop','command':['bank'],'supervisor':'bank'},"
-                     "{'name':'vault','user':'shop','command':['bank'],'supervisor':'shop-lent'},"
-                     "{'name':'idle','user':'shop','command':['bank'],'supervisor':'shop-idle',"
+                     "{'name':'cache-0','user':'shop','command':['bank'],'application':'bank'},"
+                     "{'name':'vault','user':'shop','command':['bank'],'application':'shop-lent'},"
+                     "{'name':'idle','user':'shop','command':['bank'],'application':'shop-idle',"
                      "'count':0}]}"));
     active_rollout = must(
         victim, apply_manifest("{'owner':'ci'," SLOWLY ",'children':["
-                               "{'name':'web','supervisor':'bank'," BANK ",'count':2,'cwd':'/2'},"
-                               "{'name':'" VICTIM_PENDING "','supervisor':'bank','user':'shop',"
+                               "{'name':'web','application':'bank'," BANK ",'count':2,'cwd':'/2'},"
+                               "{'name':'" VICTIM_PENDING "','application':'bank','user':'shop',"
                                "'command':['bank'],'after':{'web':'ready'}}]}"));
     settle();
     ck_assert_ptr_null(state_child(state, VICTIM_PENDING));
@@ -227,45 +228,45 @@ static void set_up_victim(void)
  */
 static void set_up_rollouts(void)
 {
-    must(victim, apply_manifest("{'supervisor':'bank','children':[]}"));
-    must(victim, apply_manifest("{'supervisor':'bank'," SLOWLY ",'children':["
+    must(victim, apply_manifest("{'application':'bank','children':[]}"));
+    must(victim, apply_manifest("{'application':'bank'," SLOWLY ",'children':["
                                 "{'name':'gate'," BANK ",'placement':{'require':['a == b']}},"
                                 "{'name':'later'," BANK ",'after':{'gate':'ready'}}]}"));
-    deploy(victim, apply_manifest("{'supervisor':'bank','children':[{'name':'guest'," BANK "}]}"));
+    deploy(victim, apply_manifest("{'application':'bank','children':[{'name':'guest'," BANK "}]}"));
     handover =
-        must(NULL, apply_manifest("{'supervisor':'shop'," SLOWLY ",'adopt':true,'children':["
+        must(NULL, apply_manifest("{'application':'shop'," SLOWLY ",'adopt':true,'children':["
                                   "{'name':'shop-gate'," AS_SHOP "},"
                                   "{'name':'guest'," AS_SHOP ",'after':{'shop-gate':'ready'}}]}"));
     settle();
     ck_assert_ptr_null(state_child(state, "later"));
-    ck_assert_str_eq(state_child(state, "guest")->spec->supervisor, "bank");
+    ck_assert_str_eq(state_child(state, "guest")->spec->application, "bank");
 }
 
 /* Specs of root within the intruder's scope: present, earlier and pending ones. It may stop
  * them, but not remove or replace them, nor put them into effect. */
 static void set_up_root(void)
 {
-    deploy(NULL, apply_manifest("{'supervisor':'shop-solo','children':["
+    deploy(NULL, apply_manifest("{'application':'shop-solo','children':["
                                 "{'name':'shop-solo'," AS_ROOT "}]}"));
-    deploy(NULL, apply_manifest("{'supervisor':'shop-bare','children':["
+    deploy(NULL, apply_manifest("{'application':'shop-bare','children':["
                                 "{'name':'shop-bare'," AS_ROOT ",'count':0}]}"));
-    deploy(NULL, apply_manifest("{'supervisor':'shop','children':["
+    deploy(NULL, apply_manifest("{'application':'shop','children':["
                                 "{'name':'shop-root'," AS_ROOT "},{'name':'shop-was'," AS_ROOT "},"
                                 "{'name':'shop-set-0'," AS_ROOT "},"
                                 "{'name':'shop-mixed'," AS_ROOT ",'count':2},"
                                 "{'name':'shop-pool'," AS_ROOT ",'count':0," SECRET "}]}"));
-    deploy(NULL, apply_manifest("{'supervisor':'shop','children':[{'name':'shop-old'," AS_ROOT
+    deploy(NULL, apply_manifest("{'application':'shop','children':[{'name':'shop-old'," AS_ROOT
                                 ",'count':1}]}"));
-    deploy(NULL, apply_manifest("{'supervisor':'shop','children':[{'name':'shop-old'," AS_SHOP
+    deploy(NULL, apply_manifest("{'application':'shop','children':[{'name':'shop-old'," AS_SHOP
                                 ",'count':1}]}"));
-    must(NULL, apply_manifest("{'supervisor':'shop'," SLOWLY ",'children':["
+    must(NULL, apply_manifest("{'application':'shop'," SLOWLY ",'children':["
                               "{'name':'shop-was'," AS_SHOP "}]}"));
-    uint64_t mixed = must(NULL, apply_manifest("{'supervisor':'shop'," SLOWLY ",'children':["
+    uint64_t mixed = must(NULL, apply_manifest("{'application':'shop'," SLOWLY ",'children':["
                                                "{'name':'shop-mixed'," AS_SHOP ",'count':2}]}"));
     settle();
     must(NULL, rollout_request(mixed, BROOD__ROLLOUT_REQUEST__KIND__ABORT));
     uint64_t pending =
-        must(NULL, apply_manifest("{'supervisor':'shop','update':{'stable_ms':1000},'children':["
+        must(NULL, apply_manifest("{'application':'shop','update':{'stable_ms':1000},'children':["
                                   "{'name':'shop-first'," AS_SHOP "},{'name':'shop-new'," AS_ROOT
                                   "," SECRET ",'after':{'shop-first':'ready'}}]}"));
     must(NULL, rollout_request(pending, BROOD__ROLLOUT_REQUEST__KIND__PAUSE));
@@ -277,11 +278,11 @@ static void set_up_root(void)
 static void set_up_history(void)
 {
     for (int count = 1; count >= 0; count--) {
-        deploy(NULL, apply_manifest("{'supervisor':'shop','children':["
+        deploy(NULL, apply_manifest("{'application':'shop','children':["
                                     "{'name':'tier'," AS_SHOP ",'count':%d},"
                                     "{'name':'queue'," AS_SHOP ",'count':%d}]}",
                                     count, count));
-        deploy(NULL, apply_manifest("{'supervisor':'shop-lent','max_children':%d,'children':["
+        deploy(NULL, apply_manifest("{'application':'shop-lent','max_children':%d,'children':["
                                     "{'name':'shop-guest'," AS_SHOP ",'cwd':'/%d'}]}",
                                     50 + count, count));
     }
@@ -308,7 +309,7 @@ static void set_up(const char *scope)
     must(NULL, register_node("n1", "n1", "boot"));
     must(NULL, register_node("n2", "n2", "boot"));
     victim = new_token("{'name':'bank','rules':["
-                       "{'right':'deploy','scope':'supervisor:bank','users':['bank','shop']},"
+                       "{'right':'deploy','scope':'application:bank','users':['bank','shop']},"
                        "{'right':'deploy','scope':'prefix:bank','users':['bank']}]}");
     g_autofree char *text =
         g_strdup_printf("{'name':'shop','rules':[{'right':'read','scope':'all'},"
@@ -320,7 +321,7 @@ static void set_up(const char *scope)
     must(NULL, put_supervisor("shop-own", -1));
     /* An admin lets this child have the name of a group of the victim. */
     deploy(NULL,
-           apply_manifest("{'supervisor':'shop','children':[{'name':'shop-twin'," AS_SHOP "}]}"));
+           apply_manifest("{'application':'shop','children':[{'name':'shop-twin'," AS_SHOP "}]}"));
     set_up_history();
     set_up_victim();
     set_up_root();
@@ -383,7 +384,7 @@ static void describe(GString *text, const char *kind, const char *name, uint64_t
 
 static bool is_victims_rollout(const Brood__Rollout *head)
 {
-    return g_strcmp0(head->caller, "token:bank") == 0 || g_strcmp0(head->supervisor, "bank") == 0;
+    return g_strcmp0(head->caller, "token:bank") == 0 || g_strcmp0(head->application, "bank") == 0;
 }
 
 static void describe_rollout(const struct rollout *rollout, void *text)
@@ -402,8 +403,8 @@ static char *describe_victim(void)
     for (const char *const *name = victim_services; *name != NULL; name++)
         DESCRIBE(text, "service", *name, state_service(state, *name));
     for (const char *const *name = victim_supervisors; *name != NULL; name++)
-        DESCRIBE(text, "supervisor", *name, state_supervisor(state, *name));
-    DESCRIBE(text, "supervisor", "bank-new", state_supervisor(state, "bank-new"));
+        DESCRIBE(text, "application", *name, state_supervisor(state, *name));
+    DESCRIBE(text, "application", "bank-new", state_supervisor(state, "bank-new"));
     DESCRIBE(text, "name", VICTIM_NAME, state_name(state, VICTIM_NAME));
     for (const char *const *name = victim_groups; *name != NULL; name++)
         describe_group(text, *name);
@@ -454,7 +455,7 @@ static bool is_in_scope(const char *scope, const char *name, const struct spec *
 {
     if (g_str_has_prefix(scope, "prefix:")) return g_str_has_prefix(name, INTRUDER);
     if (g_str_has_prefix(scope, "group:")) return spec_in_group(spec, INTRUDER);
-    return strcmp(spec->supervisor, INTRUDER) == 0;
+    return strcmp(spec->application, INTRUDER) == 0;
 }
 
 static bool runs_as_intruder(const struct spec *spec)
@@ -473,7 +474,7 @@ static bool stores_value_of_root(struct secret_scope scope)
 static bool has_secret_of_root(const char *name, const struct spec *spec)
 {
     return spec_uses_secret(spec, "ROOTS") &&
-           stores_value_of_root(secret_scope_of(spec->supervisor, name));
+           stores_value_of_root(secret_scope_of(spec->application, name));
 }
 
 /* `initial` is the spec that the same record had at first; NULL if the record is newer. */

@@ -65,11 +65,11 @@ END_TEST
 
 START_TEST(a_token_is_named_only_to_callers_that_may_list_it)
 {
-    const Brood__Token *shop = add_token("shop", "supervisor:shop", 0);
+    const Brood__Token *shop = add_token("shop", "application:shop", 0);
     const Brood__Token *reader = add_token("reader", "all", 0);
     message_autofree Brood__Token *admin =
         message_of(&brood__token__descriptor,
-                   "{'rules':[{'right':'admin','scope':'supervisor:shop','users':['www']}]}");
+                   "{'rules':[{'right':'admin','scope':'application:shop','users':['www']}]}");
     g_autoptr(GPtrArray) tokens = tokens_valid(state, shop->created_at);
     g_autofree char *for_reader = tokens_describe(tokens, reader);
     g_autofree char *for_admin = tokens_describe(tokens, admin);

@@ -71,7 +71,7 @@ END_TEST
 
 START_TEST(only_a_child_that_no_node_fits_is_unplaced)
 {
-    await(apply_manifest("{'supervisor':'s','strategy':'rest_for_one','children':["
+    await(apply_manifest("{'application':'s','strategy':'rest_for_one','children':["
                          "{'name':'db','command':['1']},{'name':'app','command':['1']}]}"),
           GOAL_RUNNING, "app");
     WAITS_FOR("app", SIBLING);

@@ -86,13 +86,13 @@ START_TEST(a_supervisor_starts_children_within_its_limit)
            "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
     response = expect_problem("exists", NULL, "POST", "/v1/supervisors/shop/children",
                               "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
-    ck_assert_str_eq(text_of(response->json, "child/spec/supervisor"), "shop");
+    ck_assert_str_eq(text_of(response->json, "child/spec/application"), "shop");
     expect_problem("limit", NULL, "POST", "/v1/supervisors/shop/children",
                    "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
-    expect_problem("invalid", "/supervisor", "POST", "/v1/supervisors/shop/children",
-                   "{\"name\":\"b\",\"supervisor\":\"other\",\"command\":[\"/bin/true\"]}");
-    expect_problem("invalid", "/supervisor", "POST", "/v1/supervisors/shop/children",
-                   "{\"name\":\"b\",\"supervisor\":\"default\",\"command\":[\"/bin/true\"]}");
+    expect_problem("invalid", "/application", "POST", "/v1/supervisors/shop/children",
+                   "{\"name\":\"b\",\"application\":\"other\",\"command\":[\"/bin/true\"]}");
+    expect_problem("invalid", "/application", "POST", "/v1/supervisors/shop/children",
+                   "{\"name\":\"b\",\"application\":\"default\",\"command\":[\"/bin/true\"]}");
     expect_problem("not_found", NULL, "POST", "/v1/supervisors/none/children",
                    "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
     response = expect(200, "GET", "/v1/supervisors/shop", NULL);
@@ -265,7 +265,8 @@ START_TEST(a_list_comes_in_pages_and_by_filters)
     response = expect(200, "GET", "/v1/children?group=odd", NULL);
     ck_assert_str_eq(text_of(response->json, "items/0/spec/name"), "c-3");
     ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 1);
-    response = expect(200, "GET", "/v1/children?prefix=c-4&state=pending&supervisor=default", NULL);
+    response =
+        expect(200, "GET", "/v1/children?prefix=c-4&state=pending&application=default", NULL);
     ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 1);
     response = expect(200, "GET", "/v1/children?state=running", NULL);
     ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 0);
@@ -274,9 +275,9 @@ END_TEST
 
 START_TEST(a_manifest_is_applied_whole_or_not_at_all)
 {
-    const char *good = "{\"supervisor\":\"m\",\"strategy\":\"one_for_one\",\"prune\":true,"
+    const char *good = "{\"application\":\"m\",\"strategy\":\"one_for_one\",\"prune\":true,"
                        "\"children\":[{\"name\":\"w\",\"command\":[\"/bin/true\"],\"count\":2}]}";
-    const char *less = "{\"supervisor\":\"m\",\"strategy\":\"one_for_one\",\"prune\":true,"
+    const char *less = "{\"application\":\"m\",\"strategy\":\"one_for_one\",\"prune\":true,"
                        "\"children\":[{\"name\":\"w\",\"command\":[\"/bin/true\"],\"count\":1}]}";
     struct response *response = expect(200, "POST", "/v1/apply?dry_run", good);
 
@@ -287,7 +288,7 @@ START_TEST(a_manifest_is_applied_whole_or_not_at_all)
     response = expect(200, "POST", "/v1/apply", good);
     ck_assert_str_eq(text_of(response->json, "supervisors/0/action"), "none");
     response = expect(200, "POST", "/v1/apply?dry_run",
-                      "{\"supervisor\":\"m\",\"strategy\":\"one_for_all\",\"children\":[]}");
+                      "{\"application\":\"m\",\"strategy\":\"one_for_all\",\"children\":[]}");
     ck_assert_str_eq(text_of(response->json, "supervisors/0/action"), "update");
     expect(200, "GET", "/v1/children/w-1", NULL);
     response = expect(200, "POST", "/v1/apply", less);
@@ -297,7 +298,7 @@ START_TEST(a_manifest_is_applied_whole_or_not_at_all)
     expect_problem("not_found", NULL, "GET", "/v1/children/w-1", NULL);
     expect_problem("precondition", NULL, "POST", "/v1/apply?if_index=1", good);
     expect_problem("invalid", NULL, "POST", "/v1/apply",
-                   "{\"supervisor\":\"m\",\"strategy\":\"one_for_one\",\"children\":["
+                   "{\"application\":\"m\",\"strategy\":\"one_for_one\",\"children\":["
                    "{\"name\":\"x\",\"command\":[\"/bin/true\"]},{\"name\":\"y\"}]}");
     expect_problem("not_found", NULL, "GET", "/v1/children/x", NULL);
 }
@@ -355,10 +356,10 @@ START_TEST(metrics_name_each_child_on_request)
     expect(200, "POST", "/v1/children/b/stop", NULL);
     struct response *response = expect(200, "GET", "/metrics?children", NULL);
     ck_assert_ptr_nonnull(
-        strstr(response->body, "\nbrood_child_up{name=\"a\",supervisor=\"default\"} 0\n"));
+        strstr(response->body, "\nbrood_child_up{name=\"a\",application=\"default\"} 0\n"));
     ck_assert_ptr_null(strstr(response->body, "brood_child_up{name=\"b\""));
     ck_assert_ptr_nonnull(strstr(
-        response->body, "\nbrood_child_restarts_total{name=\"b\",supervisor=\"default\"} 0\n"));
+        response->body, "\nbrood_child_restarts_total{name=\"b\",application=\"default\"} 0\n"));
 }
 END_TEST
 

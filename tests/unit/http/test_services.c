@@ -14,7 +14,7 @@ static double session;
 static struct response *apply(const char *entries)
 {
     g_autofree char *body = g_strdup_printf(
-        "{\"supervisor\":\"shop\",\"update\":{\"stable_ms\":0},\"children\":[%s]}", entries);
+        "{\"application\":\"shop\",\"update\":{\"stable_ms\":0},\"children\":[%s]}", entries);
     return expect(200, "POST", "/v1/apply", body);
 }
 
@@ -80,8 +80,8 @@ START_TEST(a_service_is_shown_apart_from_children_of_similar_names)
     ck_assert_str_eq(text_of(expect(200, "GET", "/v1/names/web-1", NULL)->json, "service"), "web");
 
     expect_names("/v1/children?service=web", "items", "web-0 web-1");
-    expect_names("/v1/services?supervisor=shop", "items", "db web");
-    expect_names("/v1/services?supervisor=default", "items", "");
+    expect_names("/v1/services?application=shop", "items", "db web");
+    expect_names("/v1/services?application=default", "items", "");
     expect_names("/v1/services?owner=nobody", "items", "");
     g_autofree char *second = g_strconcat(
         "/v1/services?cursor=",
@@ -167,7 +167,7 @@ START_TEST(blocking_queries_on_a_service_return_when_a_replica_changes)
     await(WEB, "rollout", NULL);
     ck_assert_ptr_nonnull(
         strstr(expect(200, "GET", "/metrics", NULL)->body,
-               "brood_service_replicas_ready{name=\"web\",supervisor=\"shop\"} 1"));
+               "brood_service_replicas_ready{name=\"web\",application=\"shop\"} 1"));
 
     for (size_t i = 0; i < G_N_ELEMENTS(paths); i++)
         watches[i] = watch(paths[i]);

@@ -40,7 +40,7 @@ static struct event child_event(uint64_t index, const char *name, int previous_s
                           .topic = BROOD__EVENT__TOPIC__CHILD,
                           .type = "state",
                           .name = (char *)name,
-                          .supervisor = (char *)"shop",
+                          .application = (char *)"shop",
                           .node = (char *)"n1",
                           .previous_node = (char *)"n1",
                           .state = state,
@@ -89,7 +89,7 @@ START_TEST(a_list_wakes_only_when_its_own_result_changed)
         child_event(7, "web-1", BROOD__CHILD_STATE__STARTING, BROOD__CHILD_STATE__RUNNING);
     struct waiter_interest *filter = &list->interest;
 
-    filter->supervisor = "shop";
+    filter->application = "shop";
     filter->prefix = "web";
     filter->state = BROOD__CHILD_STATE__RUNNING;
     ck_assert(waiter_interest_matches(filter, &event, NULL));
@@ -98,9 +98,9 @@ START_TEST(a_list_wakes_only_when_its_own_result_changed)
     filter->state = BROOD__CHILD_STATE__FAILED;
     ck_assert(!waiter_interest_matches(filter, &event, NULL));
     filter->state = -1;
-    filter->supervisor = "other";
+    filter->application = "other";
     ck_assert(!waiter_interest_matches(filter, &event, NULL));
-    filter->supervisor = NULL;
+    filter->application = NULL;
     filter->prefix = "db";
     ck_assert(!waiter_interest_matches(filter, &event, NULL));
     filter->prefix = NULL;

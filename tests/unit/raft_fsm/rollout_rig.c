@@ -34,7 +34,7 @@ enum fault_code ask(Brood__Command *command)
 
 Brood__Command *release(int number, const char *update)
 {
-    return apply_manifest("{'supervisor':'shop','update':{%s},'children':"
+    return apply_manifest("{'application':'shop','update':{%s},'children':"
                           "[{'name':'web','count':3,'command':['%d']}]}",
                           update, number);
 }

@@ -31,7 +31,7 @@ void deploy(Brood__Command *command)
 
 Brood__Command *web_with(int number, const char *fields)
 {
-    return apply_manifest("{'supervisor':'shop','update':{},'children':"
+    return apply_manifest("{'application':'shop','update':{},'children':"
                           "[{'name':'web','command':['%d'],%s}]}",
                           number, fields);
 }
@@ -41,7 +41,7 @@ static char *describe_key(const struct child_record *child)
     if (!spec_uses_secret(child->spec, "KEY")) return g_strdup("");
     g_autofree char *workload = child_workload_name(child);
     const Brood__SecretRecord *key =
-        state_secret(state, secret_scope_of(child->spec->supervisor, workload), "KEY");
+        state_secret(state, secret_scope_of(child->spec->application, workload), "KEY");
     ck_assert_ptr_nonnull(key);
     bool is_old = child->node != NULL && !child->want_down && child->epoch < key->index;
     return is_old ? g_strdup("(old)") : secret_text(key->value);

@@ -14,7 +14,7 @@
 static Brood__Command *commit(int number)
 {
     return apply_manifest(
-        "{'supervisor':'shop','git_sha':'c%d','update':{},'children':["
+        "{'application':'shop','git_sha':'c%d','update':{},'children':["
         "{'name':'db','command':['0']},"
         "{'name':'migrate','restart':'temporary','command':['%d']},"
         "{'name':'web','count':3,'command':['%d'],'after':{'migrate':'completed'}}]}",
@@ -187,7 +187,7 @@ END_TEST
 
 START_TEST(what_an_aborted_release_has_not_reached_is_still_wanted)
 {
-    DO(apply_manifest("{'supervisor':'shop','children':[{'name':'a','command':['1']},"
+    DO(apply_manifest("{'application':'shop','children':[{'name':'a','command':['1']},"
                       "{'name':'b','command':['1'],'after':{'a':'ready'}}]}"));
     DO(rollout_request(current, REQUEST(ABORT)));
     expect_content("shop", RELEASE_NOW, "a=1 b=1 web=1");
@@ -265,7 +265,7 @@ START_TEST(later_releases_do_not_displace_a_removal)
     for (int i = 0; i < LIMIT_KEPT_RELEASES + 2; i++) {
         apply_code(
             state,
-            apply_manifest("{'supervisor':'shop','children':[{'name':'a','command':['%d']}]}", i));
+            apply_manifest("{'application':'shop','children':[{'name':'a','command':['%d']}]}", i));
         if (i >= 2) continue;
         current = state_index(state);
         settle();
@@ -277,12 +277,12 @@ END_TEST
 
 START_TEST(a_move_is_a_release_of_both_applications)
 {
-    deploy(apply_manifest("{'supervisor':'new','adopt':true,'children':"
+    deploy(apply_manifest("{'application':'new','adopt':true,'children':"
                           "[{'name':'web','count':3,'command':['2']}]}"));
     ck_assert(application_entry(SHOP, "web", 2)->moved);
     expect_content("shop", RELEASE_NOW, "");
     expect_history("new", "1:succeeded");
-    deploy(apply_manifest("{'supervisor':'shop','adopt':true,'children':"
+    deploy(apply_manifest("{'application':'shop','adopt':true,'children':"
                           "[{'name':'web','count':3,'command':['3']}]}"));
     ask(rollback_request("shop", 2));
     settle();
@@ -296,10 +296,10 @@ START_TEST(a_supervisor_and_a_single_workload_cannot_share_a_name)
     REFUSED(apply_manifest("{'children':[{'name':'shop','command':['1']}]}"), EXISTS);
     DO(put_child("one", "1"));
     REFUSED(put_supervisor("one", -1), EXISTS);
-    REFUSED(apply_manifest("{'supervisor':'one','children':[{'name':'a','command':['1']}]}"),
+    REFUSED(apply_manifest("{'application':'one','children':[{'name':'a','command':['1']}]}"),
             EXISTS);
     deploy(apply_manifest(
-        "{'supervisor':'one','adopt':true,'children':[{'name':'one','command':['2']}]}"));
+        "{'application':'one','adopt':true,'children':[{'name':'one','command':['2']}]}"));
     expect_content("one", 1, "one=1");
 }
 END_TEST
@@ -309,17 +309,17 @@ START_TEST(a_supervisor_does_not_inherit_the_history_of_a_removed_workload)
     deploy(apply_manifest("{'children':[{'name':'one','command':['1']}]}"));
     deploy(CHILD("one", REMOVE));
     if (_i == 0) DO(put_supervisor("one", -1));
-    deploy(apply_manifest("{'supervisor':'one','children':[{'name':'a','command':['2']}]}"));
+    deploy(apply_manifest("{'application':'one','children':[{'name':'a','command':['2']}]}"));
     expect_history("one", "1:succeeded");
     expect_content("one", 1, "a=2");
 }
 END_TEST
 
-static Brood__Command *lone_child(const char *supervisor, const char *name)
+static Brood__Command *lone_child(const char *application, const char *name)
 {
     return apply_manifest(
-        "{'supervisor':'%s','adopt':true,'prune':%s,'children':[{'name':'%s','command':['1']}]}",
-        supervisor, strcmp(supervisor, "shop") == 0 ? "true" : "false", name);
+        "{'application':'%s','adopt':true,'prune':%s,'children':[{'name':'%s','command':['1']}]}",
+        application, strcmp(application, "shop") == 0 ? "true" : "false", name);
 }
 
 static void sweep_much_later(void)
@@ -347,7 +347,7 @@ START_TEST(a_purge_needs_the_rights_to_a_history_that_has_outlived_its_rollouts)
     sweep_much_later();
     deploy(lone_child("blog", "web"));
     g_autofree char *blog =
-        token_with("{'right':'deploy','scope':'supervisor:blog','users':['root']}");
+        token_with("{'right':'deploy','scope':'application:blog','users':['root']}");
     REFUSED(by_token(blog, WEB("'remove','purge':true")), FORBIDDEN);
     deploy(CHILD("web", REMOVE));
     sweep_much_later();
@@ -392,7 +392,7 @@ START_TEST(a_change_that_leaves_a_migration_running_does_not_end_it)
     DO(commit(2));
     bring_up("migrate");
     DO(apply_manifest(
-        "{'supervisor':'shop','update':{},'children':["
+        "{'application':'shop','update':{},'children':["
         "{'name':'migrate','restart':'temporary','command':['2'],'meta':{'team':'a'}}]}"));
     ck_assert_uint_eq(state_child(state, "migrate")->assigned_generation, 2);
     EXPECT_JOB(2, STARTED);
@@ -402,10 +402,10 @@ END_TEST
 START_TEST(a_snapshot_holds_a_spec_once_for_all_releases_that_repeat_it)
 {
     for (int count = 1; count <= 2; count++)
-        deploy(apply_manifest("{'supervisor':'api','update':{},'children':["
+        deploy(apply_manifest("{'application':'api','update':{},'children':["
                               "{'name':'api','count':%d,'command':['1']}]}",
                               count));
-    deploy(apply_manifest("{'supervisor':'api','update':{},'children':["
+    deploy(apply_manifest("{'application':'api','update':{},'children':["
                           "{'name':'api','count':2,'command':['2']}]}"));
 
     g_autoptr(GByteArray) bytes = bytes_of(state);

@@ -157,7 +157,7 @@ END_TEST
 
 static Brood__Command *web_and(int number, const char *web_fields, const char *entries)
 {
-    return apply_manifest("{'supervisor':'shop','prune':true,'children':["
+    return apply_manifest("{'application':'shop','prune':true,'children':["
                           "{'name':'web','count':3,'command':['%d'],%s},%s]}",
                           number, web_fields, entries);
 }

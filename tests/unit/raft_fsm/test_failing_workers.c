@@ -305,7 +305,7 @@ END_TEST
 
 START_TEST(a_crashing_key_counts_against_neither_its_supervisor_nor_its_node)
 {
-    DO(apply_manifest("{'supervisor':'shop','max_restarts':0,'on_limit':'stop_all','children':"
+    DO(apply_manifest("{'application':'shop','max_restarts':0,'on_limit':'stop_all','children':"
                       "[{'name':'web','command':['1']," ON_DEMAND "}]}"));
     wake('a');
     wake('x');

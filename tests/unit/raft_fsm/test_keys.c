@@ -315,7 +315,7 @@ START_TEST(a_request_to_a_sleeper_needs_the_scope_of_its_service)
 {
     deploy(web_with(1, ON_DEMAND));
     DO(replace_state("a", "7"));
-    g_autofree char *token = token_with("{'right':'deploy','scope':'supervisor:other'}");
+    g_autofree char *token = token_with("{'right':'deploy','scope':'application:other'}");
     Brood__Command *discard = CHILD(name_of("a"), RESTART);
     MESSAGE_SET(discard->child_request, discard_state, true);
     REFUSED(by_token(token, message_copy(&discard->base)), FORBIDDEN);
@@ -344,7 +344,7 @@ static const char *create_with_state(enum shape shape, const char *text)
 
 static Brood__Command *prune(void)
 {
-    return apply_manifest("{'supervisor':'shop','prune':true,'update':{},"
+    return apply_manifest("{'application':'shop','prune':true,'update':{},"
                           "'children':[{'name':'api','command':['1']}]}");
 }
 

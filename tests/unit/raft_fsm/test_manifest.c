@@ -17,10 +17,10 @@ static void tear_down(void)
 }
 
 /* One child in a supervisor of its own, which the manifest names. */
-static Brood__Command *manifest(const char *supervisor, const char *name)
+static Brood__Command *manifest(const char *application, const char *name)
 {
-    return apply_manifest("{'supervisor':'%s','children':[{'name':'%s','command':['/bin/true']}]}",
-                          supervisor, name);
+    return apply_manifest("{'application':'%s','children':[{'name':'%s','command':['/bin/true']}]}",
+                          application, name);
 }
 
 START_TEST(a_manifest_cannot_exceed_the_supervisor_limit)
@@ -40,20 +40,20 @@ START_TEST(a_manifest_needs_adopt_to_take_a_child_of_another_supervisor)
 {
     ck_assert_int_eq(apply_code(state, manifest("theirs", "web")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, manifest("ours", "web")), FAULT_CONFLICT);
-    ck_assert_str_eq(state_child(state, "web")->spec->supervisor, "theirs");
+    ck_assert_str_eq(state_child(state, "web")->spec->application, "theirs");
     Brood__Command *adopting = apply_manifest(
-        "{'supervisor':'ours','adopt':true,'children':[{'name':'web','command':['/bin/true']}]}");
+        "{'application':'ours','adopt':true,'children':[{'name':'web','command':['/bin/true']}]}");
     ck_assert_int_eq(apply_code(state, adopting), FAULT_NONE);
-    ck_assert_str_eq(state_child(state, "web")->spec->supervisor, "ours");
+    ck_assert_str_eq(state_child(state, "web")->spec->application, "ours");
 }
 END_TEST
 
-static Brood__Command *manifest_with_limit(const char *supervisor, uint32_t max_restarts)
+static Brood__Command *manifest_with_limit(const char *application, uint32_t max_restarts)
 {
-    Brood__Command *command = manifest(supervisor, "web");
+    Brood__Command *command = manifest(application, "web");
     Brood__SupervisorSpec *spec = g_new(Brood__SupervisorSpec, 1);
     brood__supervisor_spec__init(spec);
-    spec->name = g_strdup(supervisor);
+    spec->name = g_strdup(application);
     spec->has_max_restarts = true;
     spec->max_restarts = max_restarts;
     command->apply_manifest->parts[0]->supervisor_spec = spec;

@@ -153,7 +153,8 @@ static Brood__Command *random_put(GRand *random, const char *name)
     Brood__Command *command = put_child(name, program);
     g_autofree char *sum = random_sum(random);
     if (g_rand_int_range(random, 0, 3) == 0) with_blob(command, sum);
-    if (g_rand_int_range(random, 0, 3) < 2) command->put_child->spec->supervisor = g_strdup("shop");
+    if (g_rand_int_range(random, 0, 3) < 2)
+        command->put_child->spec->application = g_strdup("shop");
     if (g_rand_int_range(random, 0, 4) == 0) {
         command->put_child->spec->has_restart = true;
         command->put_child->spec->restart = (Brood__RestartPolicy)g_rand_int_range(random, 0, 3);

@@ -60,7 +60,7 @@ static Brood__Command *shop(char program, bool has_job)
 {
     const char *count = is_counted ? "'count':1," : "";
     const char *after = has_job ? "'after':{'job':'completed'}," : "";
-    return apply_manifest("{'supervisor':'shop','update':{},'children':[%s"
+    return apply_manifest("{'application':'shop','update':{},'children':[%s"
                           "{'name':'a',%s%s'command':['%c']},{'name':'b',%s%s'command':['%c']}]}",
                           has_job ? "{'name':'job','restart':'temporary','command':['j']}," : "",
                           count, after, program, count, after, program);

@@ -10,8 +10,8 @@ static Brood__Command *pair(int a, int b, const char *update_of_b)
 {
     return apply_manifest(
         "{'owner':'git','prune':true,'manifests':["
-        "{'supervisor':'x','max_restarts':1%d,'children':[{'name':'a','command':['%d']}]},"
-        "{'supervisor':'y','max_restarts':1%d,'update':{'stable_ms':9000},'children':"
+        "{'application':'x','max_restarts':1%d,'children':[{'name':'a','command':['%d']}]},"
+        "{'application':'y','max_restarts':1%d,'update':{'stable_ms':9000},'children':"
         "[{'name':'b','count':1,'command':['%d'],'update':{%s}}]}]}",
         a, a, b, b, update_of_b);
 }
@@ -136,7 +136,7 @@ END_TEST
 static Brood__Command *release_with_job(void)
 {
     return apply_manifest(
-        "{'supervisor':'shop','update':{'on_failure':'continue','max_failures':9},'children':["
+        "{'application':'shop','update':{'on_failure':'continue','max_failures':9},'children':["
         "{'name':'job','restart':'temporary','retries':3,'command':['j']},"
         "{'name':'web','count':3,'command':['2'],'after':{'job':'completed'}}]}");
 }
@@ -163,7 +163,7 @@ END_TEST
 
 START_TEST(the_rollback_of_an_ended_release_withdraws_its_running_job)
 {
-    deploy(apply_manifest("{'supervisor':'shop','children':["
+    deploy(apply_manifest("{'application':'shop','children':["
                           "{'name':'job','restart':'temporary','retries':3,'command':['j']},"
                           "{'name':'web','count':3,'command':['2']}]}"));
     ck_assert(!rollout_is_active(state_rollout(state, current)));

@@ -93,15 +93,15 @@ END_TEST
 START_TEST(only_an_implicit_supervisor_that_stays_empty_is_removed)
 {
     run(put_supervisor("put", -1));
-    run(apply_manifest("{'supervisor':'set','max_children':3,'children':[]}"));
+    run(apply_manifest("{'application':'set','max_children':3,'children':[]}"));
     run(apply_manifest(
-        "{'supervisor':'pr','children':[{'name':'web','count':0,'command':['w']}]}"));
+        "{'application':'pr','children':[{'name':'web','count':0,'command':['w']}]}"));
     sweep_after(9 * HOUR_MS);
     ck_assert_ptr_nonnull(state_supervisor(state, "pr"));
-    run(apply_manifest("{'supervisor':'pr','children':[],'prune':true,'allow_empty':true}"));
+    run(apply_manifest("{'application':'pr','children':[],'prune':true,'allow_empty':true}"));
     sweep_after(HOUR_MS - 1);
     Brood__Command *put = put_child("job", "job");
-    put->put_child->spec->supervisor = g_strdup("pr");
+    put->put_child->spec->application = g_strdup("pr");
     run(put);
     sweep_after(9 * HOUR_MS);
     run(REMOVE("job"));

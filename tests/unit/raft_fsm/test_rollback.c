@@ -7,7 +7,7 @@
 /* The commit is named after the program of "web". */
 static Brood__Command *shop(int web, int worker)
 {
-    return apply_manifest("{'supervisor':'shop','git_sha':'c%d','update':{},'children':["
+    return apply_manifest("{'application':'shop','git_sha':'c%d','update':{},'children':["
                           "{'name':'web','count':1,'command':['%d'],'user':'www'},"
                           "{'name':'worker','command':['%d'],'user':'www'}]}",
                           web, web, worker);
@@ -139,8 +139,8 @@ static void expect_warning(const char *application, const char *text)
 START_TEST(the_plan_warns_of_other_secrets_and_of_missing_states)
 {
     const char *entry = "{'name':'db','command':['1'],'channel':true,'secrets':{'KEY':'a'}}";
-    deploy(apply_manifest("{'supervisor':'old','children':[%s]}", entry));
-    deploy(apply_manifest("{'supervisor':'shop','adopt':true,'children':[%s]}", entry));
+    deploy(apply_manifest("{'application':'old','children':[%s]}", entry));
+    deploy(apply_manifest("{'application':'shop','adopt':true,'children':[%s]}", entry));
     expect_warning("shop", "the secrets of 'old'");
     deploy(CHILD("db", REMOVE));
     expect_warning("shop", "no stored state");
@@ -160,7 +160,7 @@ END_TEST
 
 START_TEST(a_release_of_only_settings_or_a_policy_is_rolled_back)
 {
-    deploy(apply_manifest("{'supervisor':'shop',%s,'children':["
+    deploy(apply_manifest("{'application':'shop',%s,'children':["
                           "{'name':'web','count':1,'command':['2'],'user':'www'}]}",
                           _i == 0 ? "'max_restarts':7,'update':{}" : "'update':{'stable_ms':7}"));
     deploy(reviewed(2));
@@ -173,7 +173,7 @@ END_TEST
 START_TEST(a_rollback_keeps_the_children_that_no_release_created)
 {
     Brood__Command *put = put_child("extra", "x");
-    put->put_child->spec->supervisor = g_strdup("shop");
+    put->put_child->spec->application = g_strdup("shop");
     DO(put);
     deploy(reviewed(1));
     expect_children("extra=x web-0=1 worker=1");
@@ -193,7 +193,7 @@ END_TEST
 START_TEST(a_rollback_needs_the_right_to_workloads_that_are_yet_to_be_created)
 {
     g_autofree char *ci = token_with("{'right':'deploy','scope':'prefix:web','users':['www']}");
-    DO(apply_manifest("{'supervisor':'shop','update':{},'children':["
+    DO(apply_manifest("{'application':'shop','update':{},'children':["
                       "{'name':'web','count':1,'command':['3'],'user':'www'},"
                       "{'name':'new','command':['3'],'user':'www','after':{'web':'ready'}}]}"));
     ck_assert_ptr_null(state_child(state, "new"));
@@ -215,7 +215,7 @@ END_TEST
 
 START_TEST(a_rollback_shows_a_creation_that_never_began_as_skipped)
 {
-    DO(apply_manifest("{'supervisor':'shop','update':{},'children':["
+    DO(apply_manifest("{'application':'shop','update':{},'children':["
                       "{'name':'worker','command':['3']},"
                       "{'name':'new','command':['3'],'after':{'worker':'ready'}}]}"));
     EXPECT("running: 3/starting -/waiting");
@@ -227,7 +227,7 @@ END_TEST
 
 START_TEST(the_plan_of_a_rollback_omits_unchanged_workloads_and_jobs)
 {
-    DO(apply_manifest("{'supervisor':'shop','update':{},'children':["
+    DO(apply_manifest("{'application':'shop','update':{},'children':["
                       "{'name':'migrate','restart':'temporary','command':['3']},"
                       "{'name':'web','count':1,'command':['3'],'user':'www'},"
                       "{'name':'worker','command':['2'],'user':'www'}]}"));

@@ -63,7 +63,7 @@ END_TEST
 static Brood__Command *release_with_artifact(const char *fields)
 {
     return apply_manifest(
-        "{'supervisor':'shop',%s'children':[{'name':'web','count':3,'command':['2'],"
+        "{'application':'shop',%s'children':[{'name':'web','count':3,'command':['2'],"
         "'artifacts':[{'url':'http://files/app','sha256':'%064d'}]}]}",
         fields, 0);
 }
@@ -187,10 +187,10 @@ START_TEST(the_former_manifest_ends_a_rollout_that_has_not_changed_a_child_yet)
     ck_assert(state_rollout(state, reverted)->head->state == ROLLOUT(ABORTED));
 
     DO(apply_manifest(
-        "{'supervisor':'shop','children':[{'name':'job','restart':'temporary','command':['j']},"
+        "{'application':'shop','children':[{'name':'job','restart':'temporary','command':['j']},"
         "{'name':'late','command':['l'],'after':{'job':'completed'}}]}"));
     reverted = current;
-    DO(apply_manifest("{'supervisor':'shop','prune':true,'children':[{'name':'web','count':3,'"
+    DO(apply_manifest("{'application':'shop','prune':true,'children':[{'name':'web','count':3,'"
                       "command':['1']}]}"));
     ck_assert(state_rollout(state, reverted)->head->state == ROLLOUT(ABORTED));
 }
@@ -218,7 +218,7 @@ END_TEST
 
 START_TEST(a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_job)
 {
-    DO(apply_manifest("{'supervisor':'shop','max_restarts':9,'prune':true,'update':{},'children':["
+    DO(apply_manifest("{'application':'shop','max_restarts':9,'prune':true,'update':{},'children':["
                       "{'name':'job','restart':'temporary','command':['j']},"
                       "{'name':'web','count':2,'command':['2'],'after':{'job':'completed'}}]}"));
     pass("job");
@@ -241,25 +241,25 @@ END_TEST
 
 START_TEST(prune_takes_the_children_of_its_owner_alone_and_no_job)
 {
-    DO(apply_manifest("{'supervisor':'old','owner':'a','children':[{'name':'x','command':['x']},"
+    DO(apply_manifest("{'application':'old','owner':'a','children':[{'name':'x','command':['x']},"
                       "{'name':'job','command':['j'],'restart':'temporary'}]}"));
     DO(apply_manifest(
-        "{'supervisor':'kept','owner':'a','children':[{'name':'y','command':['y']}]}"));
+        "{'application':'kept','owner':'a','children':[{'name':'y','command':['y']}]}"));
     for (int confirmed = 0; confirmed <= 1; confirmed++)
         ck_assert_int_eq(
             ask(apply_manifest("{'owner':'a','prune':true,'allow_empty':%s,'manifests':["
-                               "{'supervisor':'shop','children':[{'name':'z','command':['z']}]},"
-                               "{'supervisor':'kept','children':[{'name':'y','command':['y']}]}]}",
+                               "{'application':'shop','children':[{'name':'z','command':['z']}]},"
+                               "{'application':'kept','children':[{'name':'y','command':['y']}]}]}",
                                confirmed ? "true" : "false")),
             confirmed ? FAULT_NONE : FAULT_CONFLICT);
     pass("z"), pass("y");
     EXPECT("succeeded: z/done y/done -/done");
     ck_assert_ptr_null(state_child(state, "x"));
-    DO(apply_manifest("{'supervisor':'kept','prune':true,'allow_empty':true,'children':[]}"));
+    DO(apply_manifest("{'application':'kept','prune':true,'allow_empty':true,'children':[]}"));
     EXPECT("succeeded:");
     ck_assert_int_eq(
         ask(apply_manifest(
-            "{'supervisor':'kept','owner':'b','children':[{'name':'y','command':['y']}]}")),
+            "{'application':'kept','owner':'b','children':[{'name':'y','command':['y']}]}")),
         FAULT_CONFLICT);
 }
 END_TEST
@@ -279,7 +279,7 @@ START_TEST(a_transient_service_that_exits_with_success_has_failed)
 {
     for (int i = 0; i < 2; i++) {
         DO(apply_manifest(
-            "{'supervisor':'shop','update':{'on_failure':'%s'},'children':["
+            "{'application':'shop','update':{'on_failure':'%s'},'children':["
             "{'name':'web','count':3,'command':['2'],'restart':'transient','ports':{'a':0}}]}",
             i == 0 ? "pause" : "rollback"));
         bring_up("web-0"), complete("web-0");
@@ -292,7 +292,7 @@ END_TEST
 START_TEST(a_transient_server_that_exits_within_the_stable_time_fails_a_rolling_restart)
 {
     DO(apply_manifest(
-        "{'supervisor':'shop','update':{},'children':["
+        "{'application':'shop','update':{},'children':["
         "{'name':'web','count':3,'command':['2'],'restart':'transient','ports':{'a':0}}]}"));
     pass("web-0"), pass("web-1"), pass("web-2");
     DO(service_request("{'name':'web','kind':'restart'}"));
@@ -326,7 +326,7 @@ END_TEST
 
 START_TEST(a_rollback_restarts_children_stopped_by_stop_all)
 {
-    DO(apply_manifest("{'supervisor':'shop','max_restarts':0,'on_limit':'stop_all','update':{},"
+    DO(apply_manifest("{'application':'shop','max_restarts':0,'on_limit':'stop_all','update':{},"
                       "'children':[{'name':'web','count':3,'command':['2']}]}"));
     bring_up("web-0"), crash("web-0");
     ck_assert(state_child(state, "web-2")->want_down);
@@ -403,7 +403,7 @@ static Brood__Command *random_manifest(GRand *random)
     const char *shape =
         PICK(random, "'web','count':0", "'web','count':1", "'web','count':2", "'web','count':3",
              "'web','count':3", "'web'", "'other'", "'web','count':'per_node'");
-    return apply_manifest("{'supervisor':'shop','prune':true,'adopt':true,%s'children':["
+    return apply_manifest("{'application':'shop','prune':true,'adopt':true,%s'children':["
                           "{'name':%s,'command':['%d'],'after':{%s}},"
                           "{'name':'job','restart':'temporary','command':['j']}]}",
                           policy, shape, g_rand_int_range(random, 0, 3), after);

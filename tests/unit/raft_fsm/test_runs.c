@@ -63,7 +63,7 @@ static Brood__Command *put_job(const char *program)
 
 static Brood__Command *migration(int number)
 {
-    return apply_manifest("{'supervisor':'db','update':{},'children':["
+    return apply_manifest("{'application':'db','update':{},'children':["
                           "{'name':'job','restart':'temporary','command':['%d']}]}",
                           number);
 }
@@ -257,9 +257,9 @@ END_TEST
 
 START_TEST(a_rollback_restores_a_schedule)
 {
-    DO(apply_manifest("{'supervisor':'db','children':["
+    DO(apply_manifest("{'application':'db','children':["
                       "{'name':'job','command':['1'],'schedule':{'cron':'@yearly'}}]}"));
-    DO(apply_manifest("{'supervisor':'db','update':{'on_failure':'rollback'},'children':["
+    DO(apply_manifest("{'application':'db','update':{'on_failure':'rollback'},'children':["
                       "{'name':'job','restart':'temporary','command':['1']},"
                       "{'name':'daemon','command':['2']}]}"));
     if (_i > 0) begin_attempt();

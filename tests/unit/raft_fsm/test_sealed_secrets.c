@@ -37,7 +37,7 @@ static void all_report_keys(const char *keys)
 
 static Brood__Command *shop_with(const char *value)
 {
-    return apply_manifest("{'supervisor':'shop','update':{},'children':["
+    return apply_manifest("{'application':'shop','update':{},'children':["
                           "{'name':'web','count':3,'command':['1'],'secrets':{'KEY':'web-%s'}},"
                           "{'name':'db','command':['1'],'secrets':{'DB':'db-%s'}}]}",
                           value, value);

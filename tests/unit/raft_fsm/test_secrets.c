@@ -10,17 +10,17 @@
 
 static Brood__Command *shop(int number, const char *key, const char *update)
 {
-    return apply_manifest("{'supervisor':'shop','update':{%s},'children':["
+    return apply_manifest("{'application':'shop','update':{%s},'children':["
                           "{'name':'web','count':2,'command':['%d'],'secrets':{'KEY':%s}}]}",
                           update, number, key);
 }
 
-static Brood__Command *child_with(const char *name, const char *supervisor, const char *key)
+static Brood__Command *child_with(const char *name, const char *application, const char *key)
 {
     Brood__Command *put = put_child(name, "x");
     g_autofree char *text =
-        g_strdup_printf("{'name':'%s','supervisor':'%s','command':['x'],'secrets':{'KEY':%s}}",
-                        name, supervisor, key);
+        g_strdup_printf("{'name':'%s','application':'%s','command':['x'],'secrets':{'KEY':%s}}",
+                        name, application, key);
     message_free(put->put_child->spec);
     put->put_child->spec = message_of(&brood__child_spec__descriptor, text);
     return put;
@@ -209,7 +209,7 @@ END_TEST
 START_TEST(the_rollback_of_a_move_keeps_the_current_value)
 {
     deploy(apply_manifest("{'children':[{'name':'db','command':['1'],'secrets':{'KEY':'a'}}]}"));
-    deploy(apply_manifest("{'supervisor':'shop','adopt':true,'children':[{'name':'db','command':['"
+    deploy(apply_manifest("{'application':'shop','adopt':true,'children':[{'name':'db','command':['"
                           "2'],'secrets':{'KEY':'a'}}]}"));
     deploy(SET("'b'"));
     deploy(rollback_request("shop", 0));
@@ -255,7 +255,7 @@ static Brood__Command *random_request(GRand *random)
     switch (g_rand_int_range(random, 0, 11)) {
     case 0: return shop(number, key, updates[g_rand_int_range(random, 0, 4)]);
     case 1:
-        return apply_manifest("{'supervisor':'shop','children':[{'name':'db',%s'command':['%d'],'"
+        return apply_manifest("{'application':'shop','children':[{'name':'db',%s'command':['%d'],'"
                               "secrets':{'KEY':%s}}]}",
                               g_rand_boolean(random) ? "'count':2," : "", number, key);
     case 2: return child_with("worker", "shop", key);

@@ -94,7 +94,7 @@ END_TEST
 
 START_TEST(a_revision_ran_well_although_another_child_failed)
 {
-    DO(apply_manifest("{'supervisor':'shop','update':{'on_failure':'continue'},'children':["
+    DO(apply_manifest("{'application':'shop','update':{'on_failure':'continue'},'children':["
                       "{'name':'web','count':3,'command':['2']},{'name':'x','command':['x']}]}"));
     bring_up("x"), crash("x"), settle();
     DO(release(3, ""));
@@ -132,10 +132,10 @@ START_TEST(a_manifest_returns_to_an_earlier_release)
     uint64_t first = current;
     REFUSED(rollout_request(first, REQUEST(ROLLBACK)), CONFLICT);
     deploy(
-        apply_manifest("{'supervisor':'shop','update':{},'children':["
+        apply_manifest("{'application':'shop','update':{},'children':["
                        "{'name':'web','count':2,'command':['2']},{'name':'x','command':['x']}]}"));
     deploy(apply_manifest(
-        "{'supervisor':'shop','prune':true,'children':[{'name':'y','command':['y']}]}"));
+        "{'application':'shop','prune':true,'children':[{'name':'y','command':['y']}]}"));
     ck_assert_ptr_null(state_service(state, "web"));
     deploy(rollback_request("shop", 2));
     expect_children("web-0=2 web-1=2 x=x");
@@ -164,7 +164,7 @@ START_TEST(a_replica_without_a_node_protects_the_last_one_whatever_the_limit)
     DO(CHILD("web-1", RESTART));
     DO(report(state, "web-1", BROOD__CHILD_STATE__STOPPED, true));
     DO(assign(state, "web-1", NULL));
-    DO(apply_manifest("{'supervisor':'shop','update':{'max_parallel':%d},'children':"
+    DO(apply_manifest("{'application':'shop','update':{'max_parallel':%d},'children':"
                       "[{'name':'web','command':['3'],'count':2}]}",
                       _i));
     ck_assert(child_serves(state_child(state, "web-0")));
@@ -195,7 +195,7 @@ END_TEST
 
 START_TEST(a_rollback_that_interrupts_a_removal_keeps_the_policy)
 {
-    DO(apply_manifest("{'supervisor':'shop','update':{},'prune':true,'allow_empty':true,"
+    DO(apply_manifest("{'application':'shop','update':{},'prune':true,'allow_empty':true,"
                       "'children':[]}"));
     expect_children("");
     DO(rollback_request("web", 1));
@@ -219,8 +219,9 @@ END_TEST
 START_TEST(a_token_needs_the_rights_for_the_revision_that_it_returns_to)
 {
     deploy(web_with(2, "'count':3,'user':'www'"));
-    g_autofree char *ci = token_with("{'right':'deploy','scope':'supervisor:shop','users':['www']},"
-                                     "{'right':'operate','scope':'all'}");
+    g_autofree char *ci =
+        token_with("{'right':'deploy','scope':'application:shop','users':['www']},"
+                   "{'right':'operate','scope':'all'}");
     deploy(by_token(ci, WEB("'scale','count':2")));
     REFUSED(by_token(ci, rollback_request("web", 0)), FORBIDDEN);
     deploy(apply_manifest("{'children':[{'name':'db','count':1,'user':'www','command':['d']}]}"));
@@ -234,13 +235,13 @@ START_TEST(a_token_needs_the_rights_for_the_revision_that_it_returns_to)
     REFUSED(by_token(ci, rollback_request("db", 0)), FORBIDDEN);
     REFUSED(by_token(ci, service_request("{'name':'db','kind':'remove','purge':true}")), FORBIDDEN);
     DO(put_child("own-0", "x"));
-    REFUSED(by_token(ci, apply_manifest("{'supervisor':'shop','adopt':true,'children':["
+    REFUSED(by_token(ci, apply_manifest("{'application':'shop','adopt':true,'children':["
                                         "{'name':'own','count':1,'user':'www','command':['x']}]}")),
             FORBIDDEN);
 }
 END_TEST
 
-#define SHOP_AS_ROOT "{'right':'deploy','scope':'supervisor:shop','users':['root']}"
+#define SHOP_AS_ROOT "{'right':'deploy','scope':'application:shop','users':['root']}"
 
 static void expect_reason(const char *words)
 {
@@ -324,9 +325,9 @@ START_TEST(a_rollback_is_refused_if_a_name_that_it_needs_is_taken)
         REFUSED(rollout_request(current, REQUEST(ROLLBACK)), EXISTS);
         return;
     }
-    deploy(apply_manifest("{'supervisor':'s','children':[{'name':'db-0','command':['1']}]}"));
+    deploy(apply_manifest("{'application':'s','children':[{'name':'db-0','command':['1']}]}"));
     deploy(
-        apply_manifest("{'supervisor':'s','children':[{'name':'db','count':1,'command':['2']}]}"));
+        apply_manifest("{'application':'s','children':[{'name':'db','count':1,'command':['2']}]}"));
     REFUSED(rollback_request("s", 1), CONFLICT);
 }
 END_TEST
@@ -334,7 +335,7 @@ END_TEST
 START_TEST(a_stopped_service_is_still_stopped_when_a_rollback_creates_it_again)
 {
     DO(WEB("'stop'"));
-    deploy(apply_manifest("{'supervisor':'shop','prune':true,'allow_empty':true,'children':[]}"));
+    deploy(apply_manifest("{'application':'shop','prune':true,'allow_empty':true,'children':[]}"));
     deploy(rollout_request(current, REQUEST(ROLLBACK)));
     ck_assert(state_service(state, "web")->stopped);
     ck_assert_int_eq(state_child(state, "web-0")->desired, BROOD__DESIRED__DESIRED_STOPPED);
@@ -345,7 +346,7 @@ START_TEST(a_rollback_does_not_stop_replicas_of_a_service_that_was_started_since
 {
     DO(WEB("'stop'"));
     bring_up("web-2");
-    DO(apply_manifest("{'supervisor':'shop','update':{},'children':[{'name':'db','command':['d']},"
+    DO(apply_manifest("{'application':'shop','update':{},'children':[{'name':'db','command':['d']},"
                       "{'name':'web','count':2,'command':['1']}]}"));
     DO(WEB("'start'"));
     DO(rollout_request(current, REQUEST(ROLLBACK)));
@@ -367,7 +368,7 @@ START_TEST(a_refused_undo_does_not_name_the_supervisor)
 {
     deploy(WEB("'remove'"));
     if (_i == 1) DO(delete_supervisor("shop"));
-    g_autofree char *id = token_with("{'right':'deploy','scope':'supervisor:other'}");
+    g_autofree char *id = token_with("{'right':'deploy','scope':'application:other'}");
     struct apply_result result = apply(state, by_token(id, rollback_request("web", 0)));
     ck_assert_int_eq(result.fault.code, _i == 0 ? FAULT_FORBIDDEN : FAULT_NOT_FOUND);
     ck_assert_ptr_null(strstr(result.fault.detail, "shop"));

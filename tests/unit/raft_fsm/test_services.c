@@ -21,7 +21,7 @@ START_TEST(replicas_share_the_template_and_are_not_written_on_their_own)
     REFUSED(CHILD("web-1", REMOVE), CONFLICT);
     REFUSED(put_child("web", "9"), EXISTS);
     REFUSED(put_name("web", "10.0.0.1", 5000), EXISTS);
-    REFUSED(apply_manifest("{'supervisor':'shop','children':[{'name':'web-1','command':['9']}]}"),
+    REFUSED(apply_manifest("{'application':'shop','children':[{'name':'web-1','command':['9']}]}"),
             CONFLICT);
 }
 END_TEST
@@ -56,7 +56,7 @@ END_TEST
 START_TEST(a_lower_count_removes_the_highest_replicas_without_prune)
 {
     deploy(apply_manifest(
-        "{'supervisor':'shop','children':[{'name':'web','count':1,'command':['1']}]}"));
+        "{'application':'shop','children':[{'name':'web','count':1,'command':['1']}]}"));
     expect_children("web-0=1");
     ck_assert_uint_eq(state_service(state, "web")->wanted->release, 1);
 }
@@ -102,7 +102,7 @@ static void report_reload(const char *name, bool is_reopened, const char *troubl
 
 START_TEST(a_reload_waits_for_each_result_and_stops_at_a_failure)
 {
-    deploy(apply_manifest("{'supervisor':'shop','children':[{'name':'web','count':2,"
+    deploy(apply_manifest("{'application':'shop','children':[{'name':'web','count':2,"
                           "'command':['1'],'reload':{'signal':'SIGHUP'}}]}"));
     DO(WEB("'reload'"));
     EXPECT("running: 1/starting 1/waiting");
@@ -120,7 +120,7 @@ END_TEST
 START_TEST(a_restart_goes_one_at_a_time_and_stops_at_a_failure)
 {
     deploy(apply_manifest(
-        "{'supervisor':'shop','children':[{'name':'web','count':3,'command':['1']}]}"));
+        "{'application':'shop','children':[{'name':'web','count':3,'command':['1']}]}"));
     DO(WEB("'restart'"));
     EXPECT("running: 1/starting 1/waiting 1/waiting");
     ck_assert(state_child(state, "web-0")->want_down);
@@ -172,7 +172,7 @@ END_TEST
 START_TEST(a_stopped_replica_is_no_canary_and_holds_nothing_up)
 {
     DO(CHILD("web-0", STOP));
-    DO(apply_manifest("{'supervisor':'shop','update':{'canary':1},'children':["
+    DO(apply_manifest("{'application':'shop','update':{'canary':1},'children':["
                       "{'name':'web','count':3,'command':['2']},"
                       "{'name':'x','command':['x'],'after':{'web':'ready'}}]}"));
     settle();
@@ -185,7 +185,7 @@ START_TEST(a_dependency_on_a_stopped_service_is_rejected)
 {
     DO(WEB("'stop'"));
     REFUSED(
-        apply_manifest("{'supervisor':'shop','children':[{'name':'web','count':3,'command':['1']},"
+        apply_manifest("{'application':'shop','children':[{'name':'web','count':3,'command':['1']},"
                        "{'name':'x','command':['x'],'after':{'web':'ready'}}]}"),
         CONFLICT);
     deploy(release(2, ""));
@@ -209,7 +209,7 @@ END_TEST
 
 START_TEST(children_with_the_names_of_replicas_are_adopted_only_by_a_manifest)
 {
-    DO(apply_manifest("{'supervisor':'shop','children':[{'name':'web-3','command':['x']}]}"));
+    DO(apply_manifest("{'application':'shop','children':[{'name':'web-3','command':['x']}]}"));
     settle();
     REFUSED(WEB("'scale','count':4"), EXISTS);
     deploy(web_with(1, "'count':4"));
@@ -272,7 +272,7 @@ END_TEST
 
 START_TEST(siblings_have_the_order_of_the_manifest_whenever_they_are_created)
 {
-    deploy(apply_manifest("{'supervisor':'chain','strategy':'rest_for_one','children':["
+    deploy(apply_manifest("{'application':'chain','strategy':'rest_for_one','children':["
                           "{'name':'a','command':['a']},"
                           "{'name':'b','count':1,'command':['b'],'after':{'a':'ready'}},"
                           "{'name':'c','command':['c']}]}"));
@@ -286,7 +286,7 @@ START_TEST(a_policy_whose_defaults_are_written_out_is_no_change)
     deploy(web_with(1, "'count':2"));
     for (int max_parallel = 1; max_parallel <= 2; max_parallel++) {
         struct apply_result result = apply(
-            state, apply_manifest("{'supervisor':'shop','update':{'max_parallel':%d,'canary':0},"
+            state, apply_manifest("{'application':'shop','update':{'max_parallel':%d,'canary':0},"
                                   "'children':[{'name':'web','command':['1'],'count':2}]}",
                                   max_parallel));
         const Brood__PlanStep *step = result.plan->pdata[0];
@@ -369,7 +369,7 @@ START_TEST(pruning_removes_both_a_service_and_the_child_of_its_name)
 {
     DO(web_with(2, "'groups':[]"));
     DO(rollout_request(current, REQUEST(ABORT)));
-    deploy(apply_manifest("{'supervisor':'shop','prune':true,'children':"
+    deploy(apply_manifest("{'application':'shop','prune':true,'children':"
                           "[{'name':'db','command':['d']}]}"));
     expect_children("db=d");
 }
@@ -377,7 +377,7 @@ END_TEST
 
 START_TEST(a_step_that_finishes_a_download_waits_for_the_name_of_its_surge_replica)
 {
-    DO(apply_manifest("{'supervisor':'shop','update':{'start_first':true},'children':"
+    DO(apply_manifest("{'application':'shop','update':{'start_first':true},'children':"
                       "[{'name':'web','count':3,'command':['2'],"
                       "'artifacts':[{'url':'http://files/app','sha256':'%064d'}]}]}",
                       0));
@@ -423,7 +423,7 @@ END_TEST
 
 START_TEST(the_old_replicas_that_a_lower_count_removes_wait_for_the_promotion)
 {
-    DO(apply_manifest("{'supervisor':'shop','update':{'canary':1},'children':["
+    DO(apply_manifest("{'application':'shop','update':{'canary':1},'children':["
                       "{'name':'web','count':1,'command':['2']}]}"));
     settle();
     EXPECT("paused: 2/done 1/waiting 1/waiting");

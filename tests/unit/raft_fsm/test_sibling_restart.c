@@ -22,7 +22,7 @@ static void done(Brood__Command *command)
 static void put_ordered(const char *name)
 {
     Brood__Command *command = put_child(name, "/bin/true");
-    command->put_child->spec->supervisor = g_strdup("all");
+    command->put_child->spec->application = g_strdup("all");
     done(command);
 }
 
@@ -78,7 +78,7 @@ START_TEST(updating_a_child_that_awaits_its_turn_keeps_its_reason)
     put_ordered("b");
     ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN(WAITS));
     Brood__Command *command = put_child("b", "/bin/false");
-    command->put_child->spec->supervisor = g_strdup("all");
+    command->put_child->spec->application = g_strdup("all");
     done(command);
     const struct child_record *child = state_child(state, "b");
     ck_assert_int_eq((int)child->rare->turn, TURN(WAITS));

@@ -267,7 +267,7 @@ START_TEST(values_that_no_other_suite_sets_are_restored)
     add_prefetch(state);
     for (int i = 0; i < 2; i++) /* the second release lists "kept" without changing it */
         apply_entry(state,
-                    apply_manifest("{'supervisor':'idle','children':["
+                    apply_manifest("{'application':'idle','children':["
                                    "{'name':'kept','command':['x'],'count':0},"
                                    "{'name':'new','command':['%d'],'count':0}]}",
                                    i),

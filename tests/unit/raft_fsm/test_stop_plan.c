@@ -25,7 +25,7 @@ static void open_cluster(void)
 
 static void run(const char *name, const char *node, const char *needs)
 {
-    DO(apply_manifest("{'supervisor':'shop','children':[{'name':'%s','command':['1'],"
+    DO(apply_manifest("{'application':'shop','children':[{'name':'%s','command':['1'],"
                       "'stop_before':[%s]}]}",
                       name, needs));
     DO(assign(state, name, node));

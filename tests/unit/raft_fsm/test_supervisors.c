@@ -22,7 +22,7 @@ START_TEST(max_children_counts_in_the_state_machine)
     for (int i = 0; i < 2; i++) {
         g_autofree char *name = g_strdup_printf("web-%d", i);
         Brood__Command *command = put_child(name, "/bin/true");
-        command->put_child->spec->supervisor = g_strdup("shop");
+        command->put_child->spec->application = g_strdup("shop");
         ck_assert_int_eq(apply_code(state, command), i == 0 ? FAULT_NONE : FAULT_LIMIT);
     }
     ck_assert_uint_eq(state_supervisor_counts(state, "shop").specs, 1);
@@ -34,7 +34,7 @@ START_TEST(a_deleted_supervisor_is_removed_after_its_last_child)
     ck_assert_int_eq(apply_code(state, put_supervisor("shop", -1)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, register_node("n1", "n1", "boot")), FAULT_NONE);
     Brood__Command *command = put_child("web", "/bin/true");
-    command->put_child->spec->supervisor = g_strdup("shop");
+    command->put_child->spec->application = g_strdup("shop");
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, assign(state, "web", "n1")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, delete_supervisor("shop")), FAULT_NONE);
@@ -72,7 +72,7 @@ START_TEST(a_child_changes_its_supervisor_in_a_full_cluster)
         state_apply(state, command, &result); /* apply() would audit the whole state each time */
         apply_result_clear(&result);
     }
-    command->put_child->spec->supervisor = g_strdup("shop");
+    command->put_child->spec->application = g_strdup("shop");
     command->put_child->has_adopt = command->put_child->adopt = true;
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     ck_assert_uint_eq(state_supervisor_counts(state, "shop").specs, 1);

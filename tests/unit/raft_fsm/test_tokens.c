@@ -27,7 +27,7 @@ static void set_up(void)
 {
     state = state_new();
     ci = made(create_token(
-        "{'name':'ci','rules':[{'right':'deploy','scope':'supervisor:default','users':['www']},"
+        "{'name':'ci','rules':[{'right':'deploy','scope':'application:default','users':['www']},"
         "{'right':'deploy','scope':'prefix:sys-','users':['root']}]}"));
 }
 
@@ -100,7 +100,7 @@ START_TEST(authorization_is_checked_again_at_apply_time)
     ck_assert(access_command(state, stop, NULL) && access_command(state, put, NULL));
 
     ck_assert_int_eq(apply_code(state, put_supervisor("bank", -1)), FAULT_NONE);
-    Brood__Command *move = put_with("web", "'supervisor':'bank'");
+    Brood__Command *move = put_with("web", "'application':'bank'");
     MESSAGE_SET(move->put_child, adopt, true);
     ck_assert_int_eq(apply_code(state, move), FAULT_NONE);
     struct apply_result result = apply(state, stop);
@@ -113,7 +113,7 @@ END_TEST
 START_TEST(a_token_cannot_make_its_child_follow_one_outside_its_scope)
 {
     ck_assert_int_eq(apply_code(state, put_supervisor("bank", -1)), FAULT_NONE);
-    ck_assert_int_eq(apply_code(state, put_with("vault", "'supervisor':'bank'")), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, put_with("vault", "'application':'bank'")), FAULT_NONE);
     struct apply_result result =
         apply(state, by_token(ci, put_with("web", WWW "'placement':{'same_node_as':'vault'}")));
     ck_assert_int_eq(result.fault.code, FAULT_FORBIDDEN);
@@ -142,10 +142,10 @@ static const struct {
 START_TEST(a_token_cannot_take_a_dns_name_from_another_scope)
 {
     g_autofree char *shop = made(create_token("{'name':'shop','rules':[{'right':'deploy','scope':'"
-                                              "supervisor:default','users':['www']}]}"));
+                                              "application:default','users':['www']}]}"));
     const char *wanted = clashes[_i].wanted;
     g_autofree char *foreign =
-        g_strdup_printf("'supervisor':'bank','groups':['%s']", clashes[_i].group);
+        g_strdup_printf("'application':'bank','groups':['%s']", clashes[_i].group);
     DO(put_supervisor("bank", -1));
     DO(put_with(clashes[_i].child, foreign));
     DO(by_token(shop, put_with("web", "'user':'www'")));
@@ -165,7 +165,7 @@ START_TEST(a_replica_cannot_take_the_dns_name_of_a_foreign_group)
 {
     DO(register_node("n1", "a", "b"));
     DO(put_supervisor("bank", -1));
-    DO(put_with("ledger", "'supervisor':'bank','groups':['pay-1','log-n1','db.next']"));
+    DO(put_with("ledger", "'application':'bank','groups':['pay-1','log-n1','db.next']"));
     FORBIDDEN(by_token(ci, MANIFEST("pay", ",'count':2")));
     DO(by_token(ci, MANIFEST("pay", ",'count':1")));
     FORBIDDEN(by_token(ci, service_request("{'name':'pay','kind':'scale','count':2}")));
@@ -179,7 +179,7 @@ START_TEST(a_manifest_that_prunes_cannot_supersede_a_foreign_rollout)
 {
     DO(put_supervisor("bank", -1));
     DO(apply_manifest(
-        "{'owner':'git','update':{},'children':[" ENTRY("ledger", ",'supervisor':'bank'") "]}"));
+        "{'owner':'git','update':{},'children':[" ENTRY("ledger", ",'application':'bank'") "]}"));
     uint64_t foreign = state_index(state);
     FORBIDDEN(by_token(ci, apply_manifest("{'owner':'git','prune':true,"
                                           "'children':[" ENTRY("web", "") "]}")));
@@ -192,11 +192,11 @@ START_TEST(a_token_cannot_remove_or_regroup_a_child_of_another_user)
 {
     g_autofree char *all = made(
         create_token("{'name':'all','rules':[{'right':'deploy','scope':'all','users':['www']}]}"));
-    DO(apply_manifest("{'supervisor':'shop','children':[{'name':'root','command':['x']}]}"));
+    DO(apply_manifest("{'application':'shop','children':[{'name':'root','command':['x']}]}"));
     FORBIDDEN(by_token(all, child_request("root", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL)));
     FORBIDDEN(by_token(all, put_member("front", "root", false)));
     FORBIDDEN(by_token(all, delete_supervisor("shop")));
-    FORBIDDEN(by_token(all, apply_manifest("{'supervisor':'shop','prune':true,'children':[" ENTRY(
+    FORBIDDEN(by_token(all, apply_manifest("{'application':'shop','prune':true,'children':[" ENTRY(
                                 "web", "") "]}")));
     DO(by_token(all, child_request("root", BROOD__CHILD_REQUEST__KIND__STOP, NULL)));
 }
@@ -331,11 +331,11 @@ static const struct {
     const char *fields;
     enum fault_code code;
 } delegations[] = {
-    {WWW "'api':{'read':'supervisor:default','call':'prefix:sys-web'}", FAULT_NONE},
+    {WWW "'api':{'read':'application:default','call':'prefix:sys-web'}", FAULT_NONE},
     {WWW "'api':{'operate':'prefix:sys-','deploy':'prefix:sys-'}", FAULT_NONE},
     {WWW "'api':{'read':'all'}", FAULT_FORBIDDEN},
     {WWW "'api':{'read':'prefix:sys-','call':'prefix:sys'}", FAULT_FORBIDDEN},
-    {WWW "'api':{'operate':'supervisor:default2'}", FAULT_FORBIDDEN},
+    {WWW "'api':{'operate':'application:default2'}", FAULT_FORBIDDEN},
     {WWW "'api':{'deploy':'group:sys-web'}", FAULT_FORBIDDEN},
 };
 

@@ -6,7 +6,7 @@
 
 static Brood__Command *shop(int number, const char *update, const char *more)
 {
-    return apply_manifest("{'supervisor':'shop','update':{%s},'children':["
+    return apply_manifest("{'application':'shop','update':{%s},'children':["
                           "{'name':'web','command':['%d'],'count':2,'keep_count':true},"
                           "{'name':'worker','command':['%d']}," NIGHTLY "%s]}",
                           update, number, number, number, more);

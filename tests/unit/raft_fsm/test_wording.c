@@ -80,7 +80,7 @@ static void bring_up(const char *name)
 /* Version `number` of web-0 and web-1. */
 static void release(int number, const char *settings)
 {
-    run(apply_manifest("{'supervisor':'shop',%s'update':{'stable_ms':0},'children':"
+    run(apply_manifest("{'application':'shop',%s'update':{'stable_ms':0},'children':"
                        "[{'name':'web','count':2,'command':['%d']}]}",
                        settings, number));
 }
@@ -134,7 +134,7 @@ END_TEST
 
 START_TEST(a_step_waits_for_a_new_health_check_and_reports_its_failure)
 {
-    run(apply_manifest("{'supervisor':'shop','update':{'stable_ms':0},'children':"
+    run(apply_manifest("{'application':'shop','update':{'stable_ms':0},'children':"
                        "[{'name':'web','count':2,'command':['1'],'health':{'port':80}}]}"));
     ck_assert(!state_child(state, "web-0")->want_down);
     ck_assert_uint_eq(state_child(state, "web-1")->assigned->check_index, 0);

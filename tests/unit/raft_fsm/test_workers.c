@@ -190,8 +190,8 @@ END_TEST
 
 START_TEST(a_rollback_of_one_name_discards_the_states_of_no_other)
 {
-    deploy(apply_manifest("{'supervisor':'shop','update':{},'children':[" API "]}", 1));
-    DO(apply_manifest("{'supervisor':'shop','update':{},'children':[" API
+    deploy(apply_manifest("{'application':'shop','update':{},'children':[" API "]}", 1));
+    DO(apply_manifest("{'application':'shop','update':{},'children':[" API
                       ",{'name':'web','command':['2']," ON_DEMAND "}]}",
                       2));
     Brood__Command *back = rollback_request("api", 0);
@@ -205,11 +205,11 @@ START_TEST(a_release_prunes_sleeping_workers_only_if_it_succeeds)
 {
     hand_off_and_stop("a");
     hand_off_and_stop("b");
-    DO(apply_manifest("{'supervisor':'shop','prune':true,'update':{},'children':[" API "]}", 1));
+    DO(apply_manifest("{'application':'shop','prune':true,'update':{},'children':[" API "]}", 1));
     DO(rollout_request(current, REQUEST(ABORT)));
     ck_assert_ptr_nonnull(worker("c"));
     deploy(
-        apply_manifest("{'supervisor':'shop','prune':true,'update':{},'children':[" API "]}", 2));
+        apply_manifest("{'application':'shop','prune':true,'update':{},'children':[" API "]}", 2));
     ck_assert_ptr_null(worker("c"));
 }
 END_TEST
@@ -234,7 +234,7 @@ END_TEST
 START_TEST(waking_and_sleeping_do_not_renew_the_restart_budget_of_the_supervisor)
 {
     DO(apply_manifest(
-        "{'supervisor':'shop','max_restarts':9,'on_limit':'stop_all','children':[" API "]}", 1));
+        "{'application':'shop','max_restarts':9,'on_limit':'stop_all','children':[" API "]}", 1));
     bring_up("api-0");
     crash("api-0");
     wake("c");

@@ -21,7 +21,7 @@ static void set_up_node(void)
 
 static Brood__Command *entry(bool counted, int number, const char *update, const char *fields)
 {
-    return apply_manifest("{'supervisor':'shop','update':{%s},'children':"
+    return apply_manifest("{'application':'shop','update':{%s},'children':"
                           "[{'name':'web','command':['%d']%s%s}]}",
                           update, number, counted ? ",'count':1" : "", fields);
 }
@@ -188,7 +188,7 @@ START_TEST(a_deployed_workload_is_not_replaced_or_deleted_by_accident)
 {
     deploy(entry(_i, 1, "", ""));
     Brood__Command *put = put_child("web", "2"), *delete = delete_supervisor("shop");
-    put->put_child->spec->supervisor = g_strdup("shop");
+    put->put_child->spec->application = g_strdup("shop");
     REFUSED(put, EXISTS);
     delete->delete_supervisor->force = false;
     REFUSED(delete, CONFLICT);
@@ -222,7 +222,7 @@ static void expect_history(const char *expected)
 /* With an empty stop_before, "web" keeps running while "db" is replaced. */
 static Brood__Command *after_db(bool counted, int number)
 {
-    return apply_manifest("{'supervisor':'shop','children':[{'name':'db','command':['%d']},"
+    return apply_manifest("{'application':'shop','children':[{'name':'db','command':['%d']},"
                           "{'name':'web','command':['%d'],'after':{'db':'ready'},"
                           "'stop_before':[]%s}]}",
                           number, number, counted ? ",'count':1" : "");
@@ -240,7 +240,7 @@ START_TEST(a_secret_needs_the_rights_for_the_spec_that_it_joins)
 {
     deploy(entry(_i, 1, "", ",'user':'www'"));
     g_autofree char *ci =
-        token_with("{'right':'deploy','scope':'supervisor:shop','users':['www']}");
+        token_with("{'right':'deploy','scope':'application:shop','users':['www']}");
     DO(after_db(_i, 2));
     REFUSED(by_token(ci, SECRET("new")), FORBIDDEN);
 }

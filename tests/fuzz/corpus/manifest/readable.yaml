@@ -4,7 +4,7 @@ x-base: &base
   stop_signal: INT
   umask: 077
 x-other: &other {stop_signal: HUP, shutdown: "${grace}"}
-supervisor: shop
+application: shop
 update: {deadline: 1m}
 children:
   - umask: 027
@@ -18,4 +18,4 @@ children:
     restart_limit: {max: 2}
     hooks: {stop: [{command: [true], timeout: 500ms}]}
 ---
-{name: nightly, supervisor: shop, command: [true], schedule: 0 3 * * *}
+{name: nightly, application: shop, command: [true], schedule: 0 3 * * *}

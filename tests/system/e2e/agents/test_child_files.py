@@ -71,7 +71,7 @@ def test_what_a_removed_child_has_left_can_be_listed_read_and_deleted(cluster):
     run_job(cluster, "kept", "touch rows", remove=False, **BOUND)
     assert listed(cluster, "--unused") == "binding/db data/db logs/db", "what is unused"
     assert brood(cluster, "data", "n1", "-o", "name") == "db\nkept\n", "all"
-    tenant = holder(cluster, "tenant", "read supervisor:other")
+    tenant = holder(cluster, "tenant", "read application:other")
     for option, value in (("epoch", epoch), ("node", "n1")):
         assert brood(cluster, "logs", "db", f"--{option}={value}") == "db\n", option
         cluster.api("GET", f"/v1/children/db/logs?{option}={value}", status=404, headers=tenant)

@@ -175,7 +175,7 @@ def test_one_apply_starts_and_spreads_a_thousand_children(cluster):
     emptied = cluster.api(
         "POST",
         "/v1/apply",
-        {"supervisor": "default", "prune": True, "allow_empty": True, "children": []},
+        {"application": "default", "prune": True, "allow_empty": True, "children": []},
     )
     assert [(step["action"], step["previous_count"]) for step in emptied["plan"]] == [
         ("delete", 1000)
@@ -196,16 +196,16 @@ def test_an_apply_is_all_or_nothing(cluster):
     ], "children after a refused apply"
     cluster.api("PUT", "/v1/supervisors/small", {"name": "small", "max_children": 3}, status=201)
     problem = cluster.api(
-        "POST", "/v1/apply", {"supervisor": "small", "children": manifest}, status=409
+        "POST", "/v1/apply", {"application": "small", "children": manifest}, status=409
     )
     assert problem["code"] == "limit", "code past max_children"
     assert len(cluster.children()) == 1, "children after an apply past the limit"
     plan = cluster.api(
-        "POST", "/v1/apply?dry_run", {"supervisor": "small", "children": manifest[:3]}
+        "POST", "/v1/apply?dry_run", {"application": "small", "children": manifest[:3]}
     )["plan"]
     assert [step["action"] for step in plan] == ["create"] * 3, "a dry run's plan"
     assert len(cluster.children()) == 1, "children after a dry run"
-    cluster.api("POST", "/v1/apply", {"supervisor": "small", "children": manifest[:3]})
+    cluster.api("POST", "/v1/apply", {"application": "small", "children": manifest[:3]})
     problem = cluster.api(
         "POST",
         "/v1/supervisors/small/children",
@@ -230,7 +230,7 @@ def test_an_apply_is_all_or_nothing(cluster):
     assert problem["code"] == "exists", "code of a name that is taken"
     cluster.wait_state("good-1", "running")
     plan = cluster.api(
-        "POST", "/v1/apply", {"supervisor": "small", "prune": True, "children": manifest[1:2]}
+        "POST", "/v1/apply", {"application": "small", "prune": True, "children": manifest[1:2]}
     )["plan"]
     assert {step["name"]: step["action"] for step in plan} == {
         "good-1": "none",
@@ -243,9 +243,11 @@ def test_an_apply_is_all_or_nothing(cluster):
             cluster.api("GET", "/v1/supervisors/small")["counts"]
         ),
     )
-    assert (counts["specs"], counts["active"]) == (1, 1), "counts of the supervisor"
+    assert (counts["specs"], counts["active"]) == (1, 1), "counts of the application"
     cluster.api("DELETE", "/v1/supervisors/small?force", status=(200, 202, 204))
-    wait_until("the supervisor is gone", lambda: cluster.get("/v1/supervisors/small").status == 404)
+    wait_until(
+        "the application is gone", lambda: cluster.get("/v1/supervisors/small").status == 404
+    )
     assert [child["spec"]["name"] for child in cluster.children()] == [
         "there"
     ], "children in the end"

@@ -233,7 +233,7 @@ def test_a_changed_constraint_moves_a_child_but_a_changed_label_does_not(cluster
 
     def manifest(zone):
         return {
-            "supervisor": "shop",
+            "application": "shop",
             "children": [
                 {
                     "name": "web",

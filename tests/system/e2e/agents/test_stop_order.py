@@ -32,7 +32,7 @@ def test_a_child_outlives_those_that_depend_on_it(cluster, how):
         entry("sidecar", placement={"same_node_as": "worker"}),
     ]
     manifests = [
-        {"supervisor": "data", "strategy": "rest_for_one", "children": ordered},
+        {"application": "data", "strategy": "rest_for_one", "children": ordered},
         {"children": others},
     ]
     cluster.disable_witnesses()

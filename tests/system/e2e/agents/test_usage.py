@@ -67,7 +67,7 @@ def check_commands(cluster):
 
 
 def check_scope(cluster):
-    rules = [{"right": "read", "scope": "supervisor:quiet"}]
+    rules = [{"right": "read", "scope": "application:quiet"}]
     token = cluster.api("POST", "/v1/tokens", {"name": "narrow", "rules": rules}, (201,))["secret"]
     for query, names in (("", ["idle-0"]), ("&name=load-n1", [])):
         report = cluster.api(
@@ -102,7 +102,7 @@ def check_metrics(cluster):
             get_from_agent(cluster, path, files).status == status
         ), f"the status of {path} for {files}"
     text = get_from_agent(cluster, "/metrics", scraper).text
-    line = 'brood_child_processes{name="idle-0",service="idle",supervisor="quiet"} 1\n'
+    line = 'brood_child_processes{name="idle-0",service="idle",application="quiet"} 1\n'
     assert line in text, f"the metrics: {text}"
     if shutil.which("promtool") is None:
         skip_part("promtool is not installed")
@@ -141,7 +141,7 @@ def test_usage_is_measured_with_and_without_cgroups(cluster):
         cluster.put(known_load.spec(f"load-{node}", sys.executable, **on(node)))
     cluster.put(known_load.limited_spec("limited", **on("n1")))
     cluster.api("PUT", "/v1/supervisors/quiet", {}, (201,))
-    idle = {"name": "idle", "count": 1, "command": ["/bin/sleep", "1000"], "supervisor": "quiet"}
+    idle = {"name": "idle", "count": 1, "command": ["/bin/sleep", "1000"], "application": "quiet"}
     idle["partition"] = "hold"  # its cgroup is named differently from those of fenced children
     cluster.apply([idle | on("n1")])
 
@@ -172,7 +172,7 @@ def test_workers_are_summed_in_the_metrics_and_a_quiet_one_is_measured_once_it_r
     def workers():
         return cluster.get("/v1/usage?history&timeout_ms=10000").json["children"]
 
-    total = 'brood_workers_processes{service="room",supervisor="default"} 4\n'
+    total = 'brood_workers_processes{service="room",application="default"} 4\n'
     wait_until("both workers are measured", lambda: total in metrics())
     assert 'service="room"' not in metrics().partition("brood_child_")[2]
     assert metrics("?workers").count("brood_child_processes{") == 2

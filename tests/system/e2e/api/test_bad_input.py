@@ -186,9 +186,9 @@ BODIES = [
         None,
     ),
     (
-        "a supervisor with a bad name",
-        with_fields(supervisor="Shop!"),
-        "/supervisor",
+        "an application with a bad name",
+        with_fields(application="Shop!"),
+        "/application",
         "invalid",
         None,
     ),
@@ -349,7 +349,7 @@ ROUTES = [
     ("an unknown child to stop", "POST", "/v1/children/nobody/stop", None, {}, 404, "not_found"),
     ("an unknown node", "GET", "/v1/nodes/nobody", None, {}, 404, "not_found"),
     (
-        "an unknown supervisor",
+        "an unknown application",
         "POST",
         "/v1/supervisors/nobody/children",
         GOOD,
@@ -358,7 +358,7 @@ ROUTES = [
         "not_found",
     ),
     (
-        "a supervisor without its document",
+        "an application without its document",
         "PUT",
         "/v1/supervisors/default",
         None,

@@ -60,7 +60,7 @@ def test_responses_have_the_standard_headers_and_obey_preconditions(cluster):
                 ), f"{write} {path} with {condition}"
                 kept = [
                     answer.json[kind]
-                    for kind in ("child", "supervisor", "node")
+                    for kind in ("child", "application", "node")
                     if kind in answer.json
                 ]
                 assert len(kept) == 1, f"{write} {path}: the present object in the 412"
@@ -164,7 +164,7 @@ def test_a_head_response_has_no_body(cluster):
 
 @pytest.mark.cluster(agents=1)
 def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
-    manifest = {"supervisor": "shop", "children": [{"name": "web", "count": 2, "command": SLEEP}]}
+    manifest = {"application": "shop", "children": [{"name": "web", "count": 2, "command": SLEEP}]}
     for server in both(cluster):
         cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
         plan = cluster.api("POST", "/v1/apply?dry_run", manifest, server=server)["plan"]
@@ -184,7 +184,7 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
             server=server,
         )
         assert problem["code"] == "limit", "past max_children"
-        cluster.wait_all_running(2, query="supervisor=shop")
+        cluster.wait_all_running(2, query="application=shop")
         cluster.api("DELETE", "/v1/supervisors/shop?force", status=202, server=server)
         wait_until(
             "it is gone with its children",
@@ -198,9 +198,9 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
         ("web", "none")
     ], "the plan of the same request again"
     problem = cluster.api(
-        "PUT", "/v1/children/x", {"command": SLEEP, "supervisor": "nobody"}, status=404
+        "PUT", "/v1/children/x", {"command": SLEEP, "application": "nobody"}, status=404
     )
-    assert problem["field"] == "/supervisor", "a child alone makes no supervisor"
+    assert problem["field"] == "/application", "a child alone makes no application"
 
 
 @pytest.mark.cluster(agents=1)

@@ -248,13 +248,13 @@ def reads(api):
     exercise(api, "holdObjects", 204)
     exercise(api, "getSnapshot", 200, plain_secrets=True)
     api("getSnapshot", 409)
-    exercise(api, "exportManifests", 200, name="api", release=1, supervisor=None)
-    api("exportManifests", 200, supervisor="shop")
+    exercise(api, "exportManifests", 200, name="api", release=1, application=None)
+    api("exportManifests", 200, application="shop")
     api("exportManifests", 404, name="nobody")
     api("exportManifests", 409, name="api-0")
     api("getSnapshot", 504, min_index=99999, wait_ms=1)
     for name in ("listChildren", "listServices", "listApplications"):
-        api(name, 404, supervisor="nobody")
+        api(name, 404, application="nobody")
     api("lookUpName", 504, **TOO_SOON)
     for name in ("getLogs", "getServiceLogs", "getMergedLogs", "streamEvents"):
         api(name, 200, headers={"Accept": "text/event-stream"})
@@ -322,7 +322,7 @@ def rollouts(api):
     for name in ("pauseRollout", "resumeRollout", "abortRollout"):
         api(name, 409, id=done)
     api("applyManifest", 412, if_plan=plan["plan_id"])
-    api("applyManifest", 404, {"children": [SLEEP | {"name": "x", "supervisor": "nobody"}]})
+    api("applyManifest", 404, {"children": [SLEEP | {"name": "x", "application": "nobody"}]})
     api(
         "applyManifest",
         409,
@@ -418,7 +418,7 @@ def children(api):
     for name in ("startChild", "restartChild", "moveChild", "putChild"):
         exercise(api, name, 200, **RUNNING)
     api("moveChild", 409, {})
-    api("putChild", 404, SLEEP | {"supervisor": "nobody"})
+    api("putChild", 404, SLEEP | {"application": "nobody"})
     api("beginRun", 409, NOWHERE | {"restart": "temporary"})
     api("stopChild", 200, name="backup")
     api("beginRun", 404, like="nobody")
@@ -447,10 +447,10 @@ def whole_removals(api):
 
 
 def removals(api):
-    """A child that ignores its stop signal holds itself and its supervisor in the middle of their
+    """A child that ignores its stop signal holds itself and its application in the middle of their
     removal."""
     exercise(api, "putSupervisor", 200)
-    stubborn = SLEEP | {"supervisor": "shop", "stop_signal": "SIGCONT", "shutdown_ms": -1}
+    stubborn = SLEEP | {"application": "shop", "stop_signal": "SIGCONT", "shutdown_ms": -1}
     pid = api("putChild", 201, stubborn, name="stubborn", **RUNNING).json["pid"]
     for name in ("stopChild", "deleteChild"):
         api(name, 504, name="stubborn", wait="stopped", timeout_ms=1)

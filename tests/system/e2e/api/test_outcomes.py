@@ -19,7 +19,11 @@ def waited(cluster, method, path, body=None, status=200, outcome="succeeded"):
 
 def manifest(version, canary=0, **fields):
     entry = SLEEP | {"name": "web", "count": 2, "env": {"V": version}} | fields
-    return {"supervisor": "shop", "children": [entry], "update": {"stable_ms": 0, "canary": canary}}
+    return {
+        "application": "shop",
+        "children": [entry],
+        "update": {"stable_ms": 0, "canary": canary},
+    }
 
 
 @pytest.mark.cluster(servers=1, agents=2)

@@ -25,7 +25,7 @@ def test_targets_are_ready_children_and_only_the_leader_has_their_metrics(cluste
     labels = {"child": "web", "node": "n1", "port": "metrics", "groups": ",g,", "meta_a_b": "c"}
     for name, value in labels.items():
         assert found["labels"][f"__meta_brood_{name}"] == value, f"the label {name}"
-    for query, count in (("group=g", 2), ("group=h", 0), ("service=web", 0), ("supervisor=x", 0)):
+    for query, count in (("group=g", 2), ("group=h", 0), ("service=web", 0), ("application=x", 0)):
         assert len(targets(f"children?{query}")) == count, f"targets for {query}"
     assert [one["targets"] for one in targets("agents")] == [[cluster.node("n1")["http"]]]
 

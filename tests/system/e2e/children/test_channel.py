@@ -75,24 +75,24 @@ def test_the_socket_path_works_for_another_user_and_in_a_sandbox(cluster):
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
-    for supervisor in ("shop", "bank"):
-        cluster.api("PUT", f"/v1/supervisors/{supervisor}", {}, (201,))
+    for application in ("shop", "bank"):
+        cluster.api("PUT", f"/v1/supervisors/{application}", {}, (201,))
     cluster.api(
         "PUT",
         "/v1/services/room",
         python(
-            "room", COUNTER, count="on_demand", supervisor="shop", on_demand={"key_pattern": ".+"}
+            "room", COUNTER, count="on_demand", application="shop", on_demand={"key_pattern": ".+"}
         ),
         (200, 201, 202),
     )
-    cluster.put(python("ledger", COUNTER, supervisor="bank"))
+    cluster.put(python("ledger", COUNTER, application="bank"))
 
-    rule = {"right": "deploy", "scope": "supervisor:shop", "users": ["root"]}
+    rule = {"right": "deploy", "scope": "application:shop", "users": ["root"]}
     token = cluster.api("POST", "/v1/tokens", {"name": "shop", "rules": [rule]}, (201,))
     as_shop = {"Authorization": f"Bearer {token['secret']}"}
 
     def relay(*names):
-        return python("relay", RELAY, supervisor="shop", may_call=names)
+        return python("relay", RELAY, application="shop", may_call=names)
 
     for name in ("bank/ledger", "bank/unused"):
         problem = cluster.put(relay(name), status=(403,), headers=as_shop)
@@ -121,7 +121,7 @@ def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
     ):
         assert result(**line) == (code, "no"), json.dumps(line)
     cluster.put(relay("bank/ledger"))
-    assert result(to="ledger") == 1, "the reply from another supervisor"
+    assert result(to="ledger") == 1, "the reply from another application"
     assert result(to="room", key="a") == ("forbidden", "no"), "a name that was removed"
     assert result(to="room/a") == ("forbidden", "no"), "the same worker by its name"
 

@@ -155,7 +155,7 @@ def test_a_supervisor_means_its_workloads_that_can_be_reloaded(cluster):
     assert done.returncode == 0 and "plain: skipped" in done.stdout, done
     assert [cluster.child(name)["reload"]["state"] for name in ("single", "web-0")] == ["done"] * 2
     assert cluster.run("stop", "single", "web").returncode == 0
-    done = cluster.run("reload", "supervisor/default")
+    done = cluster.run("reload", "application/default")
     assert done.returncode != 0 and "no workload that can be reloaded" in done.stderr, done
 
 

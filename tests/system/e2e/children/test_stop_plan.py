@@ -83,7 +83,7 @@ class Stack:
             self.entry("web", "n1", release, count, after={"worker": "ready"}, stop_delay=delay),
         ]
         manifest = {
-            "supervisor": "shop",
+            "application": "shop",
             "update": {"stable_ms": 0},
             "children": [IDLE] + ([] if pruned else entries),
         }
@@ -139,7 +139,7 @@ OPERATIONS = {
     "scale": lambda stack: stack.run("apply", "-f", stack.manifest(count=0)),
     "prune": lambda stack: stack.run("apply", "--prune", "-f", stack.manifest(pruned=True)),
     "rm_file": lambda stack: stack.run("rm", "-f", stack.manifest()),
-    "rm_supervisor": lambda stack: stack.run("rm", "supervisor/shop"),
+    "rm_supervisor": lambda stack: stack.run("rm", "application/shop"),
     "delete_supervisor": lambda stack: stack.cluster.api(
         "DELETE", "/v1/supervisors/shop?force", status=(200, 202)
     ),

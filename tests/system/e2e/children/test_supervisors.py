@@ -35,7 +35,7 @@ def restart_of(cluster, names, since_ns):
 
 
 def put_three(cluster, strategy, web_stop_ms=600, **limits):
-    """db, cache and web of the supervisor 'shop', each on a node of its own; they take a while to
+    """db, cache and web of the application 'shop', each on a node of its own; they take a while to
     end. None is ready before it has written that it has started: the order of these lines is the
     order of the starts."""
     cluster.api("PUT", "/v1/supervisors/shop", dict(limits, strategy=strategy), status=201)
@@ -54,7 +54,7 @@ def put_three(cluster, strategy, web_stop_ms=600, **limits):
                 name,
                 "beat=50",
                 f"stop-ms={stop_ms}",
-                supervisor="shop",
+                application="shop",
                 ready=ready,
                 placement={
                     "prefer": [f"number == {number}"],
@@ -111,10 +111,10 @@ def test_one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the
     assert starts == list(names), "order of their starts"
     assert [child["restarts"] for child in children] == [1, 0, 0], "restarts: db alone has crashed"
     wait_until(
-        "the supervisor's events tell it",
+        "the application's events tell it",
         lambda: [
             event["type"]
-            for event in cluster.events(query="topic=supervisor", server=other)
+            for event in cluster.events(query="topic=application", server=other)
             if event["name"] == "shop"
         ][-3:]
         == ["restarting", "starting", "started"],
@@ -142,7 +142,7 @@ def test_rest_for_one_restarts_those_that_were_created_later(cluster):
     ), "the fence of 'web' after its siblings were asked to restart and stop"
     cluster.api("POST", "/v1/children/cache/start?wait=running")
     before["db"] = cluster.child("db")["fence"]
-    # A supervisor may change its mind.
+    # An application may change its mind.
     cluster.api("PUT", "/v1/supervisors/shop", {"strategy": "one_for_one"})
     os.kill(cluster.child("db")["pid"], signal.SIGKILL)
     # Its agent may not have heard of that yet: then the servers place it anew, after two seconds.
@@ -162,32 +162,32 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
         "restart_limit": {"max": 100, "within_ms": 1000},
     }
 
-    def supervisor(name, on_limit):
+    def application(name, on_limit):
         cluster.api(
             "PUT",
             f"/v1/supervisors/{name}",
             {"max_restarts": 3, "max_seconds": 60, "on_limit": on_limit},
             status=201,
         )
-        cluster.put(cluster.witness_spec(f"{name}-good", "beat=0", supervisor=name))
+        cluster.put(cluster.witness_spec(f"{name}-good", "beat=0", application=name))
         cluster.put(
             {
                 "name": f"{name}-bad",
                 "command": ["/bin/sh", "-c", "exit 3"],
-                "supervisor": name,
+                "application": name,
                 **quick,
             },
             wait=None,
         )
         return cluster.wait_state(f"{name}-bad", "failed")
 
-    bad = supervisor("one", "stop_child")
+    bad = application("one", "stop_child")
     assert (
         "max_restarts allows (3 within 60 s)" in bad["reason"]
         and "exited with code 3" in bad["reason"]
     ), f"its reason is '{bad['reason']}'"
     assert cluster.child("one-good")["state"] == "running", "its sibling"
-    bad = supervisor("all", "stop_all")
+    bad = application("all", "stop_all")
     good = cluster.wait_state("all-good", "failed")
     assert (
         "'all-bad': exited with code 3" in good["reason"]
@@ -198,7 +198,7 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
         {"failed": 2},
         {},
     )
-    assert shown["reason"], "the supervisor says no reason"
+    assert shown["reason"], "the application says no reason"
     table = cluster.run("supervisors").stdout
     assert (
         "3 in 60 s, stop_all" in table and "3 in 60 s, stop_child" in table
@@ -223,22 +223,22 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
 def test_a_crash_loop_does_not_affect_99_siblings(cluster):
     """BROOD_LOOPER_SECONDS: how long it is watched."""
     cluster.api("PUT", "/v1/supervisors/crowd", {"max_restarts": 6, "max_seconds": 600}, status=201)
-    cluster.apply([cluster.witness_spec("good", "beat=0", count=99)], supervisor="crowd")
+    cluster.apply([cluster.witness_spec("good", "beat=0", count=99)], application="crowd")
     cluster.wait_all_running(99)
-    pids = {child["spec"]["name"]: child["pid"] for child in cluster.children("supervisor=crowd")}
+    pids = {child["spec"]["name"]: child["pid"] for child in cluster.children("application=crowd")}
     crash = {
         "backoff": {"initial_ms": 200, "factor": 2.0, "max_ms": 1600, "jitter": 0},
         "restart_limit": {"max": 1000, "within_ms": 60000},
     }
-    # One is given up by its supervisor; the other has no such limit, and goes on backing off.
+    # One is given up by its application; the other has no such limit, and goes on backing off.
     cluster.put(
-        cluster.witness_spec("limited", "code=3", "exit-after=1", supervisor="crowd", **crash),
+        cluster.witness_spec("limited", "code=3", "exit-after=1", application="crowd", **crash),
         wait=None,
     )
     cluster.put(cluster.witness_spec("endless", "code=3", "exit-after=1", **crash), wait=None)
     until = time.monotonic() + LOOPER_SECONDS
     while time.monotonic() < until:
-        for child in cluster.children("supervisor=crowd&prefix=good"):
+        for child in cluster.children("application=crowd&prefix=good"):
             assert child["pid"] == pids[child["spec"]["name"]], f"pid of {child['spec']['name']}"
         time.sleep(0.5)
     wait_until("it has been started five times", lambda: len(cluster.starts("endless")) > 4)
@@ -267,7 +267,7 @@ def test_a_crash_loop_does_not_affect_99_siblings(cluster):
     )
     assert (
         len(cluster.starts("limited")) <= 8
-    ), "it was started more often than its supervisor allows"
+    ), "it was started more often than its application allows"
     counts = cluster.api("GET", "/v1/supervisors/crowd")["counts"]
     assert (counts["by_state"], sum(counts["by_node"].values())) == (
         {"failed": 1, "running": 99},
@@ -285,7 +285,7 @@ def test_neither_a_surge_replica_nor_a_dead_warden_counts_against_a_supervisor(c
             {"name": "db", "command": ["sleep", "1000"]},
             {"name": "web", "command": command, **fields},
         ]
-        applied = cluster.apply(children, supervisor="shop", update={"stable_ms": stable_ms})
+        applied = cluster.apply(children, application="shop", update={"stable_ms": stable_ms})
         return lambda: cluster.api("GET", "/v1/rollouts/" + applied["rollout"])["state"]
 
     def pids():
@@ -309,7 +309,7 @@ def test_neither_a_surge_replica_nor_a_dead_warden_counts_against_a_supervisor(c
 @pytest.mark.cluster(servers=1, agents=0)
 def test_the_leader_completes_a_large_release_and_the_deletion_of_its_supervisor(cluster):
     manifests = [
-        {"supervisor": "big", "children": [{"name": name, "command": ["true"], "count": 600}]}
+        {"application": "big", "children": [{"name": name, "command": ["true"], "count": 600}]}
         for name in ("a", "b", "c")
     ]
     cluster.api("POST", "/v1/apply", {"manifests": manifests})

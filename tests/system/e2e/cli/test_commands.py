@@ -164,7 +164,7 @@ def test_exit_codes_say_what_went_wrong(cluster):
     full = write_json(
         cluster,
         "full.json",
-        {"supervisor": "full", "children": [{"name": "f", "count": 2, "command": ["/bin/true"]}]},
+        {"application": "full", "children": [{"name": "f", "count": 2, "command": ["/bin/true"]}]},
     )
     check(cluster, CONFLICT, "apply", "-f", full)
     nowhere = write_json(
@@ -240,10 +240,10 @@ def test_apply_validates_all_manifests_before_it_applies_any(cluster):
         assert done.returncode == wanted, f"exit code of apply -f {path}: {done}"
         assert all(word in done.stderr for word in words), f"{words} are not in: {done.stderr}"
 
-    def manifest(supervisor, *names, **more):
+    def manifest(application, *names, **more):
         return dict(
             more,
-            supervisor=supervisor,
+            application=application,
             children=[{"name": name, "command": ["/bin/sleep", "100000"]} for name in names],
         )
 
@@ -275,16 +275,16 @@ def test_apply_validates_all_manifests_before_it_applies_any(cluster):
     assert [child["spec"]["name"] for child in cluster.children()] == [
         "x",
         "y",
-    ], "children of a supervisor of which two files tell"
+    ], "children of an application of which two files tell"
     later = folder(
         "later",
-        a=dict(manifest("", "z")["children"][0], supervisor="late"),
+        a=dict(manifest("", "z")["children"][0], application="late"),
         b=manifest("late", "w"),
     )
     check(cluster, DONE, "apply", "-f", later, "--wait")
     assert (
-        len(cluster.children("supervisor=late&state=running")) == 2
-    ), "children of a supervisor that comes with them"
+        len(cluster.children("application=late&state=running")) == 2
+    ), "children of an application that comes with them"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -333,11 +333,11 @@ def test_logs_and_events_follow_until_interrupted(cluster):
 def test_run_waits_for_a_name_that_is_being_removed_only_until_its_timeout(cluster):
     stubborn = ["/bin/sh", "-c", "trap '' TERM; exec sleep 100000"]
     cluster.api("PUT", "/v1/supervisors/shop", {"name": "shop"}, status=201)
-    for name, supervisor, removed, code, words in (
+    for name, application, removed, code, words in (
         ("web", "default", "children/web", TIMEOUT, "waiting for the removed child"),
         ("db", "shop", "supervisors/shop", CONFLICT, "being removed"),
     ):
-        run = ("run", name, "--supervisor", supervisor)
+        run = ("run", name, "--application", application)
         check(cluster, DONE, *run, "--shutdown", "10m", "--", *stubborn)
         pid = cluster.child(name)["pid"]
         cluster.api("DELETE", f"/v1/{removed}", status=(202,))
@@ -357,7 +357,7 @@ def test_a_lower_count_removes_replicas_and_an_omitted_service_is_named(cluster)
             {"name": name, "command": ["/bin/sleep", "100000"], "count": count}
             for name, count in entries
         ]
-        path = write_json(cluster, "counted.json", {"supervisor": "shop", "children": children})
+        path = write_json(cluster, "counted.json", {"application": "shop", "children": children})
         return check(cluster, DONE, "apply", "-f", path, "--wait", "--stable", "0")
 
     assert "--prune" not in apply(("web", 4), ("mail", 2)), "a first manifest omits something"

@@ -178,7 +178,7 @@ def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
     spec = cluster.witness_spec("web", env={"ON": "yes", "TEXT": "two\nlines"}, groups=["g"])
     cluster.apply(
         [dict(spec, count=2)],
-        supervisor="shop",
+        application="shop",
         strategy="one_for_all",
         max_restarts=3,
         max_seconds=60,
@@ -189,7 +189,7 @@ def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
     for printed, suffix in (
         (cluster.run("-o", "json", "show", "web"), ".json"),
         (cluster.run("-o", "json", "show", "alone"), ".json"),
-        (cluster.run("-o", "json", "ps", "--supervisor", "default"), ".json"),
+        (cluster.run("-o", "json", "ps", "--application", "default"), ".json"),
         (cluster.run("-o", "json", "export"), ".json"),
         (cluster.run("export"), ".yaml"),
         (cluster.run("export", "web"), ".yaml"),
@@ -205,7 +205,7 @@ def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
     whole = cluster.run("export").stdout
     settings = cluster.api("GET", "/v1/supervisors/shop")
     cluster.api("DELETE", "/v1/supervisors/shop?force", status=(202, 204))
-    wait_until("the supervisor is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
+    wait_until("the application is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
     apply(whole, ".yaml")
     made = cluster.api("GET", "/v1/supervisors/shop")
     assert [made[key] for key in ("strategy", "max_restarts")] == [

@@ -405,7 +405,7 @@ def test_the_proxy_reports_limits_and_failures_without_details(cluster):
     deploy(cluster, "notes", "on_demand", *command, on_demand={"max_running": 1})
     deploy(cluster, "rooms", "on_demand", *command, on_demand={"max_running": 1, "idle_ms": 0})
     cluster.api("PUT", "/v1/supervisors/strict", {"max_restarts": 0}, 201)
-    deploy(cluster, "broken", "on_demand", "/bin/false", supervisor="strict")
+    deploy(cluster, "broken", "on_demand", "/bin/false", application="strict")
     start_proxy(cluster)
     assert ask("alice.notes") == (200, b"alice")
     keys = [f"user{number}" for number in range(6)]

@@ -15,10 +15,10 @@ pytestmark = pytest.mark.cluster(servers=1, agents=1)
 TALKS = {"command": ["/bin/sh", "-c", "echo pid $$; exec sleep 1000"]}
 
 
-def deploy(cluster, supervisor, *children):
+def deploy(cluster, application, *children):
     """Returns the manifest's file and the rollout's id."""
-    manifest = {"supervisor": supervisor, "update": {"stable_ms": 0}, "children": children}
-    file = write_json(cluster, f"{supervisor}.json", manifest)
+    manifest = {"application": application, "update": {"stable_ms": 0}, "children": children}
+    file = write_json(cluster, f"{application}.json", manifest)
     return file, json.loads(check(cluster, DONE, "apply", file, "-o", "json"))["rollout"]
 
 
@@ -41,7 +41,7 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
         "web": web,
         "web-1": {"web-1"},
         "db": {"db"},
-        "supervisor/db": {"web-ui"},
+        "application/db": {"web-ui"},
         "shop": web | {"db"},
         rollout: web | {"db"},
         "n1": web | {"db", "web-ui"},
@@ -60,10 +60,10 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
         check(cluster, CONFLICT, "rollouts", "abort", name)
     for verb, *rest in (["scale", "2"], ["export"]):
         check(cluster, DONE, verb, "service/web", *rest)
-        check(cluster, NOT_FOUND, verb, "supervisor/db", *rest)
-    assert "web-ui" in check(cluster, DONE, "history", "supervisor/db", "1")
+        check(cluster, NOT_FOUND, verb, "application/db", *rest)
+    assert "web-ui" in check(cluster, DONE, "history", "application/db", "1")
     check(cluster, DONE, "diff", "service/web", "1", "1")
-    for name in ("service/web", "supervisor/db"):
+    for name in ("service/web", "application/db"):
         check(cluster, DONE, "secret", name)
     check(cluster, CONFLICT, "history", "child/db")
     check(cluster, NOT_FOUND, "history", "node/n1")
@@ -75,10 +75,10 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
     with begun(cluster, "logs", "shop", "--follow") as logs:
         read_until(logs, "pid")
         crashes = {"command": ["/bin/sh", "-c", "echo broken; exit 1"]}
-        cluster.api("PUT", "/v1/children/bad", dict(crashes, supervisor="shop"), 201)
+        cluster.api("PUT", "/v1/children/bad", dict(crashes, application="shop"), 201)
         read_until(logs, r"bad +\| broken")
     cluster.wait_state("bad", "failed")
-    for code, subjects in ((FAILED, "bad shop n1"), (DONE, f"web supervisor/db {rollout}")):
+    for code, subjects in ((FAILED, "bad shop n1"), (DONE, f"web application/db {rollout}")):
         for name in subjects.split():
             done = cluster.run("status", name)
             assert done.returncode == code, f"status {name}: {done}"
@@ -99,16 +99,16 @@ def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
     check(cluster, NOT_FOUND, "job", "rm", "migrate", "vault")
     deploy(cluster, "cron", {"name": "yearly", "command": ["/bin/true"], "schedule": "0 0 1 1 *"})
     check(cluster, DONE, "job", "rm", "yearly")
-    check(cluster, DONE, "stop", "supervisor/shop")
+    check(cluster, DONE, "stop", "application/shop")
     assert names(cluster, "ps", "--state", "stopped") == {"shop-0", "db"}
     for command in ("start", "restart"):
         before = epochs("shop-0", "db")
-        check(cluster, DONE, command, "supervisor/shop")
+        check(cluster, DONE, command, "application/shop")
         assert not set(before) & set(epochs("shop-0", "db")), f"{command} left a child out"
-    assert epochs("migrate", "vault-0") == others, "the job and the other supervisor"
+    assert epochs("migrate", "vault-0") == others, "the job and the other application"
 
     check(cluster, DONE, "rm", "shop")
-    check(cluster, NOT_FOUND, "rm", "shop")  # the name now means the supervisor
+    check(cluster, NOT_FOUND, "rm", "shop")  # the name now means the application
     check(cluster, DONE, "rollback", "shop")
     deploy(cluster, "bank", dict(TALKS, name="vault", count=1, env={"A": "1"}))
     check(cluster, DONE, "rollback", "bank")
@@ -118,8 +118,8 @@ def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
     check(cluster, DONE, "rm", "-f", file)
     assert names(cluster, "ps") == {"shop-0", "db", "migrate"}, "after rm -f"
     assert "vault-0" in {event["name"] for event in events(cluster, "vault")}, "removed replica"
-    check(cluster, DONE, "rm", "supervisor/shop")
-    assert names(cluster, "ps") == set(), "after the removal of the supervisor's workloads"
+    check(cluster, DONE, "rm", "application/shop")
+    assert names(cluster, "ps") == set(), "after the removal of the application's workloads"
 
 
 def test_previous_and_since_select_a_part_of_the_history(cluster):

@@ -18,7 +18,7 @@ def release(cluster, code, commit, *options, **web):
     env = {"V": commit}
     after = {"migrate": "completed"}
     manifest = {
-        "supervisor": "shop",
+        "application": "shop",
         "git_sha": commit,
         "message": f"Change {commit}\nDetails",
         "update": {"stable_ms": 0},
@@ -61,7 +61,7 @@ def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluste
     assert statuses == ["succeeded,current", "failed", "succeeded", "succeeded"]
 
     first = yaml.safe_load(check(cluster, DONE, "history", "shop", "1"))
-    assert first["supervisor"] == "shop"
+    assert first["application"] == "shop"
     assert first["children"][-1]["after"] == {"migrate": "completed"}
     assert cluster.run("diff", "shop", "-o", "name").stdout.split() == ["migrate", "web"]
     assert cluster.run("diff", "web", "1", "2").returncode == FAILED
@@ -70,7 +70,7 @@ def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluste
     check(cluster, NOT_FOUND, "history", "tool", "2")
 
     release(cluster, AWAITS_PROMOTION, "ddd", "--canary", "1")
-    assert rows(cluster, "ls", "--supervisor", "shop")[-1][5:7] == ["5,4", "ddd,bbb"]
+    assert rows(cluster, "ls", "--application", "shop")[-1][5:7] == ["5,4", "ddd,bbb"]
     for child in cluster.children("service=web"):
         assert child["release"]["git_sha"] == child["spec"]["env"]["V"]
     changes = cluster.api("GET", "/v1/applications/shop/releases/4")["changes"]
@@ -82,7 +82,7 @@ def test_a_scoped_token_sees_only_its_part_of_an_application(cluster):
     def deploy(name, version, **fields):
         secrets = {name.upper(): "value"}
         entry = dict(SPEC, name=name, count=0, description=version, secrets=secrets, **fields)
-        cluster.apply([entry], supervisor="shop", message=version)
+        cluster.apply([entry], application="shop", message=version)
 
     deploy("mine", "hidden before it joined the group")
     deploy("mine", "visible", groups=["team"])
@@ -109,7 +109,7 @@ def test_a_scoped_token_sees_only_its_part_of_an_application(cluster):
 def test_ls_lists_every_workload_of_a_large_application(cluster):
     names = [f"w{number:03}" for number in range(520)]
     services = [dict(SPEC, name=name, count=0) for name in names[::2]]
-    cluster.apply(services + [dict(SPEC, name=name) for name in names[1::2]], supervisor="big")
+    cluster.apply(services + [dict(SPEC, name=name) for name in names[1::2]], application="big")
     cluster.put(dict(SPEC, name="once", restart="temporary"), wait=None)
     assert check(cluster, DONE, "ls", "-o", "name").split() == [*names, "once"]
     listed = cluster.api("GET", "/v1/applications?jobs=false")["items"]

@@ -459,7 +459,7 @@ def test_blobs_reach_every_server_and_node_of_a_secured_cluster(cluster):
         assert [blob["size_bytes"] for blob in watched.result()["items"]] == [
             len(one)
         ], "a blocking query"
-        same, ci = program(3, MIB), holder(cluster, "ci", "deploy supervisor:shop")
+        same, ci = program(3, MIB), holder(cluster, "ci", "deploy application:shop")
         answers = pool.map(
             lambda i: cluster.request(
                 "PUT", f"/v1/blobs/{sum_of(same)}", same, server=1 + i % 3, headers=ci
@@ -558,7 +558,7 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster):
-    content, slow = program(1, MIB), holder(cluster, "slow", "deploy supervisor:shop")
+    content, slow = program(1, MIB), holder(cluster, "slow", "deploy application:shop")
     path, file = f"/v1/blobs/{sum_of(content)}", blob_file(cluster, 1, sum_of(content))
     connections = [connect(cluster.address(1)) for _ in range(16)]
     for connection in connections:
@@ -661,7 +661,7 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
     pruning = cluster.api(
         "POST",
         "/v1/apply?wait=running&stable_ms=0",
-        {"supervisor": "default", "prune": True, "children": [other]},
+        {"application": "default", "prune": True, "children": [other]},
     )
     # The history of the pruned workload keeps its blob, so that the pruning can be undone.
     done = cluster.run("rollback", pruning["rollout"])

@@ -86,7 +86,7 @@ versions() { api groups/web | jq -r '.members[] | "\(.address):\(.ports.http)"' 
 push() { build=$(sha256sum "$1" | cut -c1-64) && api "blobs/$build" --fail --upload-file "$1"; }
 manifest() {
     jq -n --arg blob "$build" --arg message "$1" --argjson canary "${2:-0}" '{
-        supervisor: "shop", owner: "git:shop", $message, update: {stable_ms: 0, $canary},
+        application: "shop", owner: "git:shop", $message, update: {stable_ms: 0, $canary},
         children: [{name: "web", count: 3, artifacts: [{$blob, to: "shop.py"}],
                     command: ["python3", "${BROOD_ARTIFACTS}/shop.py", "${BROOD_PORT_HTTP}"],
                     ports: {http: 0}, ready: {type: "http", port: "http"}, groups: ["web"]}]}'
@@ -164,7 +164,7 @@ def test_the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
     for file in (folder / "deploy/shop.yaml", folder / "release-with-curl.sh"):
         file.write_text(hurried(file.read_text()).replace("www-data", getpass.getuser()))
     token = cluster.run(
-        "token", "create", "ci", "--deploy", "supervisor:shop", "--user", getpass.getuser()
+        "token", "create", "ci", "--deploy", "application:shop", "--user", getpass.getuser()
     ).stdout.strip()
     github, gitlab = (
         yaml.safe_load((folder / name).read_text())

@@ -17,7 +17,7 @@ def test_applying_an_export_revives_nothing(cluster, client):
 
     def entry(name, then="exec sleep 1000", **fields):
         command = ["/bin/sh", "-c", f"echo $BROOD_NAME >>{ran}; {then}"]
-        return {"name": name, "supervisor": "shop", "command": command, **fields}
+        return {"name": name, "application": "shop", "command": command, **fields}
 
     entries = [
         entry("web", count=2, update={"max_parallel": 2}),
@@ -26,7 +26,7 @@ def test_applying_an_export_revives_nothing(cluster, client):
         entry("batch", "true", count=2, restart="temporary"),
         entry("nightly", "true", schedule={"cron": "17 4 29 2 *"}),
     ]
-    manifest = {"supervisor": "shop", "max_children": 20, "update": {"stable_ms": 0}}
+    manifest = {"application": "shop", "max_children": 20, "update": {"stable_ms": 0}}
     cluster.api("POST", "/v1/apply?wait=running", manifest | {"children": entries})
     cluster.put(entry("done", "true", restart="temporary"), "completed")
     cluster.put(entry("quit", "true", restart="transient", ports={"a": 0}), "completed")
@@ -90,7 +90,7 @@ def test_a_service_is_written_with_one_put(cluster):
 def test_the_export_of_a_large_supervisor_stays_within_the_limit_of_a_manifest(cluster):
     for name in "ab":
         entry = {"name": name, "count": 501, "command": ["/bin/true"], "initial_state": "stopped"}
-        cluster.apply([entry], supervisor="shop", max_children=2000)
+        cluster.apply([entry], application="shop", max_children=2000)
     plan = cluster.api("POST", "/v1/apply?dry_run", cluster.api("GET", "/v1/export"))
     assert [step["action"] for step in plan["plan"]] == ["none"] * 2
     check(cluster, DONE, "diff", "-f", "-", stdin=check(cluster, DONE, "export"))
@@ -118,7 +118,7 @@ def random_entry(name, choose):
 @pytest.mark.cluster(servers=1, agents=0)
 def test_the_yaml_of_an_export_means_the_same_as_its_json(cluster):
     choose = random.Random(1)
-    cluster.apply([random_entry(f"w{i}", choose) for i in range(30)], supervisor="shop")
+    cluster.apply([random_entry(f"w{i}", choose) for i in range(30)], application="shop")
     exported, text = cluster.api("GET", "/v1/export"), check(cluster, DONE, "export")
     assert cluster.get("/v1/export?format=yaml").text == text, "the server's YAML"
     cluster.api("GET", "/v1/export?format=xml", status=(400,))

@@ -10,7 +10,7 @@ from tests.system.e2e.deploy.test_pipeline import SLEEP, says
 def test_every_write_of_a_spec_respects_its_owner(cluster):
     waiting = {"name": "later", "command": SLEEP, "after": {"db": "ready"}}
     cluster.apply([{"name": "db", "command": SLEEP}, waiting], owner="git:shop")
-    cluster.apply([{"name": "cache", "command": SLEEP}], supervisor="shop")
+    cluster.apply([{"name": "cache", "command": SLEEP}], application="shop")
     for name, holder in (("db", "'git:shop'"), ("later", "'git:shop'"), ("cache", "'shop'")):
         job = {"name": name, "command": ["/bin/true"], "restart": "temporary"}
         for method, path, body in (
@@ -63,7 +63,7 @@ def test_a_one_off_job_runs_in_the_environment_of_a_workload(cluster, count):
         "groups": ["front"],
         "placement": {"require": ["node == n1"]},
     }
-    cluster.apply([web | count], supervisor="shop", owner="git:shop")
+    cluster.apply([web | count], application="shop", owner="git:shop")
     (before,) = cluster.wait_all_running(1)
     task = ["/bin/sh", "${BROOD_ARTIFACTS}/task"]
     done = cluster.run("run", "--like", "web", "--env", "B=own", "--", *task)
@@ -75,7 +75,7 @@ def test_a_one_off_job_runs_in_the_environment_of_a_workload(cluster, count):
     response = cluster.request("POST", path, {"command": task, "placement": {"require": ["!a"]}})
     assert response.status == 201 and "open-sesame" not in response.text, str(response)
     spec = response.json["spec"]
-    assert [spec[key] for key in ("restart", "supervisor", "owner", "groups", "ports")] == [
+    assert [spec[key] for key in ("restart", "application", "owner", "groups", "ports")] == [
         "temporary",
         "shop",
         None,

@@ -57,7 +57,7 @@ def test_applying_a_manifest_again_or_from_20_pipelines_restarts_only_what_diffe
             cluster,
             "fleet.json",
             {
-                "supervisor": "fleet",
+                "application": "fleet",
                 "update": {"max_parallel": 25, "stable_ms": 200},
                 "children": children,
             },
@@ -191,7 +191,7 @@ def test_under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(c
         cluster,
         "shop.json",
         {
-            "supervisor": "shop",
+            "application": "shop",
             "vars": ["version"],
             "update": {"max_parallel": 1, "stable_ms": 100},
             "children": [
@@ -296,7 +296,7 @@ def test_apply_wait_handles_supersession_sigint_and_server_loss(cluster):
         cluster,
         "gated.json",
         {
-            "supervisor": "shop",
+            "application": "shop",
             "vars": ["v"],
             "update": {"stable_ms": 0},
             "children": [
@@ -509,7 +509,7 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
             cluster,
             f"deploy/{name}.json",
             {
-                "supervisor": name,
+                "application": name,
                 "vars": ["v"],
                 "children": [
                     {"name": name, "command": SLEEP, "env": {"V": "${v}", "LITERAL": "$${v}"}}
@@ -560,7 +560,7 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
         ("web", "update"),
         ("mail", "delete"),
     ]
-    check(cluster, DONE, "run", "migrate", "--supervisor", "web", "--attach", "--", "/bin/true")
+    check(cluster, DONE, "run", "migrate", "--application", "web", "--attach", "--", "/bin/true")
     release(
         "apply",
         2,
@@ -592,7 +592,7 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
     )
     says(cluster, DONE, "2222222  No more mail", "history", "web")
     check(cluster, NOT_FOUND, "diff", "web", "9")
-    check(cluster, NOT_FOUND, "ps", "--supervisor", "wbe")
+    check(cluster, NOT_FOUND, "ps", "--application", "wbe")
     check(cluster, DONE, "rollback", "--owner", "git:shop")
     assert with_version(1) == ["api", "mail", "web"], "children of the first release"
     says(cluster, CONFLICT, "is a rollback", "rollback", "--owner", "git:shop")
@@ -605,7 +605,7 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
 
     more = json.dumps(
         {
-            "supervisor": "web",
+            "application": "web",
             "max_children": 9,
             "children": [{"name": "new", "count": 2, "command": ["a"]}],
         }

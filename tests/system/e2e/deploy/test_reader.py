@@ -57,7 +57,7 @@ ATTEMPTS = [
 
 # Exactly the marked lines are errors. Several others would be, if those were merely left out.
 MIXED = """\
-supervisor: shop
+application: shop
 max_restarts: many # wrong
 max_seconds: 5
 children:
@@ -130,8 +130,8 @@ def test_one_report_is_enough_to_correct_a_manifest(cluster):
 
     folder = pathlib.Path(cluster.directory, "manifests")
     folder.mkdir()
-    (folder / "a.yaml").write_text("name: a\nsupervisor: s\ncommand: [x]\nshutdown: 40d\n")
-    (folder / "b.json").write_text('{"supervisor": "s", "children": [],\n"prune": 1}')
+    (folder / "a.yaml").write_text("name: a\napplication: s\ncommand: [x]\nshutdown: 40d\n")
+    (folder / "b.json").write_text('{"application": "s", "children": [],\n"prune": 1}')
     first, second = cluster.run("apply", "-f", folder).stderr.splitlines()
     assert "a.yaml:4: child 'a'" in first and first.endswith("field /shutdown)"), first
     assert "b.json:2: " in second and second.endswith("field /prune)"), second

@@ -18,7 +18,7 @@ def test_files_with_different_policies_are_released_and_rolled_back_together(clu
             if name == "web":
                 entry["update"] = {"stable_ms": 100}
             path = tmp_path / f"{name}.json"
-            path.write_text(json.dumps({"supervisor": name, "children": [entry]}))
+            path.write_text(json.dumps({"application": name, "children": [entry]}))
             files += ["-f", str(path)]
         arguments = ("apply", "-o", "json", "--owner", "git:shop", "--prune", *files, *options)
         return json.loads(check(cluster, code, *arguments))

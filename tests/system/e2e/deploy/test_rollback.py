@@ -18,7 +18,7 @@ def test_a_rollback_does_what_its_plan_says(cluster):
             "after": {"migrate": "completed"},
         }
         manifest = {
-            "supervisor": "shop",
+            "application": "shop",
             "git_sha": f"abcdef{number}",
             "message": f"Build {number}",
             "update": {"stable_ms": 0},
@@ -59,7 +59,7 @@ def test_a_rollback_does_what_its_plan_says(cluster):
     await_builds(1, 1)
     assert cluster.child("migrate")["epoch"] == migration
 
-    check(cluster, DONE, "rm", "supervisor/shop")
+    check(cluster, DONE, "rm", "application/shop")
     check(cluster, DONE, "rollback", "shop")
     release(3)
     await_builds(3, 3)

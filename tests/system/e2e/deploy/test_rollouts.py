@@ -35,7 +35,7 @@ def web(cluster, release, bad="none", count=3, **fields):
 
 def manifest(cluster, *children, **update):
     return {
-        "supervisor": "shop",
+        "application": "shop",
         "update": {"stable_ms": int(200 * cluster.slow), **update},
         "children": children,
     }

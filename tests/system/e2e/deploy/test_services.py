@@ -51,7 +51,7 @@ def web(release, count=3, **fields):
 def apply(cluster, code, *entries, options=(), **update):
     """Returns what it has printed."""
     manifest = {
-        "supervisor": "shop",
+        "application": "shop",
         "owner": "git:shop",
         "update": {"stable_ms": 0, **update},
         "children": entries,
@@ -293,16 +293,16 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count
     def entry(name, **fields):
         return {"name": name, "command": SLEEP, **fields}
 
-    cluster.apply([entry("b", count=2), entry("plain")], supervisor="shop", max_children=20)
+    cluster.apply([entry("b", count=2), entry("plain")], application="shop", max_children=20)
     for name, update in (("c", {"max_parallel": 2}), ("d", {"start_first": True})):
         cluster.apply(
             [entry(name, secrets={"A": "x"}, **count)],
-            supervisor="shop",
+            application="shop",
             max_children=20,
             update=dict(update, stable_ms=0),
         )
     cluster.apply(
-        [entry("z"), entry("m", count=2), entry("a")], supervisor="row", strategy="rest_for_one"
+        [entry("z"), entry("m", count=2), entry("a")], application="row", strategy="rest_for_one"
     )
     cluster.apply([entry("each", count="per_node"), entry("none", count=0)])
     cluster.wait_all_running(10)
@@ -344,7 +344,7 @@ def test_applying_one_file_of_an_owner_does_not_prune_the_others(cluster):
             cluster,
             f"deploy/{name}.json",
             {
-                "supervisor": "shop",
+                "application": "shop",
                 "owner": "git:shop",
                 "prune": True,
                 "children": [{"name": name, "command": SLEEP}],

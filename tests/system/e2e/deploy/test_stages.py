@@ -35,7 +35,7 @@ def test_the_guide_describes_two_stages_in_one_tree(cluster):
         "stages/live.json": '{"stage": "live", "replicas": 2}',
         "config/staging.yaml": "home: ${HOME}\n",
         "config/live.yaml": "debug: false\n",
-        "workers/mail/mail.yml": "{name: mail, supervisor: '${stage}', command: [x], "
+        "workers/mail/mail.yml": "{name: mail, application: '${stage}', command: [x], "
         "artifacts: [{from_file: a.json}]}",
         "workers/mail/a.json": "",
         ".git/a.yaml": "{",
@@ -83,7 +83,7 @@ def test_invalid_keys_includes_and_dependencies_are_refused(cluster):
 
 def test_a_plan_shows_changed_lines_and_the_files_that_pruning_ignores(cluster):
     manifest = (
-        "{supervisor: s, prune: true, children: [{command: [x], initial_state: stopped, %s}]}"
+        "{application: s, prune: true, children: [{command: [x], initial_state: stopped, %s}]}"
     )
     lines = [f"line {number}" for number in range(1, 2001)]
     root = write(

@@ -23,7 +23,7 @@ def test_one_rollback_restores_a_removed_application_with_its_states(cluster):
     state = "/v1/services/room/workers/lobby/state"
     cluster.api("PUT", state, {"visits": 7})
     for remove in (
-        lambda: check(cluster, DONE, "rm", "supervisor/shop"),
+        lambda: check(cluster, DONE, "rm", "application/shop"),
         lambda: cluster.api("DELETE", "/v1/applications/shop?wait"),
     ):
         remove()
@@ -54,7 +54,7 @@ def test_a_command_that_would_abort_a_release_says_so_first(cluster):
     apply(cluster, AWAITS_PROMOTION, *shop(2), canary=1)
     canary = cluster.api("GET", "/v1/services/web")["rollout"]
     says(cluster, CONFLICT, f"{canary}, which awaits promotion", "rm", "worker")
-    entry = web(3, supervisor="shop", owner="git:shop")
+    entry = web(3, application="shop", owner="git:shop")
     assert cluster.api("PUT", "/v1/services/web", entry, status=409)["field"] == "/abort_release"
     assert canary in apply(cluster, DONE, web(3), options=["--dry-run"])
     assert cluster.api("GET", f"/v1/rollouts/{canary}")["awaits_promotion"]

@@ -32,7 +32,7 @@ NOT_FOUND = 3
 
 
 def deploy(cluster, **fields):
-    manifest = {"supervisor": "docs", "children": [WIKI | fields], "update": {"stable_ms": 0}}
+    manifest = {"application": "docs", "children": [WIKI | fields], "update": {"stable_ms": 0}}
     cluster.api("POST", "/v1/apply?wait", manifest, timeout=60 * cluster.slow)
 
 
@@ -214,7 +214,7 @@ def test_hostile_archives_are_refused_or_made_harmless(cluster, tmp_path):
 def test_a_new_key_obeys_its_service_and_a_copy_needs_rights_for_both(cluster):
     on_demand = {"key_pattern": "[a-z]+", "parameters": [{"name": "theme", "pattern": "[a-z]+"}]}
     deploy(cluster, user=USER, on_demand=on_demand)
-    cluster.apply([WIKI | {"name": "vault", "user": USER}], supervisor="bank")
+    cluster.apply([WIKI | {"name": "vault", "user": USER}], application="bank")
     body, theme = archive({"page": b"one"}), "parameters=%7B%22theme%22:%22dark%22%7D"
     put(cluster, "vault/gold", "", body)
     assert "theme" in put(cluster, "wiki/ann", "", body, 400)["detail"]
@@ -222,7 +222,7 @@ def test_a_new_key_obeys_its_service_and_a_copy_needs_rights_for_both(cluster):
     put(cluster, "wiki/ann", theme, body)
 
     operator = holder(cluster, "operator", "operate all")
-    author = holder(cluster, "author", "deploy supervisor:docs", "read all")
+    author = holder(cluster, "author", "deploy application:docs", "read all")
     put(cluster, "wiki/ann", "replace", body, 403, headers=operator)
     put(cluster, "vault/new", "from=wiki/ann", None, 403, headers=author)
     for source in ("vault/gold", "vault/gold&version=1", "vault/absent"):
@@ -327,7 +327,7 @@ def test_files_outlast_a_release_and_a_removal_until_that_cannot_be_undone(clust
     page_of(cluster, "wiki/ann").write_text("page at the removal")
     check(cluster, DONE, "rm", "wiki")
     # Once a key that was deleted later is gone, collection has passed over the removed one.
-    cluster.apply([WIKI | {"name": "other"}], supervisor="other")
+    cluster.apply([WIKI | {"name": "other"}], application="other")
     put(cluster, "other/bob", "", archive({"page": b"other"}))
     check(cluster, DONE, "start", "other/bob")
     check(cluster, DONE, "rm", "other/bob")

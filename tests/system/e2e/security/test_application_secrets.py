@@ -21,7 +21,7 @@ def manifest(version="1", **secrets):
     """Has an entry for each keyword, with these secrets."""
     common = {"command": ["/bin/sleep", "600"], "env": {"VERSION": version}}
     children = [common | {"name": name, "secrets": each} for name, each in secrets.items()]
-    return json.dumps({"supervisor": "shop", "update": {"stable_ms": 0}, "children": children})
+    return json.dumps({"application": "shop", "update": {"stable_ms": 0}, "children": children})
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
@@ -96,18 +96,18 @@ def test_a_repeated_request_waits_for_the_process_that_tries_the_value(cluster):
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_token_reaches_only_the_secrets_of_workloads_that_it_may_deploy(cluster):
     def put(who, name, secrets, status=(200, 201), **fields):
-        spec = SPEC | {"name": name, "supervisor": "shop", "secrets": secrets} | fields
+        spec = SPEC | {"name": name, "application": "shop", "secrets": secrets} | fields
         cluster.api("PUT", f"/v1/children/{name}", spec, status, headers=who)
 
     def patch(who, path, secrets, status=200):
         cluster.api("PATCH", path, {"secrets": secrets}, status, headers=who)
 
     admin = {}
-    empty = "{supervisor: shop, children: []}"
+    empty = "{application: shop, children: []}"
     assert empty in brood(cluster, "secret set shop KEY", "value", code=3)
     brood(cluster, "apply -f -", empty)
     narrow = holder(cluster, "narrow", "deploy prefix:web")
-    pipeline = holder(cluster, "pipeline", "deploy supervisor:shop")
+    pipeline = holder(cluster, "pipeline", "deploy application:shop")
     put(admin, "db", {"ROOTS": "a", "SHARED": "b", "FORMER": "c"}, user="root")
     put(admin, "db", ["ROOTS", "SHARED"], user="root")
     put(admin, "web", {"SHARED": {}, "OWN": "d"})
@@ -130,9 +130,9 @@ def test_a_token_reaches_only_the_secrets_of_workloads_that_it_may_deploy(cluste
     # Neither an existing mapping nor a job's inheritance avoids the checks.
     put(narrow, "web", {"ALIAS": {"name": "SHARED"}})
     patch(narrow, "/v1/services/web", {"ALIAS": "x"}, 409)
-    both = holder(cluster, "both", "deploy supervisor:shop", "deploy prefix:decoy")
-    put(both, "decoy", {"ROOTS": "x"}, supervisor="default")
-    job = {"command": ["/bin/true"], "supervisor": "shop", "restart": "temporary"}
+    both = holder(cluster, "both", "deploy application:shop", "deploy prefix:decoy")
+    put(both, "decoy", {"ROOTS": "x"}, application="default")
+    job = {"command": ["/bin/true"], "application": "shop", "restart": "temporary"}
     cluster.api("POST", "/v1/children/decoy-job/runs?like=decoy", job, 403, headers=both)
 
     def guess(value):

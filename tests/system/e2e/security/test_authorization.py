@@ -148,7 +148,7 @@ def as_node(cluster, node):
 
 
 def example(route, operation, names):
-    """A path and a body that concern the child `web` or the service `api` of the supervisor `shop`,
+    """A path and a body that concern the child `web` or the service `api` of the application `shop`,
     or the node `n1`."""
     method, pattern = route["method"], route["path"]
     path = re.sub(r"(\w*)/\{\w+\}", lambda found: f"{found[1]}/{names[found[1]]}", pattern)
@@ -161,11 +161,11 @@ def example(route, operation, names):
         .get("example")
     )
     own = {
-        "PUT /v1/children/web": dict(SPEC, supervisor="shop"),
-        "POST /v1/children/web/runs": dict(SPEC, supervisor="shop", restart="temporary"),
-        "PUT /v1/services/api": dict(SPEC, supervisor="shop", count=1),
+        "PUT /v1/children/web": dict(SPEC, application="shop"),
+        "POST /v1/children/web/runs": dict(SPEC, application="shop", restart="temporary"),
+        "PUT /v1/services/api": dict(SPEC, application="shop", count=1),
         "POST /v1/supervisors/shop/children": dict(SPEC, name="new"),
-        "POST /v1/apply": {"supervisor": "shop", "children": [dict(SPEC, name="new")]},
+        "POST /v1/apply": {"application": "shop", "children": [dict(SPEC, name="new")]},
     }
     return path + "?follow=false" * (path == "/v1/events"), own.get(f"{method} {path}", body)
 
@@ -177,10 +177,10 @@ def example(route, operation, names):
 def test_every_route_requires_its_documented_right(cluster):
     """With BROOD_SHOW_RIGHTS set, it prints the table of statuses."""
     entries = [dict(SPEC, name="web", groups=["front"]), dict(SPEC, name="api", count=1)]
-    rollout = cluster.apply(entries, supervisor="shop")["rollout"]
+    rollout = cluster.apply(entries, application="shop")["rollout"]
     callers = {
         "none": bearer(None),
-        "call": holder(cluster, "call", "call supervisor:shop"),
+        "call": holder(cluster, "call", "call application:shop"),
         "metrics": holder(cluster, "metrics", "metrics all"),
         "backup": holder(cluster, "backup", "backup all"),
         "read": holder(cluster, "read", "read all"),
@@ -188,11 +188,11 @@ def test_every_route_requires_its_documented_right(cluster):
         "elsewhere": holder(
             cluster,
             "elsewhere",
-            "deploy supervisor:bank",
+            "deploy application:bank",
             "deploy prefix:bank-",
             "deploy group:vault",
         ),
-        "here": holder(cluster, "here", "deploy supervisor:shop", "deploy prefix:shop-"),
+        "here": holder(cluster, "here", "deploy application:shop", "deploy prefix:shop-"),
         "admin": {},
         "own": {},
         "other": {},
@@ -301,7 +301,7 @@ def refused(cluster, who, method, path, body=None, words="", field=None, **heade
 
 
 def check_writes(cluster, shop):
-    own = dict(SPEC, supervisor="shop")
+    own = dict(SPEC, application="shop")
     for query in ("", "?dry_run"):
         refused(cluster, shop, "PUT", "/v1/children/ledger" + query, own, "the child 'ledger'")
         refused(
@@ -309,7 +309,7 @@ def check_writes(cluster, shop):
             shop,
             "POST",
             "/v1/apply" + query,
-            {"supervisor": "shop", "adopt": True, "children": [dict(SPEC, name="ledger")]},
+            {"application": "shop", "adopt": True, "children": [dict(SPEC, name="ledger")]},
         )
     refused(cluster, shop, "PUT", "/v1/children/ledger", own, **{"If-Match": '"1"'})
     refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(own, name="ledger"))
@@ -319,10 +319,10 @@ def check_writes(cluster, shop):
         shop,
         "PUT",
         "/v1/children/web",
-        dict(SPEC, supervisor="bank"),
-        "the supervisor 'bank'",
+        dict(SPEC, application="bank"),
+        "the application 'bank'",
     )
-    refused(cluster, shop, "PUT", "/v1/children/web", SPEC, "the supervisor 'default'")
+    refused(cluster, shop, "PUT", "/v1/children/web", SPEC, "the application 'default'")
     refused(
         cluster, shop, "PUT", "/v1/children/web", dict(own, groups=["vault"]), "the group 'vault'"
     )
@@ -354,11 +354,11 @@ def check_writes(cluster, shop):
         group,
         "PUT",
         "/v1/children/mole",
-        dict(SPEC, supervisor="bank", groups=["front"]),
-        field="/supervisor",
+        dict(SPEC, application="bank", groups=["front"]),
+        field="/application",
     )
     refused(cluster, prefix, "DELETE", "/v1/supervisors/bank", words="the child 'teller'")
-    ledger = {"supervisor": "bank", "children": [dict(SPEC, name="ledger")]}
+    ledger = {"application": "bank", "children": [dict(SPEC, name="ledger")]}
     refused(cluster, prefix, "POST", "/v1/apply", dict(ledger, prune=True), "the child 'teller'")
     refused(cluster, prefix, "POST", "/v1/apply", dict(ledger, strategy="one_for_all"))
     cluster.api("POST", "/v1/apply?dry_run", ledger, headers=prefix)
@@ -387,7 +387,7 @@ def check_reads(cluster, shop):
     assert listed("/v1/groups/both", "members") == ["web"], "its members of a shared group"
     rollout = cluster.api("GET", "/v1/rollouts?about=bank")["items"][0]["id"]
     for route in ("resolve", "children", "logs", "events", "usage", "status", "rollouts"):
-        for name in ("ledger", "supervisor/bank", rollout):
+        for name in ("ledger", "application/bank", rollout):
             cluster.api("GET", f"/v1/{route}?about={name}", status=403, headers=shop)
     cluster.api("DELETE", "/v1/children/teller?wait", status=200)
     cluster.api("GET", "/v1/children/teller/events", status=404, headers=shop)
@@ -399,25 +399,25 @@ def check_reads(cluster, shop):
 
 def check_rollouts(cluster, shop):
     (own,) = cluster.api("GET", "/v1/rollouts", headers=shop)["items"]
-    assert (own["supervisor"], own["caller"]) == ("shop", "token:ci"), "its rollouts"
+    assert (own["application"], own["caller"]) == ("shop", "token:ci"), "its rollouts"
     cluster.apply(
         [dict(SPEC, name="first"), dict(SPEC, name="second", after={"first": "ready"})],
-        supervisor="bank",
+        application="bank",
         owner="git:bank",
     )
     refused(
-        cluster, shop, "PUT", "/v1/children/second", dict(SPEC, supervisor="shop"), "the rollout"
+        cluster, shop, "PUT", "/v1/children/second", dict(SPEC, application="shop"), "the rollout"
     )
     cluster.apply(
         [dict(SPEC, name="gate"), dict(SPEC, name="next", user="root", after={"gate": "ready"})],
-        supervisor="shop",
+        application="shop",
     )
     refused(
         cluster,
         shop,
         "PUT",
         "/v1/children/next",
-        dict(SPEC, supervisor="shop"),
+        dict(SPEC, application="shop"),
         "as the user 'root'",
     )
     refused(
@@ -426,7 +426,7 @@ def check_rollouts(cluster, shop):
         "POST",
         "/v1/apply",
         {
-            "supervisor": "shop",
+            "application": "shop",
             "owner": "git:bank",
             "prune": True,
             "children": [dict(SPEC, name="x")],
@@ -434,20 +434,20 @@ def check_rollouts(cluster, shop):
         "the rollout",
         "/prune",
     )
-    cluster.put(dict(SPEC, name="mighty", supervisor="shop", user="root"), wait=None)
+    cluster.put(dict(SPEC, name="mighty", application="shop", user="root"), wait=None)
     refused(
         cluster,
         shop,
         "PUT",
         "/v1/children/mighty",
-        dict(SPEC, supervisor="shop"),
+        dict(SPEC, application="shop"),
         "as the user 'root'",
     )
-    tamed = cluster.apply([dict(SPEC, name="mighty")], supervisor="shop")["rollout"]
+    tamed = cluster.apply([dict(SPEC, name="mighty")], application="shop")["rollout"]
     refused(cluster, shop, "POST", f"/v1/rollouts/{tamed}/rollback", words="as the user 'root'")
     cluster.api("POST", f"/v1/rollouts/{tamed}/abort", headers=shop)
     doomed = {
-        "supervisor": "shop",
+        "application": "shop",
         "children": [dict(SPEC, name="mighty", command=["/bin/false"])],
         "update": {},
     }
@@ -463,7 +463,7 @@ def check_rollouts(cluster, shop):
 def check_idle_manifests(cluster, shop):
     """Those that change no child of another scope neither show it anything nor see anything of
     it."""
-    probe = {"supervisor": "shop", "owner": "git:bank", "children": [dict(SPEC, name="x")]}
+    probe = {"application": "shop", "owner": "git:bank", "children": [dict(SPEC, name="x")]}
     assert [
         cluster.api("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"]
         for who in ({}, shop)
@@ -473,8 +473,8 @@ def check_idle_manifests(cluster, shop):
         shop,
         "POST",
         "/v1/apply",
-        {"supervisor": "bank", "children": [], "message": "forged"},
-        field="/supervisor",
+        {"application": "bank", "children": [], "message": "forged"},
+        field="/application",
     )
     idle = {"children": [], "message": "confidential"}
     refused(
@@ -504,7 +504,7 @@ def check_keys(cluster, shop):
             headers={**shop, **key},
         )
     cluster.api(
-        "PUT", "/v1/children/once?adopt", dict(SPEC, supervisor="bank", env={"A": "confidential"})
+        "PUT", "/v1/children/once?adopt", dict(SPEC, application="bank", env={"A": "confidential"})
     )
     refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(SPEC, name="once"), **key)
 
@@ -513,14 +513,14 @@ def check_services(cluster, shop):
     """A service is found as a group of its name, so neither may be used to take the other's
     traffic."""
     cluster.apply(
-        [dict(SPEC, name="cards", count=2, meta={"a": "confidential"})], supervisor="bank"
+        [dict(SPEC, name="cards", count=2, meta={"a": "confidential"})], application="bank"
     )
-    till = {"supervisor": "shop", "children": [dict(SPEC, name="till", count=1)]}
+    till = {"application": "shop", "children": [dict(SPEC, name="till", count=1)]}
     cluster.api("POST", "/v1/apply", till, headers=shop)
     exported = cluster.get("/v1/export", headers=shop).text
     assert '"till"' in exported and '"bank"' not in exported, f"the export: {exported}"
     refused(cluster, shop, "GET", "/v1/export?name=cards", None, "'cards'")
-    job = dict(SPEC, supervisor="shop")
+    job = dict(SPEC, application="shop")
     refused(cluster, shop, "POST", "/v1/children/task/runs?like=cards", job, "'cards'")
     refused(
         cluster, shop, "POST", "/v1/children/task/runs?like=till", job | {"user": "root"}, "'root'"
@@ -555,7 +555,7 @@ def check_services(cluster, shop):
         )
 
     for user in ("root", USER):
-        cluster.apply([dict(SPEC, name="till", count=1, user=user)], supervisor="shop")
+        cluster.apply([dict(SPEC, name="till", count=1, user=user)], application="shop")
         if user == "root":
             refused(
                 cluster,
@@ -571,13 +571,13 @@ def check_services(cluster, shop):
 
 def check_previews(cluster):
     """A token that only reads gets plans within its scope, and learns nothing about secrets."""
-    reader = holder(cluster, "review", "read supervisor:lab")
+    reader = holder(cluster, "review", "read application:lab")
     safe = dict(SPEC, name="safe", user="root", secrets={"PIN": "7" * 30000})
-    cluster.apply([safe], supervisor="lab")
+    cluster.apply([safe], application="lab")
     before = cluster.get("/v1/cluster").index
 
     def manifest(**fields):
-        return {"supervisor": "lab", "children": [dict(safe, **fields)]}
+        return {"application": "lab", "children": [dict(safe, **fields)]}
 
     def plan(who=reader, status=200, **fields):
         found = cluster.api("POST", "/v1/apply?dry_run", manifest(**fields), status, headers=who)
@@ -599,7 +599,7 @@ def check_previews(cluster):
         refused(cluster, reader, "POST", "/v1/apply" + query, manifest(), "'deploy'")
     for foreign in (
         dict(manifest(name="ledger"), adopt=True),
-        dict(manifest(), supervisor="bank", adopt=True),
+        dict(manifest(), application="bank", adopt=True),
         dict(manifest(name="x"), owner="git:bank", prune=True),
         manifest(placement={"same_node_as": "ledger"}),
     ):
@@ -649,11 +649,11 @@ def check_delegation(cluster):
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_scoped_token_cannot_read_or_write_outside_its_scope(cluster):
-    shop = holder(cluster, "ci", "deploy supervisor:shop")
+    shop = holder(cluster, "ci", "deploy application:shop")
     cluster.api(
         "POST",
         "/v1/apply",
-        {"supervisor": "shop", "children": [dict(SPEC, name="web", groups=["front", "both"])]},
+        {"application": "shop", "children": [dict(SPEC, name="web", groups=["front", "both"])]},
         headers=shop,
     )
     cluster.apply(
@@ -661,7 +661,7 @@ def test_a_scoped_token_cannot_read_or_write_outside_its_scope(cluster):
             dict(SPEC, name=name, groups=["vault", "both"], env={"A": "confidential"})
             for name in ("ledger", "teller")
         ],
-        supervisor="bank",
+        application="bank",
     )
     cluster.api("PUT", "/v1/names/mainframe", {"address": "confidential", "ttl_ms": 3600000}, 201)
     check_writes(cluster, shop)

@@ -15,7 +15,7 @@ from tests.system.e2e.servers.test_overload import begin
 def test_a_session_needs_both_halves_and_has_the_rights_of_its_token(cluster):
     leader = cluster.wait_leader()
     follower = min(set(cluster.numbers()) - {leader})
-    token = new_token(cluster, "ann", "deploy supervisor:shop")
+    token = new_token(cluster, "ann", "deploy application:shop")
 
     def sign_in():
         response = cluster.request("POST", "/v1/session", None, leader, bearer(token["secret"]))

@@ -86,7 +86,7 @@ def check_bad_tokens(cluster, server):
 
 def check_waiting(cluster, server):
     """A query that waits shows nothing that has been forbidden meanwhile."""
-    made = new_token(cluster, "watcher", "read supervisor:shop")
+    made = new_token(cluster, "watcher", "read application:shop")
     watcher = bearer(made["secret"])
     wait = f"index={cluster.get('/v1/cluster').index}&wait_ms=600000"
     foreign = begin(cluster, f"/v1/children/late-{server}?{wait}", watcher, server)
@@ -131,7 +131,7 @@ def check_audit(cluster, leader, follower):
         "create",
         "ci",
         "--deploy",
-        "supervisor:default",
+        "application:default",
         "--user",
         USER,
         "--ttl",
@@ -163,7 +163,7 @@ def check_audit(cluster, leader, follower):
     assert "'admin'" in output(
         cluster, "--token", secret, "token", code=9
     ), "the missing right is named"
-    assert "deploy supervisor:default as " + USER in output(
+    assert "deploy application:default as " + USER in output(
         cluster, "--token", secret, "token", "show"
     ), "brood token show"
     assert (

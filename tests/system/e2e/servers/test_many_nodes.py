@@ -45,9 +45,9 @@ def test_a_thousand_nodes_keep_their_leases_during_mass_placement_and_failover(c
     leader = cluster.leader()
     term = cluster.api("GET", "/v1/cluster")["term"]
     begun = time.monotonic()
-    cluster.apply(manifest("nowhere-", 1000, placement=NOWHERE), supervisor="nowhere")
+    cluster.apply(manifest("nowhere-", 1000, placement=NOWHERE), application="nowhere")
     for part in range(CHILDREN // 1000):
-        cluster.apply(manifest(f"part{part}-", 1000), supervisor=f"part{part}")
+        cluster.apply(manifest(f"part{part}-", 1000), application=f"part{part}")
     wait_until(
         "all children run",
         lambda: sum(len(agent.running) for agent in fleet.agents) == CHILDREN,

@@ -30,12 +30,12 @@ def run_job(cluster, name):
 
 def open_preview(cluster, name):
     web = {"name": name, "count": 1, "command": ["sh", "-c", "echo up; exec sleep 1000"]}
-    cluster.apply([web], supervisor=name)
+    cluster.apply([web], application=name)
 
 
 def close_preview(cluster, name):
     cluster.wait_state(f"{name}-0", "running")
-    cluster.apply([], supervisor=name, prune=True, allow_empty=True)
+    cluster.apply([], application=name, prune=True, allow_empty=True)
 
 
 def join_and_leave(cluster, name):

@@ -34,7 +34,7 @@ public class Deploy {
 
     static void apply(ApplyApi api) throws ApiException {
         Manifest manifest = new Manifest()
-            .supervisor("shop")
+            .application("shop")
             .update(new UpdatePolicy().stableMs(0L))
             .addChildrenItem(new ManifestEntry().name("web").count(2).command(SLEEP));
         Plan plan = api.applyManifest(manifest, true, null, null, null, null, null, null, null, null, null);

@@ -12,7 +12,7 @@ from tests.system.product.operations.dice import (
     work,
 )
 
-# The supervisor and the possible counts of each workload.
+# The application and the possible counts of each workload.
 CATALOG = {
     "web": ("shop", (2, 3, 4)),
     "db": ("shop", (None,)),
@@ -29,10 +29,10 @@ def any_name(model, dice):
 
 
 def new_workload(model, dice, name):
-    supervisor, counts = CATALOG[name]
+    application, counts = CATALOG[name]
     count, max_parallel = dice.choice(counts), dice.choice((1, 1, 1, 2, 0))
-    uses_secret = name == "web" or (supervisor in model.secrets and dice.random() < 0.7)
-    return Workload(model.unique("v"), count, supervisor, max_parallel, uses_secret=uses_secret)
+    uses_secret = name == "web" or (application in model.secrets and dice.random() < 0.7)
+    return Workload(model.unique("v"), count, application, max_parallel, uses_secret=uses_secret)
 
 
 def edited(model, dice):
@@ -50,7 +50,7 @@ def edited(model, dice):
 
 
 def shop_of(workloads):
-    return {name: each for name, each in workloads.items() if each.supervisor == "shop"}
+    return {name: each for name, each in workloads.items() if each.application == "shop"}
 
 
 def with_new_shop(model):
@@ -349,11 +349,11 @@ def reload(model, dice):
 def change_a_secret(model, dice):
     name = any_name(model, dice)
     workload = model.workloads[name]
-    value = model.rotate(workload.supervisor)
+    value = model.rotate(workload.application)
     if workload.uses_secret and dice.random() < 0.5:
         yield repeatable(call("set_secret_of_workload", name, value))
     else:
-        yield repeatable(call("set_secret", workload.supervisor, value))
+        yield repeatable(call("set_secret", workload.application, value))
 
 
 def share_the_secret(model):
@@ -394,7 +394,7 @@ def release_while_stopped(model, dice):
     model.stopped.add(name)
     yield repeatable(call("control", "stop", name))
     yield deploy(model, model.changed(name, version=model.unique("v")), outcome="not_tried")
-    application = model.workloads[name].supervisor
+    application = model.workloads[name].application
     yield repeatable(call("set_secret", application, model.rotate(application)))
     yield from meanwhile(model, dice, BYSTANDERS, 0.4)
     model.stopped.remove(name)
@@ -482,9 +482,9 @@ def release_while_a_member_is_missing(model, dice):
 
 @operation(Kind.SETTINGS)
 def mistakes(model, dice):
-    invalid = edited(model, dice) | {"typo": Workload("v0", count=-1, supervisor="backend")}
+    invalid = edited(model, dice) | {"typo": Workload("v0", count=-1, application="backend")}
     yield resumable(call("apply", invalid), "invalid")
     yield resumable(call("apply", edited(model, dice), owner="git:other"), "refused")
-    staging = {"staging": Workload("v0", supervisor="staging")}
+    staging = {"staging": Workload("v0", application="staging")}
     yield resumable(call("apply", staging, allow_empty=False), "refused")
     yield resumable(call("run", "db", model.unique("job"), replace=dice.random() < 0.5), "refused")

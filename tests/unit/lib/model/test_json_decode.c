@@ -80,7 +80,7 @@ START_TEST(null_leaves_a_field_unset)
     struct fault fault;
     Brood__ChildSpec *spec = (Brood__ChildSpec *)decode(
         &brood__child_spec__descriptor,
-        "{'name':null,'supervisor':null,'command':null,'env':null,'backoff':null,"
+        "{'name':null,'application':null,'command':null,'env':null,'backoff':null,"
         "'shutdown_ms':null}",
         &fault);
     ck_assert_ptr_nonnull(spec);

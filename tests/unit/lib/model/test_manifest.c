@@ -29,14 +29,14 @@ static struct manifest good_manifest(const char *quoted)
 START_TEST(an_entry_with_a_count_is_the_template_of_a_service)
 {
     struct manifest manifest =
-        good_manifest("{'supervisor':'shop','strategy':'rest_for_one','max_children':9,"
+        good_manifest("{'application':'shop','strategy':'rest_for_one','max_children':9,"
                       "'max_restarts':3,'max_seconds':10,'on_limit':'stop_all','prune':true,"
                       "'children':[{'name':'web','command':['a'],'umask':'0022','count':3},"
-                      "{'name':'db','command':['b'],'supervisor':'shop'},"
+                      "{'name':'db','command':['b'],'application':'shop'},"
                       "{'name':'off','command':['b'],'count':0},"
                       "{'name':'one','command':['b'],'count':1}]}");
     static const char *const names[] = {"web", "db", "off", "one"};
-    ck_assert_str_eq(manifest.parts[0]->supervisor, "shop");
+    ck_assert_str_eq(manifest.parts[0]->application, "shop");
     ck_assert_str_eq(manifest.parts[0]->supervisor_spec->name, "shop");
     ck_assert_uint_eq(manifest.parts[0]->supervisor_spec->max_children, 9);
     ck_assert_uint_eq(manifest.parts[0]->supervisor_spec->max_restarts, 3);
@@ -50,7 +50,7 @@ START_TEST(an_entry_with_a_count_is_the_template_of_a_service)
     for (size_t i = 0; i < manifest.count; i++) {
         ck_assert_str_eq(manifest.children[i]->name, names[i]);
         ck_assert_pstr_eq(manifest.children[i]->service, i != 1 ? names[i] : NULL);
-        ck_assert_str_eq(manifest.children[i]->supervisor, "shop");
+        ck_assert_str_eq(manifest.children[i]->application, "shop");
         ck_assert_ptr_eq(manifest.children[i]->umask, brood__child_spec__umask__default_value);
     }
     manifest_clear(&manifest);
@@ -76,17 +76,17 @@ END_TEST
 
 START_TEST(without_a_supervisor_each_child_keeps_its_own)
 {
-    struct manifest manifest = good_manifest("{'supervisor':null,'prune':false,'children':["
-                                             "{'name':'a','command':['a'],'supervisor':'x'},"
+    struct manifest manifest = good_manifest("{'application':null,'prune':false,'children':["
+                                             "{'name':'a','command':['a'],'application':'x'},"
                                              "{'name':'b','command':['a']}]}");
-    ck_assert_ptr_null(manifest.parts[0]->supervisor);
+    ck_assert_ptr_null(manifest.parts[0]->application);
     ck_assert_ptr_null(manifest.parts[0]->supervisor_spec);
     ck_assert(!manifest.parts[0]->prune);
-    ck_assert_str_eq(manifest.children[0]->supervisor, "x");
-    ck_assert_str_eq(manifest.children[1]->supervisor, "default");
+    ck_assert_str_eq(manifest.children[0]->application, "x");
+    ck_assert_str_eq(manifest.children[1]->application, "default");
     manifest_clear(&manifest);
     manifest =
-        good_manifest("{'supervisor':'default','prune':true,'allow_empty':true,'children':[]}");
+        good_manifest("{'application':'default','prune':true,'allow_empty':true,'children':[]}");
     ck_assert_uint_eq(manifest.count, 0);
     manifest_clear(&manifest);
     manifest_clear(&manifest); /* twice is no harm */
@@ -113,27 +113,27 @@ static const struct refusal refusals[] = {
     {"{'manifests':[{'children':[{'name':'a','command':['a']}]},"
      "{'children':[{'name':'a','command':['a']}]}]}",
      "/manifests/1/children/0/name", "/manifests/0/children/0"},
-    {"{'manifests':[{'supervisor':'a','max_children':1,'children':[]},"
-     "{'supervisor':'a','max_children':2,'children':[]}]}",
-     "/manifests/1/supervisor", "different settings"},
+    {"{'manifests':[{'application':'a','max_children':1,'children':[]},"
+     "{'application':'a','max_children':2,'children':[]}]}",
+     "/manifests/1/application", "different settings"},
     {"{'children':null}", "/children", "'children' is required"},
     {"{'children':{}}", "/children", "must be an array, not an object"},
     {"{'childern':[]}", "/childern", "unknown field"},
     {"{'canaries':{},'children':[]}", "/canaries", "unknown field 'canaries' in the manifest"},
-    {"{'supervisor':7,'children':[]}", "/supervisor", "must be a string"},
-    {"{'supervisor':'A','children':[]}", "/supervisor", "invalid name 'A'"},
-    {"{'strategy':'one_for_one','children':[]}", "/supervisor", "'supervisor' is required"},
-    {"{'supervisor':'a','strategy':'any_for_one','children':[]}", "/strategy",
+    {"{'application':7,'children':[]}", "/application", "must be a string"},
+    {"{'application':'A','children':[]}", "/application", "invalid name 'A'"},
+    {"{'strategy':'one_for_one','children':[]}", "/application", "'application' is required"},
+    {"{'application':'a','strategy':'any_for_one','children':[]}", "/strategy",
      "allowed: one_for_one, one_for_all, rest_for_one"},
-    {"{'supervisor':'a','on_limit':'restart','children':[]}", "/on_limit",
+    {"{'application':'a','on_limit':'restart','children':[]}", "/on_limit",
      "allowed: stop_child, stop_all"},
-    {"{'supervisor':'a','max_seconds':5,'children':[]}", "/max_seconds", "max_restarts"},
-    {"{'supervisor':'a','max_restarts':9999,'children':[]}", "/max_restarts", "between"},
-    {"{'max_restarts':3,'children':[]}", "/supervisor", "'supervisor' is required"},
-    {"{'supervisor':'a','max_children':-1,'children':[]}", "/max_children", "an integer"},
-    {"{'supervisor':'a','max_children':4000000000,'children':[]}", "/max_children", "between"},
+    {"{'application':'a','max_seconds':5,'children':[]}", "/max_seconds", "max_restarts"},
+    {"{'application':'a','max_restarts':9999,'children':[]}", "/max_restarts", "between"},
+    {"{'max_restarts':3,'children':[]}", "/application", "'application' is required"},
+    {"{'application':'a','max_children':-1,'children':[]}", "/max_children", "an integer"},
+    {"{'application':'a','max_children':4000000000,'children':[]}", "/max_children", "between"},
     {"{'prune':1,'children':[]}", "/prune", "true or false"},
-    {"{'prune':true,'children':[]}", "/prune", "requires 'supervisor' or 'owner'"},
+    {"{'prune':true,'children':[]}", "/prune", "requires 'application' or 'owner'"},
     {"{'owner':'','children':[]}", "/owner", "'owner' must be 1 to"},
     {"{'updte':{},'children':[]}", "/updte", "unknown field"},
     {"{'update':{'deadline_ms':-5},'children':[]}", "/update/deadline_ms", "between 1 and"},
@@ -173,8 +173,8 @@ static const struct refusal refusals[] = {
      "'a' is already used by /children/0"},
     {"{'children':[{'name':'a-1','command':['x']},{'name':'a','command':['x'],'count':2}]}",
      "/children/1/name", "'a-1' is already used by /children/0"},
-    {"{'supervisor':'s','children':[{'name':'a','command':['x'],'supervisor':'t'}]}",
-     "/children/0/supervisor", "the manifest is for the supervisor 's'"},
+    {"{'application':'s','children':[{'name':'a','command':['x'],'application':'t'}]}",
+     "/children/0/application", "the manifest is for the application 's'"},
     {"{'children':[{'name':'abcdefghijklmnopqrstuvwxyz0123456789abcdefghijklmnopqrstuvwxyz',"
      "'command':['x'],'count':11}]}",
      "/children/0/name", "exceeds the limit of 63 characters"},
