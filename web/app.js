@@ -1,7 +1,7 @@
 // app.js — the dashboard: joins the store, the views, the address bar and the keyboard.
 
 import {may, mayAnywhere} from './access.js';
-import {act, applicationPath, childPath, machinePath, nodePath, remove} from './api.js';
+import {act, applicationPath, childPath, machinePath, nodePath, read, remove, servicePath} from './api.js';
 import {ApplicationDrawer, ApplicationsView} from './applications.js';
 import {ChildDrawer} from './child.js';
 import {ChildrenTable, commandLine} from './children.js';
@@ -126,9 +126,16 @@ const confirmations = {
   }),
 };
 
+// A single child from a manifest has an update policy. If its workload cannot be read, the request
+// for the child reports why.
+async function restartsByRollout(name) {
+  const {desired, spec} = store.children.get(name) ?? {};
+  if (desired !== 'running' || spec.service) return false;
+  return read(servicePath(name)).then(({body}) => body.deployed, () => false);
+}
+
 async function childAction(kind, name) {
-  const {deployed, desired} = store.children.get(name) ?? {};
-  if (kind === 'restart' && deployed && desired === 'running') return serviceAction(kind, {name});
+  if (kind === 'restart' && (await restartsByRollout(name))) return serviceAction(kind, {name});
   let body = () => undefined;
   const send = (query = '') =>
       (kind === 'remove' ? remove(childPath(name) + query)

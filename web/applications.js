@@ -115,8 +115,8 @@ export class ApplicationDrawer extends Drawer {
     } else if (this.tab === 'secrets') {
       redraw(this.#details, application.secrets, () => secretsContent(application));
     } else {
-      const {rollout, latest, release} = application;
-      this.#rollouts.drawLatest(this.#cards, {rollout: rollout ?? (latest ?? release)?.rollout});
+      const {rollout, release} = application;
+      this.#rollouts.drawLatest(this.#cards, {rollout: rollout ?? release?.rollout});
       redraw(this.#details, application, () => overviewContent(application));
     }
   }

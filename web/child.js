@@ -199,7 +199,7 @@ export class ChildDrawer extends Drawer {
       child.status_text ? ['Status text', child.status_text] : null,
       child.reload ? ['Last reload', child.reload.reason || child.reload.state] : null,
       [
-        'Supervisor',
+        'Application',
         element('a', {href: `#/children?application=${encodeURIComponent(spec.application)}`},
             spec.application)
       ],

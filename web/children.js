@@ -132,7 +132,7 @@ export class ChildrenTable {
     this.#fillSelect('filter-node', 'node', 'All nodes',
         new Set(
             [...this.#store.nodes.map((node) => node.name), this.filters.node].filter(Boolean)));
-    this.#fillSelect('filter-application', 'application', 'All supervisors',
+    this.#fillSelect('filter-application', 'application', 'All applications',
         new Set([...this.#store.supervisors.map((one) => one.name), this.filters.application].filter(
             Boolean)));
     this.draw();

@@ -166,16 +166,12 @@ function dataProblem(item, {children, nodes}) {
 }
 
 function mixedProblem({subject: name}, {services}) {
-  const {outdated, release, per_node} = services.get(name) ?? {};
+  // A single child is not in the list of services, and cannot be scaled.
+  const {outdated, release, per_node} = services.get(name) ?? {outdated: 1};
   let action = {kind: 'scale', label: 'Scale…'};
   if (outdated > 0) action = {kind: 'rollback', label: 'Roll back…'};
   else if (per_node) action = {kind: 'rollback', to: release?.number, label: 'Finish the rollout…'};
-  return {
-    action: services.has(name) &&
-        {
-          ...action, service: name
-        }
-  };
+  return {action: {...action, service: name}};
 }
 
 // Folds many problems with the same code into one line, which shows the details of the first.

@@ -27,10 +27,7 @@ export async function rollBack(name, path, to) {
 
 export const jobResult = ({result}) => stateElement(result.replace('_', ' '));
 
-// A release that was reversed during its rollout was never in place, so nothing can return to it.
-// Its status is 'failed' if the reversal has failed too.
-const isComplete = ({kind, status, worked}) =>
-    kind !== 'remove' && status !== 'in_progress' && (worked || !['rolled_back', 'failed'].includes(status));
+const canReturnTo = ({kind, status}) => kind !== 'remove' && status !== 'in_progress';
 
 // Updates the cards in `list`. A card keeps its open differences when its status changes.
 export function drawReleases(list, application, releases, mayDeploy) {
@@ -39,7 +36,7 @@ export function drawReleases(list, application, releases, mayDeploy) {
       element('div'), release.change_count > 0 ? changeDetails(name, release) : null);
   const update = (card, release) => {
     const isInPlace = release.current && running.length <= 1;
-    const isOffered = mayDeploy && !isInPlace && isComplete(release);
+    const isOffered = mayDeploy && !isInPlace && canReturnTo(release);
     const roles = {isOffered, isTarget: target?.number === release.number};
     redraw(card.firstChild, [release, roles], () => summaryOf(name, release, roles));
   };
@@ -58,6 +55,7 @@ function summaryOf(name, release, {isOffered, isTarget}) {
         commitElement(release.git_sha), stateElement(release.status.replace('_', ' ')),
         tag(release.current && 'current'), tag(isTarget && 'rollback target'),
         tag(returns_to && `${release.partial ? 'partly ' : ''}back to release ${returns_to}`),
+        tag(release.automatic && 'automatic'),
         tag(release.kind === 'remove' && 'removal'), isOffered ? button : null),
     element('p', {}, message),
     element('p', {class: 'card-detail'}, ...origin.map((fact) => `${fact}, `),

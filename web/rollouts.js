@@ -105,7 +105,7 @@ export class RolloutsView {
       if (!detailed.includes(one) && !this.#opened.has(one.id)) return one;
       return {...(await read(pathOf(one.id))).body, detailed: true};
     }));
-    // maySteer needs their supervisors and groups.
+    // maySteer needs their applications and groups.
     const workloads = may('deploy') ? [] : listed.flatMap((one) => one.workloads);
     this.#store.searches.watch('deployed', byNames(workloads));
     this.draw();

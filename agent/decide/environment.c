@@ -60,7 +60,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "RELEASE=%" G_GUINT64_FORMAT, facts->release);
     add(variables, PREFIX "NODE=%s", facts->node);
     if (facts->address != NULL) add(variables, PREFIX "ADDRESS=%s", facts->address);
-    add(variables, PREFIX "SUPERVISOR=%s", spec->application);
+    add(variables, PREFIX "APPLICATION=%s", spec->application);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
     if (facts->key != NULL) add(variables, PREFIX "KEY=%s", facts->key);
     EACH_REPEATED (const Brood__KeyParameter, declared, spec_on_demand(spec), parameters) {

@@ -30,18 +30,18 @@ static const struct cli_option import_options[] = {
     {"report", 0, OPTION_TEXT(&options.report, "FILE"),
      "Also write the list of lost settings to FILE as JSON"},
     {"defaults", 0, OPTION_FLAG(&chosen.defaults),
-     "Also import the original application's minor defaults, such as its start rate limit"},
+     "Also import the original supervisor's minor defaults, such as its start rate limit"},
     {"permanent", 0, OPTION_FLAG(&chosen.permanent),
-     "Always restart daemons, even if the original application does not"},
+     "Always restart daemons, even if the original supervisor does not"},
     {"all", 0, OPTION_FLAG(&chosen.all),
-     "Also import services that the original application does not start"},
+     "Also import services that the original supervisor does not start"},
     {"format", 0, OPTION_TEXT(&chosen.format, "NAME"),
      "Input format: systemd, crontab, cron.d, supervisord, procfile, honcho, runit, s6, "
      "daemontools, pm2 or compose"},
     {"name", 0, OPTION_TEXT(&chosen.name, "NAME"),
      "Name of the imported unit or service; for a crontab, its user (default: from the path)"},
     {"env", 'e', OPTION_TEXTS(&chosen.env, "NAME[=VALUE]"),
-     "Variable that was set in the original application's environment (repeatable)"},
+     "Variable that was set in the original supervisor's environment (repeatable)"},
     {"require", 0, OPTION_TEXTS(&chosen.require, "CONSTRAINT"),
      "Placement constraint for every child (repeatable)"},
     {"profile", 0, OPTION_TEXTS(&chosen.profile, "NAME"),
@@ -222,7 +222,7 @@ static const char *reason_not_to_try(const struct draft *child, bool name_is_in_
     if (child->is_job) return "it is a job, and a test run would have side effects";
     if (name_is_in_use) return "a child with this name already exists in the cluster";
     return may_run_here(child)
-               ? "the program or its original application is running on this machine; stop it first"
+               ? "the program or its original supervisor is running on this machine; stop it first"
                : NULL;
 }
 

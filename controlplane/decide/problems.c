@@ -260,14 +260,17 @@ static void evaluate_selected_sleeper(struct problem_search *search)
                             key_failure(key));
 }
 
-static bool evaluate_service(const struct workload *record, struct problem_search *search)
+static bool evaluate_workload(const struct workload *record, struct problem_search *search)
 {
-    evaluate_sleepers(record, search);
-    evaluate_files_of_sleepers(record, search);
-    evaluate_failed_keys(record, search);
-    evaluate_stranded_keys(record, search);
+    bool is_single = record->wanted->count == COUNT_SINGLE;
+    if (!is_single) {
+        evaluate_sleepers(record, search);
+        evaluate_files_of_sleepers(record, search);
+        evaluate_failed_keys(record, search);
+        evaluate_stranded_keys(record, search);
+    }
     /* Without a cached result, the replicas are examined. */
-    size_t cost = g_atomic_int_get(&record->converged) ? 1 : PROBLEMS_STEP_RECORDS;
+    size_t cost = is_single || g_atomic_int_get(&record->converged) ? 1 : PROBLEMS_STEP_RECORDS;
     enum service_drift difference = convergence_of_service(search->state, record);
     if (difference == SERVICE_CONVERGED || !selection_has_service(search->selection, record) ||
         !access_service(search->token, READ, record, NULL))
@@ -451,8 +454,8 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
             }
             break;
         case SERVICES:
-            EACH_SERVICE (service, state, after)
-                if (!evaluate_service(service, search)) break;
+            EACH_WORKLOAD (workload, walk_workloads(state, after))
+                if (!evaluate_workload(workload, search)) break;
             break;
         default:
             evaluate_strays(search);

@@ -33,9 +33,9 @@ jq -r '.plan[] | "\(.name): \(.action)"' "$answer"
 id=$(jq -r .rollout "$answer")
 
 ask "rollouts/$id"
-while [ "$(jq -r .state "$answer")" = running ]; do
+while [ "$(jq -r .outcome "$answer")" = pending ]; do
     ask "rollouts/$id?index=$(jq .modify_index "$answer")&wait_ms=30000"
-    jq -r '"\(.id): \(.state), \(.done) of \(.total)"' "$answer"
+    jq -r '"\(.id): \(.status_text), \(.done) of \(.total)"' "$answer"
 done
 jq -r '.failing[] | "\(.name): \(.reason)\n\(.log_tail)"' "$answer" >&2
 case $(jq -r .outcome "$answer") in

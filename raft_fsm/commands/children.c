@@ -131,7 +131,6 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         .application = spec->application,
         .joining = old == NULL || strcmp(old->spec->application, spec->application) != 0,
         .field = "/application"};
-    if (creates && !check_name_free(state, spec->name, "/name", fault)) return false;
     if (!check_blobs_exist(state, spec, NULL, fault)) return false;
     if (!check_targets(state, &command->spec, 1, "/placement/same_node_as", fault)) return false;
     if ((creates || room.joining > 0) && !check_supervisor_capacity(state, &room, fault))
@@ -139,6 +138,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
     if (!command->adopt &&
         !check_owner(state, spec->name, spec->owner, spec->application, "", fault))
         return false;
+    if (creates && !check_name_free(state, spec->name, "/name", fault)) return false;
     if (!creates && !check_spec_change(state, old, command, changes_secrets, fault)) return false;
     if (!check_cluster_capacity(state, old == NULL, "", fault)) return false;
     result->created = creates;

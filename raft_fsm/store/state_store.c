@@ -120,7 +120,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     schedules_count(state, child, one_more);
     if (child_waits_to_leave(child) && one_more) waiting_moves_add(state->waiting_moves, child);
     else if (child_waits_to_leave(child)) waiting_moves_remove(state->waiting_moves, child);
-    service_set_converged(state_service_of(state, child), false);
+    service_set_converged(state_workload_of(state, child), false);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
     if (child->rare->n_overlaps > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;

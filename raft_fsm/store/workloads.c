@@ -511,7 +511,8 @@ static void count_single_child(struct service_counts *counts, const struct workl
     counts->ready += child->state == BROOD__CHILD_STATE__RUNNING;
     counts->unknown += child->state == BROOD__CHILD_STATE__UNKNOWN;
     if (workload->wanted->count != COUNT_SINGLE) counts->surplus += 1;
-    else counts->outdated += replica_is_outdated(workload, child);
+    else if (workload->deployed || !spec_equal(child->spec, workload->wanted->spec))
+        counts->outdated += replica_is_outdated(workload, child); /* a PUT needs no rollout */
 }
 
 struct service_counts state_service_counts(const struct state *state,

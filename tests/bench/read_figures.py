@@ -27,7 +27,7 @@ PATHS = {
     "group_filtered": "/v1/groups/all?state=failed",
     "names": "/v1/names?limit=1000",
     "resolve": "/v1/resolve?about=default",
-    "application": "/v1/supervisors/default",
+    "supervisor": "/v1/supervisors/default",
     "missing_child": "/v1/children/none",
     "snapshot": "/v1/cluster/snapshot",
 }

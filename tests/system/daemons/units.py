@@ -207,7 +207,7 @@ CASES = {
         ">/etc/stunnel/one.conf".format(*SNAKEOIL),
         "given a tunnel",
     ),
-    "application": Case(shell("supervisorctl pid", r"^\d+")),
+    "supervisor": Case(shell("supervisorctl pid", r"^\d+")),
     "syslog-ng-core": Case(
         shell("syslog-ng-ctl stats", "processed"),
         "syslog-ng",

@@ -37,7 +37,7 @@ SHOW = """#!/bin/sh
     mv /srv/shown/next /srv/shown/last
 exec sleep 1d
 """
-# Each application has variables of its own, and brood gives root those of a user too.
+# Each supervisor has variables of its own, and brood gives root those of a user too.
 OWN = re.compile(
     r"(BROOD_\w+|INVOCATION_ID|JOURNAL_STREAM|SYSTEMD_EXEC_PID|MEMORY_PRESSURE_\w+|"
     r"LANG|PATH|HOME|USER|LOGNAME|SHELL)="
@@ -198,14 +198,14 @@ def supervisors_of(machine, name):
     """Who has a process of this name. brood's are read first: if systemd's live after that, both
     lived at once."""
     found = []
-    for application, unit in (("brood", "brood-node"), ("systemd", name)):
+    for supervisor, unit in (("brood", "brood-node"), ("systemd", name)):
         for directory, _, _ in os.walk(f"{machine.cgroup}/system.slice/{unit}.service"):
             with contextlib.suppress(OSError):  # it has just ended
                 pids = pathlib.Path(directory, "cgroup.procs").read_text().split()
                 if any(
                     pathlib.Path(f"/proc/{pid}/comm").read_text().strip() == name for pid in pids
                 ):
-                    found.append(application)
+                    found.append(supervisor)
                     break
     return tuple(found)
 

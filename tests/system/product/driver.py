@@ -2,6 +2,7 @@
 HTTP request. files.py adds saved files, and faults.py what happens to machines."""
 
 import json
+import pathlib
 import shlex
 import time
 import typing
@@ -136,6 +137,17 @@ class Driver:
                 return found
             after = f"&cursor={page['next_cursor']}"
 
+    def histories(self, earlier):
+        """The releases of each application, by number. `earlier` has the names of those that may
+        have been removed, and are therefore not listed."""
+        found = {}
+        for name in {*self.items("applications"), *earlier}:
+            reply = self.http("GET", f"applications/{name}/releases?limit=1000")
+            assert reply.code in (200, 404), reply.text
+            if releases := reply.body.get("items"):
+                found[name] = {each["number"]: each for each in releases}
+        return found
+
     # ------------------------------------------------------------ manifests
 
     def command(self, version):
@@ -269,6 +281,27 @@ class Driver:
             body["only"] = [only]
             arguments.append(f"--only={only}")
         return self.send_rollback(arguments, f"applications/{name}/rollback", body)
+
+    def break_rollbacks(self, working, broken, name):
+        """Applies the workloads `broken` while the version that `name` has in `working` cannot start
+        either. The automatic rollback fails, and so does one on request."""
+        marker = pathlib.Path(self.fleet.records, f"{working[name].version}.broken")
+        self.fleet.note(f"$ touch {marker}")
+        marker.touch()
+        application = working[name].application
+        for request in (
+            lambda: self.apply(broken),
+            lambda: self.rollback(application, to=commit_of(working)),
+        ):
+            reply = request()
+            assert reply.code == (409 if self.style.http else 6), reply.text
+            assert not self.style.http or reply.body["outcome"] != "rolled_back", reply.text
+        newest = self.get(f"applications/{application}/releases")["items"][:3]
+        history = [(each["kind"], each["automatic"], each["status"]) for each in newest]
+        kinds = ("rollback", False), ("rollback", True), ("apply", False)
+        assert history == [(*kind, "failed") for kind in kinds], newest
+        self.fleet.note(f"$ rm {marker}")
+        marker.unlink()
 
     def rollback_owner(self):
         return self.send_rollback([f"--owner={OWNER}"], "rollback", {"owner": OWNER})

@@ -66,6 +66,8 @@ class Observation:
     visits: dict = None
     audits: dict = None
     homes: dict = None  # where each Target had last run before the step
+    histories: dict = None  # after the step: the releases of each application, by number
+    histories_before: dict = dataclasses.field(default_factory=dict)
     served_before: set = frozenset()  # the targets whose previous visit had succeeded
 
     @property
@@ -319,6 +321,57 @@ def equal_entries_are_stored_alike(seen):
                 assert stored.get(key) == first.get(key), f"'{key}' of {name}"
 
 
+# ---------------------------------------------------------------- history
+
+
+def new_releases(seen):
+    """Yields the application and each release that the step has added."""
+    for name, history in seen.histories.items():
+        for number in sorted(history.keys() - seen.histories_before.get(name, {}).keys()):
+            yield name, history[number]
+
+
+def history_is_only_appended_to(seen):
+    """Old releases may expire, and a purge deletes a workload from all of them."""
+    fixed = "kind", "git_sha", "message", "by", "created_at", "returns_to", "automatic", "partial"
+    unpurged = {*seen.after.workloads, *seen.after.services}
+
+    def content(release):
+        changes = [each for each in release["changes"] if each["name"] in unpurged]
+        removals = {each["name"]: each["action"] == "delete" for each in changes}
+        return [release[field] for field in fixed], removals
+
+    for name in seen.histories.keys() & seen.histories_before.keys():
+        before, after = seen.histories_before[name], seen.histories[name]
+        added = sorted(after.keys() - before.keys())
+        assert max(before) in after, f"{name}@{max(before)} has disappeared"
+        assert added == list(range(max(before) + 1, max(after) + 1)), f"new releases of {name}"
+        for number in before.keys() & after.keys():
+            old, new = before[number], after[number]
+            assert content(new) == content(old), f"{name}@{number}"
+            if old["status"] not in ("in_progress", new["status"]):
+                assert (old["status"], new["status"]) == ("succeeded", "rolled_back"), (old, new)
+
+
+def every_rollback_is_a_new_release(seen):
+    rollbacks = [each for _, each in new_releases(seen) if each["kind"] == "rollback"]
+    reply = seen.reply
+    if reply and has_outcome(reply, "rolled_back"):
+        assert [each for each in rollbacks if each["automatic"]], "no automatic rollback"
+    elif (
+        reply and reply.preview and any(each["action"] != "none" for each in reply.preview["plan"])
+    ):
+        assert [each for each in rollbacks if not each["automatic"]], "no rollback"
+
+
+def only_a_failed_release_starts_a_rollback(seen):
+    """In particular, a failed rollback starts no other."""
+    for name, release in new_releases(seen):
+        if release["automatic"]:
+            cause = seen.histories[name][release["number"] - 1]
+            assert cause["status"] == "failed" and cause["kind"] != "rollback", (cause, release)
+
+
 # ---------------------------------------------------------------- requests
 
 
@@ -535,6 +588,9 @@ INVARIANTS = [
     an_unfinished_release_reaches_one_instance,
     a_rollback_ends_in_exactly_its_plan,
     the_reported_commit_is_the_one_that_runs,
+    history_is_only_appended_to,
+    every_rollback_is_a_new_release,
+    only_a_failed_release_starts_a_rollback,
     a_refusal_stores_nothing,
     equal_entries_are_stored_alike,
     no_request_fails_needlessly,

@@ -11,6 +11,8 @@
  * hang      never becomes ready
  * stubborn  ignores SIGTERM
  *
+ * A version also crashes while the file DIRECTORY/VERSION.broken exists.
+ *
  * A $SECRET that begins with "refused" is a password that the database rejects. A job fails with
  * it, but a web server connects only when it needs to, so it starts and then responds with 500.
  *
@@ -232,7 +234,10 @@ int main(int argc, char **argv)
     if (flock(lock, LOCK_EX | LOCK_NB) != 0) record("overlap");
     usleep(STARTUP_US);
     bool is_job = has_prefix(version, "job");
-    bool fails = has_prefix(version, "crash") || has_prefix(variable("SECRET"), "wrong") ||
+    char broken[PATH_MAX];
+    snprintf(broken, sizeof broken, "%s/%s.broken", argv[1], version);
+    bool fails = has_prefix(version, "crash") || access(broken, F_OK) == 0 ||
+                 has_prefix(variable("SECRET"), "wrong") ||
                  (is_job && has_prefix(variable("SECRET"), "refused"));
     if (!fails && !is_job) {
         if (!has_prefix(version, "hang")) {

@@ -94,6 +94,7 @@ class Sequence:
         before, after = self.last.after if self.last else Model(), copy.deepcopy(self.model)
         seen = Observation(step, before, after, self.driver, self.memory)
         if self.last:
+            seen.histories_before = self.last.histories
             seen.served_before = {
                 key for key, visit in self.last.visits.items() if visit.has_succeeded
             }
@@ -207,6 +208,7 @@ class Sequence:
         seen.requests = list(users.requests)
         seen.homes = {target: users.home(target) for target in model.targets}
         found = violations([properties.every_alarm_fires], seen)
+        seen.histories = self.driver.histories(seen.histories_before)
         seen.status = self.driver.admin.inspect("status").returncode
         seen.visits = users.visit_all(
             model, is_recovering=seen.has_fault or bool(seen.step.may_fail)

@@ -63,7 +63,8 @@ def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluste
     first = yaml.safe_load(check(cluster, DONE, "history", "shop", "1"))
     assert first["application"] == "shop"
     assert first["children"][-1]["after"] == {"migrate": "completed"}
-    assert cluster.run("diff", "shop", "-o", "name").stdout.split() == ["migrate", "web"]
+    assert cluster.run("diff", "shop", "-o", "name").stdout.split() == ["web"]
+    assert cluster.run("diff", "shop", "2", "3", "-o", "name").stdout.split() == ["migrate", "web"]
     assert cluster.run("diff", "web", "1", "2").returncode == FAILED
     check(cluster, DONE, "diff", "db", "1", "2")
     check(cluster, DONE, "diff", "-f", "-", stdin=check(cluster, DONE, "history", "tool", "1"))
@@ -73,7 +74,7 @@ def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluste
     assert rows(cluster, "ls", "--application", "shop")[-1][5:7] == ["5,4", "ddd,bbb"]
     for child in cluster.children("service=web"):
         assert child["release"]["git_sha"] == child["spec"]["env"]["V"]
-    changes = cluster.api("GET", "/v1/applications/shop/releases/4")["changes"]
+    changes = cluster.api("GET", "/v1/applications/shop/releases/5")["changes"]
     assert [(each["from"], each["to"]) for each in changes[-1]["diff"]] == [("bbb", "ddd")]
 
 

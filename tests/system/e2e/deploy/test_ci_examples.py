@@ -109,8 +109,8 @@ grep "No module named 'payments'" response.json
 versions  # prints 1.1 1.1 1.1
 
 api services | jq -r '.items[].state'  # prints ready
-api rollouts | jq -r '.items[].outcome'  # prints rolled_back succeeded succeeded
-api applications/web/releases | jq '.items[].number'  # prints 3 2 1
+api rollouts | jq -r '.items[].outcome'  # prints succeeded rolled_back succeeded succeeded
+api applications/web/releases | jq '.items[].number'  # prints 4 3 2 1
 api services/web/logs | grep -o '^web-[0-9]' | sort -u  # prints web-0 web-1 web-2
 
 sed 's/"1.1"/"1.2"/' shop.py >shop.next

@@ -73,14 +73,18 @@ def wait_starts(cluster, starts, count=3):
     )
 
 
+def index_of(cluster, rollout):
+    return cluster.api("GET", f"/v1/rollouts/{rollout}")["create_index"]
+
+
 def fewest_ready(cluster, since):
     """The lowest number of running replicas and surge replicas after the rollout `since` was
     made."""
-    ready, counts = set(), []
+    ready, counts, first = set(), [], index_of(cluster, since)
     for event in cluster.events(query="topic=child", server=cluster.wait_leader()):
         if event["name"].startswith("web"):
             (ready.add if event["state"] == "running" else ready.discard)(event["name"])
-            if event["index"] >= int(since[2:]):
+            if event["index"] >= first:
                 counts.append(len(ready))
     return min(counts)
 
@@ -136,7 +140,7 @@ def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(clu
     kept = cluster.api("GET", "/v1/applications/web/releases")["items"]
     assert [item["status"] for item in kept] == ["succeeded", "failed", "succeeded", "succeeded"]
     assert cluster.api("GET", "/v1/applications/web/releases/2")["rollout"] == good["id"]
-    cluster.api("GET", "/v1/applications/web/releases/4", status=404)
+    cluster.api("GET", "/v1/applications/web/releases/5", status=404)
 
     paused = begin(
         cluster,
@@ -191,9 +195,9 @@ def test_a_rollout_obeys_start_first_and_dependencies(cluster, count, name):
     outcome(cluster, release("1", "/bin/true"), "succeeded")
     second = release("2", "/bin/false")
     assert outcome(cluster, second, "rolled_back")["failing"][0]["name"] == "smoke", "what failed"
-    assert [
-        event["name"] for event in cluster.events(int(second[2:])) if event["type"] == "assigned"
-    ] == ["migrate", f"{name}.next", name, "smoke", f"{name}.next", name], "starts"
+    events = cluster.events(index_of(cluster, second))
+    starts = [event["name"] for event in events if event["type"] == "assigned"]
+    assert starts == ["migrate", f"{name}.next", name, "smoke", f"{name}.next", name]
     assert (fewest_ready(cluster, second), releases(cluster)) == (1, ["1"]), "the only replica"
 
     done = cluster.run(

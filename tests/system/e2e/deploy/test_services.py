@@ -288,6 +288,31 @@ def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.parametrize("count", [None, 1], ids="count={}".format)
+def test_the_workloads_that_an_aborted_release_has_not_reached_are_reported(cluster, count):
+    def entries(release):
+        job = {"name": "migrate", "restart": "temporary", "command": SLEEP}
+        entry = web(release, count, after={"migrate": "completed"})
+        return job, entry, dict(entry, name="new")
+
+    apply(cluster, DONE, web(1, count))
+    check(cluster, DONE, "status")
+    rollout = cluster.api("POST", "/v1/apply", {"application": "shop", "children": entries(2)})
+    check(cluster, DONE, "rollout", "abort", rollout["rollout"])
+
+    assert releases(cluster) == [1]
+    assert cluster.api("GET", "/v1/services/web")["mixed"]
+    exported = json.loads(check(cluster, DONE, "export", "web", "-o", "json"))
+    assert exported["manifests"][0]["children"][0]["env"] == {"V": "2"}
+    status = says(cluster, FAILED, "service web: mixed releases: 1 of 1", "status")
+    assert "service new: has fewer replicas than its count" in status
+
+    check(cluster, DONE, "rollback", "shop")
+    assert releases(cluster) == [1]
+    assert not re.search("web|new", cluster.run("status").stdout)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
 @pytest.mark.parametrize("count", [{}, {"count": 1}], ids=["count=None", "count=1"])
 def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count):
     def entry(name, **fields):

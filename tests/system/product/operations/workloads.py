@@ -171,6 +171,19 @@ def broken_release_without_a_policy(model, dice):
     yield resumable(call("apply", workloads), "rolled_back", may_stop=["web"], runs=runs)
 
 
+@operation(Kind.ALONE)
+def rollback_that_fails(model, dice):
+    earlier = model.workloads
+    fragile = Workload(model.unique("v"), application="spare", max_parallel=1)
+    yield deploy(model, earlier | {"fragile": fragile})
+    broken = model.changed("fragile", version=model.unique("crash"))
+    failures = call("break_rollbacks", model.workloads, broken, "fragile")
+    repair = deploy(model, model.changed("fragile", version=model.unique("v"))).action
+    expected = {"may_stop": ["fragile"], "may_fail": ["fragile"], "budgeted": False}
+    yield Step(call("in_turn", failures, repair), **expected)
+    yield deploy(model, earlier)
+
+
 @operation(Kind.RELEASE)
 def release_with_a_refused_password(model, dice):
     """The migration fails, so nothing else may change."""
