@@ -1834,7 +1834,7 @@ paths:
       summary: "Remove a service and its replicas"
       description: "For the cluster's `retention_ms`, `POST /v1/applications/{name}/rollback` restores a deployed workload with its secrets."
       parameters:
-        - {"name": "purge", "in": "query", "description": "Also erase its specs and secrets from the stored rollouts, even if it was removed earlier. This cannot be undone", "schema": {"type": "boolean"}}
+        - {"name": "purge", "in": "query", "description": "Also erase its states, keys and saved files, and its specs and secrets in the stored rollouts, even if it was removed earlier. This cannot be undone", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -6550,7 +6550,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
       type: "object"
-      required: ["name", "action", "restarts", "reloads", "changes", "moves", "reason", "warnings", "privileged_field", "service", "count", "previous_count", "returns_to"]
+      required: ["name", "action", "restarts", "reloads", "changes", "moves", "reason", "warnings", "privileged_field", "service", "count", "previous_count", "returns_to", "keys", "data"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
@@ -6565,6 +6565,8 @@ components:
         count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: its replicas after the change."}
         previous_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: the replicas that exist now."}
         returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "For a rollback: the release whose spec is restored."}
+        keys: {"type": "integer", "format": "int64", "nullable": true, "description": "For an on-demand service: the keys, awake or asleep, that the step removes, updates or brings back."}
+        data: {"type": "string", "enum": ["kept", "restored", "discarded", null], "nullable": true, "description": "What becomes of keys, stored states and saved files: `kept` for the name although their children are removed, `restored` from an earlier removal, or `discarded` on request. Null if none of these applies."}
         diff: {"$ref": "#/components/schemas/SpecDiff"}
     Problem:
       type: "object"

@@ -36,6 +36,12 @@ const verbs = {
   none: 'Keep'
 };
 
+const data_fates = {
+  kept: 'the data is kept, and returns with the name',
+  restored: 'the data from before its removal returns',
+  discarded: 'stored states are deleted'
+};
+
 function replicasText({action, previous_count: from, count: to}) {
   if (to === null) return from !== null && plural(from, 'replica');
   const scales = action === 'update' && from !== null && from !== to;
@@ -47,6 +53,8 @@ function stepItem(step) {
   const others = step.changes.filter((field) => !shown.has(field));
   const facts = [
     replicasText(step),
+    step.keys > 0 && plural(step.keys, 'key'),
+    data_fates[step.data],
     step.restarts && 'with a restart',
     step.reloads && 'with a reload',
     step.moves && 'on another node',

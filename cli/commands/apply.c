@@ -76,6 +76,8 @@ static void print_plan(const Brood__ApplyResponse *report)
 {
     g_autoptr(GString) remarks = g_string_new(NULL);
     EACH_REPEATED (const Brood__PlanStep, step, report, plan) {
+        g_autofree char *data = plan_data_text(step);
+        if (data != NULL) g_string_append_printf(remarks, "%s: %s\n", step->name, data);
         g_autofree char *root = plan_root_text(step);
         if (root != NULL) g_string_append_printf(remarks, "%s %s\n", step->name, root);
         if (step->reason == NULL) continue;

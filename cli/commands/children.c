@@ -457,7 +457,7 @@ const struct command move_command = {
 static const struct cli_option remove_options[] = {
     {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
     {"purge", 0, OPTION_FLAG(&options.purge),
-     "Erase the specs, secrets and states; this cannot be undone"},
+     "Erase the specs, secrets, states and saved files; this cannot be undone"},
     {0},
 };
 

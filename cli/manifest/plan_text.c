@@ -21,6 +21,22 @@ char *plan_replicas_text(const Brood__PlanStep *step)
     return g_strdup_printf("%u -> %u", before, after);
 }
 
+char *plan_data_text(const Brood__PlanStep *step)
+{
+    static const struct {
+        const char *data, *text;
+    } fates[] = {{"kept", "the data is kept, and returns with the name"},
+                 {"restored", "the data from before its removal returns"},
+                 {"discarded", "stored states are deleted"}};
+    GString *text = g_string_new(NULL);
+    if (step->keys > 0)
+        g_string_append_printf(text, "%u %s", step->keys, step->keys == 1 ? "key" : "keys");
+    for (size_t i = 0; i < G_N_ELEMENTS(fates); i++)
+        if (g_strcmp0(step->data, fates[i].data) == 0)
+            g_string_append_printf(text, "%s%s", text->len > 0 ? "; " : "", fates[i].text);
+    return g_string_free(text, text->len == 0);
+}
+
 char *plan_root_text(const Brood__PlanStep *step)
 {
     const char *field = text_or(step->privileged_field, "");
@@ -162,6 +178,8 @@ static void add_step(GString *text, enum plan_style style, const char *names,
                            step->moves ? ", move" : "");
     g_autofree char *replicas = plan_replicas_text(step);
     if (*replicas != '\0') g_string_append_printf(head, " (replicas: %s)", replicas);
+    g_autofree char *data = plan_data_text(step);
+    if (data != NULL) g_string_append_printf(head, "; %s", data);
     g_autofree char *root = plan_root_text(step);
     if (root != NULL) g_string_append_printf(head, "; %s", root);
     add_line(text, style, mark_of(step->action), head->str);

@@ -17,6 +17,8 @@ char *plan_steps_text(Brood__PlanStep *const *steps, size_t count);
 
 /* The replicas of a service's step: "3", or "2 -> 3" if their number changes. "" for a child. */
 char *plan_replicas_text(const Brood__PlanStep *step);
+/* The keys that the step affects, and what becomes of its data; or NULL. For g_free. */
+char *plan_data_text(const Brood__PlanStep *step);
 /* Says how the spec of a step uses root, such as "runs as root". NULL if it does not. */
 char *plan_root_text(const Brood__PlanStep *step);
 /* How many steps have this action. */

@@ -37,7 +37,7 @@ ROW(UNCORDON, "run 'brood node uncordon {1}' to start it there")
 ROW(AWAIT_NODE, "wait until that node is available")
 ROW(DELETE_DATA_BY_HAND, "delete it on '{1}', then repeat this with --force")
 ROW(REMOVE_KEEPING_DATA, "run 'brood rm {1}' first, which keeps the data")
-ROW(REMOVE_WITH_STATES, "run 'brood rm {1}' first, which deletes any stored states")
+ROW(REMOVE_WITH_STATES, "run 'brood rm {1}' first; the new workload does not get its data")
 ROW(RECREATE_ON_NODE, "to keep using the data, run 'brood rm {1}' (state directories are not "
                       "deleted), then apply the manifest with placement.require 'node == {2}'")
 
@@ -53,7 +53,6 @@ ROW(REMOVE_SOME, "remove some of them with 'brood rm' first")
 ROW(PURGE, "'brood rm --purge' removes a workload permanently")
 ROW(LIST_RELEASES, "'brood history {1}' lists the stored releases")
 ROW(CHOOSE_RELEASE, "choose one from 'brood history {1}', and specify it with --to")
-ROW(ROLL_BACK_AFTER_REMOVAL, "run 'brood rm {1}', and then roll back {2}")
 ROW(ROLL_BACK_LATER_CHANGE, "roll the later change back first, or name the release to return to "
                             "with 'brood rollback {1} --to N'")
 ROW(ROLL_BACK_FURTHER, "to go further back, choose a release from 'brood history {1}' with --to")

@@ -111,13 +111,8 @@ void child_create(struct state *state, const char *name, const struct revision *
         removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
     if (next->is_worker) next->rare->key_number = dynamic_users_number_key(state);
     PARAMETERS_SET(next->rare, origin->parameters);
-    if (removed != NULL && !origin->resumes) {
-        next->assigned->state_replaced = true;
-        handoff_skip(state, next);
-    }
     begin_generation(state, next, revision);
     next->create_index = state->index;
-    child_set_stored(next, stored_state_ref(origin->stored));
     next->place = state->made++;
     set_initial_state(state, next, origin);
     string_set(&next->rare->pinned_node, origin->pinned_node);
@@ -130,7 +125,11 @@ void child_create(struct state *state, const char *name, const struct revision *
     schedule_reset(state, next);
     if (origin->paused && spec->scheduled) schedule_pause(next);
     data_inherit(state, next);
-    removed_files_inherit(state, next);
+    bool resumes = removed_data_inherit(state, next, removed);
+    if (removed != NULL && !resumes) {
+        next->assigned->state_replaced = true;
+        handoff_skip(state, next);
+    }
     found_files_inherit(state, next);
     next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->application));
     if (!next->ordered) next->rare->turn = TURN(NONE);

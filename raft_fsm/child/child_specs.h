@@ -17,8 +17,6 @@ struct child_origin {
     const struct child_record *stands_in_for; /* it is the surge replica of this child; or NULL */
     const char *pinned_node;                  /* or NULL */
     struct parameters parameters;             /* of a worker's key */
-    const struct stored_state *stored;        /* from before a removal that is undone; or NULL */
-    bool resumes; /* that removal is still stopping the process, which may yet hand off */
     bool stopped;
     bool paused;    /* its schedule, if it has one */
     bool completed; /* it has run in the cluster that it was exported from */

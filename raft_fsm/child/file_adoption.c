@@ -115,7 +115,7 @@ static char *workload_of(const char *name)
 static struct key_table *found_table(const struct state *state, const char *name)
 {
     g_autofree char *workload = workload_of(name);
-    return removed_states(state, workload, KEPT_BY_RECOVERY);
+    return removed_table(state, workload, "", TABLE(FOUND_FILES));
 }
 
 const struct key_record *state_found_record(const struct state *state, const char *name)
@@ -127,7 +127,7 @@ GArray *state_found_files(const struct state *state)
 {
     GArray *all = g_array_new(FALSE, FALSE, sizeof(struct found_files));
     EACH_TREE_VALUE (const struct key_table, table, state->keys->removed) {
-        if (table->head->removed_by != KEPT_BY_RECOVERY) continue;
+        if (table->head->kind != TABLE(FOUND_FILES)) continue;
         struct name_cursor names = name_set_after(table->keys, NULL);
         struct found_files found = {table->head->workload, name_cursor_next(&names),
                                     name_set_count(table->keys)};
@@ -143,7 +143,7 @@ void found_files_inherit(struct state *state, struct child_record *next)
     const struct key_record *record = key_table_get(table, next->name);
     if (record == NULL) return;
     give_record(state, next, record);
-    removed_states_remove(state, table, record);
+    removed_table_remove(state, table, record);
     if (next->spec->saved) data_follow_spec(state, next);
 }
 
@@ -202,7 +202,7 @@ static struct holder find_holder(const struct state *state, const Brood__FilesCo
     struct files_owner owner;
     const struct key_record *kept = NULL;
     if (state_find_files(state, copy->name, copy->files_id, &owner) && owner.key != NULL &&
-        owner.table->head->removed_by != 0) {
+        owner.table->head->kind != TABLE(SLEEPERS)) {
         kept = owner.key;
     } else {
         g_autoptr(child_scope) child = state_child_or_sleeper(state, copy->name);
@@ -388,7 +388,10 @@ static void store_holder(struct state *state, struct holder *holder)
         key_table_put(owner.table, key_copy(holder->record));
     } else {
         g_autofree char *workload = workload_of(name);
-        removed_states_put(state, workload, KEPT_BY_RECOVERY, key_copy(holder->record));
+        Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
+        head.workload = workload;
+        head.kind = TABLE(FOUND_FILES);
+        removed_table_put(state, &head, key_copy(holder->record));
         files_record_change(state, name, NULL, holder->record->files);
     }
 }
@@ -487,7 +490,7 @@ static void drop_versions(struct state *state, const Brood__MissingObjects *miss
     const Brood__FilesVersion newest = saved_files_newest(owner.files);
     struct saved_files *rest = saved_files_without(owner.files, missing->ids, missing->n_ids);
     uint64_t number = saved_files_newest(rest).number;
-    bool is_removed = owner.key != NULL && owner.table->head->removed_by != 0;
+    bool is_removed = owner.key != NULL && owner.table->head->kind != TABLE(SLEEPERS);
     bool awaits_node = number == 0 && owner.copy_on != NULL &&
                        files_copy_is_valid(state, &owner, owner.copy_on, owner.copy_epoch);
     if (number == 0 && !awaits_node) saved_files_set(&rest, saved_files_add(rest, &newest, 1));

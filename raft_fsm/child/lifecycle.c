@@ -40,7 +40,7 @@ static void update_workload(struct state *state, const struct child_record *old,
         bool has_expired = old->rare->ended_at_ms != 0 && !spec_is_job(old->spec) &&
                            old->spec->retain_ms >= 0 && state->rollouts->acting == 0;
         state_remove_workload(state, workload->name);
-        removed_states_drop(state, workload->name, KEPT_BY_SERVICE);
+        removed_data_end_workload(state, workload);
         releases_record_departure(state, workload,
                                   !workload->deployed || becomes_replica || has_expired);
     }
@@ -162,8 +162,13 @@ void child_make_pending(struct state *state, struct child_record *next)
 
 void child_remove(struct state *state, const struct child_record *child)
 {
+    removed_data_keep(state, state_workload_of(state, child), child);
+    child_erase(state, child);
+}
+
+void child_erase(struct state *state, const struct child_record *child)
+{
     if (child->removing && child->node != NULL) return;
-    removed_files_keep_replica(state, child);
     if (child->node == NULL) {
         update_workload(state, child, NULL);
         state_remove_child(state, child->name);
@@ -174,7 +179,7 @@ void child_remove(struct state *state, const struct child_record *child)
     next->removing = true;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     shared_string_set(&next->reason, REASON_REMOVED);
-    bool keeps_state = removed_states_has(state, child);
+    bool keeps_state = removed_data_has_state(state, child);
     if (keeps_state) child_plan_stop(state, next, STOP_FOR(STOP), REASON_REMOVED);
     child_want_down(state, next, -1);
     if (!keeps_state) handoff_skip(state, next);

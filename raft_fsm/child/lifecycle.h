@@ -23,9 +23,11 @@ void child_store(struct state *state, struct child_record *next, const char *typ
 void child_make_pending(struct state *state, struct child_record *next);
 /* Applies the event to a child that has no assignment, and clears every wait and failure. */
 void child_set_idle(struct child_record *next, enum child_event event);
-/* Stops the child, and removes its record as soon as its processes are gone. It hands off its state
- * if removed_states_keep_child has kept that. */
+/* Stops the child, and removes its record as soon as its processes are gone. Its state and its
+ * saved files are kept for its name (store/removed_data.h). */
 void child_remove(struct state *state, const struct child_record *child);
+/* The same, but they are deleted, unless the caller has kept them. */
+void child_erase(struct state *state, const struct child_record *child);
 /* Derives an assigned child's state and reason from its node, its assignment and the last
  * report. */
 void child_settle(const struct state *state, struct child_record *next);

@@ -30,7 +30,7 @@ static bool holds_assignment(const struct state *state, const struct child_recor
 {
     return child != NULL && g_strcmp0(child->node, node) == 0 && child->epoch == epoch &&
            !child->assigned->state_replaced &&
-           (!child->removing || removed_states_has(state, child));
+           (!child->removing || removed_data_has_state(state, child));
 }
 
 /* A write that does not grow is always allowed, so that workers can make room. */
@@ -91,7 +91,7 @@ static void store(struct state *state, const struct child_record *child,
     bool is_first = stored_state_text(child->stored) == NULL && stored_state_text(stored) != NULL;
     struct child_record *next = child_copy(child);
     child_set_stored(next, stored_state_ref(stored));
-    if (child->removing) removed_states_update(state, next);
+    if (child->removing) removed_data_update_state(state, next);
     if (is_handoff && child_owes_handoff(child)) {
         handoff_record_export(state, next);
         child_store(state, next, "state");

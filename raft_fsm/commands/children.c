@@ -132,6 +132,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         .joining = old == NULL || strcmp(old->spec->application, spec->application) != 0,
         .field = "/application"};
     if (!check_blobs_exist(state, spec, NULL, fault)) return false;
+    if (!removed_data_check(state, spec, COUNT_SINGLE, "/name", fault)) return false;
     if (!check_targets(state, &command->spec, 1, "/placement/same_node_as", fault)) return false;
     if ((creates || room.joining > 0) && !check_supervisor_capacity(state, &room, fault))
         return false;
@@ -152,6 +153,7 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     result->plan = g_ptr_array_new_with_free_func(message_free);
     plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);
     plan_add_warnings(state, &command->spec, 1, NULL, result->plan);
+    plan_step_add_data(state, result->plan->pdata[0], command->spec->application, COUNT_SINGLE);
     secrets_describe(state, &command->spec, 1, result);
     return true;
 }
@@ -380,7 +382,7 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
             if (saved_files_has_versions(child->files))
                 state_record_child(state, child, "data_left_behind",
                                    "its retain_ms has passed, so its saved files are deleted");
-            child_remove(state, child);
+            child_erase(state, child);
         }
         result->changed = true;
     }

@@ -42,11 +42,11 @@ static const struct key_record *due_receipts(const struct key_table *table, uint
 }
 
 /* The keys that a recovery has found are offered to their service once after each of its changes.
- * Returns their table while that is due. */
+ * Returns their table while that is due. Its confirmed_index and sweep_after show the progress. */
 static struct key_table *due_found_keys(const struct state *state, const struct key_table *table)
 {
     const char *service = table->head->workload;
-    struct key_table *found = removed_states(state, service, KEPT_BY_RECOVERY);
+    struct key_table *found = removed_table(state, service, "", TABLE(FOUND_FILES));
     if (found == NULL || found->head->sweep_after != NULL) return found;
     return found->head->confirmed_index < state_service(state, service)->modify_index ? found
                                                                                       : NULL;

@@ -17,6 +17,7 @@
 #include "raft_fsm/rollout/engines.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/workload_changes.h"
+#include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/worker_places.h"
 #include "raft_fsm/store/workloads_internal.h"
 #include <gnutls/crypto.h>
@@ -98,11 +99,12 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
     if (!may_take(checking, spec->name, spec)) return false;
     if (!checking->result->is_preview && !check_blobs_exist(state, spec, "/children", fault))
         return false;
+    int32_t count = count_of(checking, spec->name);
+    if (!removed_data_check(state, spec, count, "/children", fault)) return false;
     if (!exists)
         return check_name_free(state, spec->name, "/children", fault) &&
                check_policy(checking, NULL, spec);
-    return workload_check_keeps_data(state, spec->name, count_of(checking, spec->name), "/children",
-                                     fault) &&
+    return workload_check_keeps_data(state, spec->name, count, "/children", fault) &&
            check_policy(checking, old, spec);
 }
 
@@ -260,6 +262,9 @@ static bool plan_entries(struct checking *checking)
         }
         g_ptr_array_add(checking->result->plan, step);
         if (!plan_entry(checking, spec, step)) return false;
+        if (strcmp(step->action, "none") != 0)
+            plan_step_add_data(checking->state, step, spec->application,
+                               count_of(checking, spec->name));
     }
     plan_add_warnings(checking->state, command->children, command->n_children, checking->named,
                       checking->result->plan);
@@ -336,6 +341,7 @@ static bool record_omitted(struct checking *checking, const struct workload *ser
             checking->pruned_replicas += step->previous_count;
         else leaving -= MIN(leaving, worker_places_waiting(service_places(checking->state, name)));
     }
+    plan_step_add_data(checking->state, step, NULL, 0);
     add_leaving(checking, spec, leaving);
     g_ptr_array_add(result->plan, step);
     return !prunes_too_much(checking);

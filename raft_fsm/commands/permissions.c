@@ -19,7 +19,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
@@ -330,6 +330,30 @@ static bool may_use_secrets(struct auth_context *auth, const char *application,
                                     auth->fault);
 }
 
+/* Whoever gets or purges the data of a removed workload must be allowed to change its last spec. A
+ * NULL `application` means all, and includes the files that a recovery has found. */
+static bool may_take_data(struct auth_context *auth, const char *name, const char *application)
+{
+    g_autoptr(GPtrArray) tables = key_tables_named(auth->state, name);
+    EACH_POINTER (const struct key_table, table, tables) {
+        const Brood__KeyTable *head = table->head;
+        if (head->kind == TABLE(SLEEPERS)) continue;
+        if (application != NULL && strcmp(head->application, application) != 0) continue;
+        if (head->kind == TABLE(FOUND_FILES)) {
+            if (state_workload(auth->state, name) != NULL || token_allows_all(auth->token, DEPLOY))
+                continue;
+            return token_lacks(auth->token, DEPLOY, "the recovered files of", name, auth->fault);
+        }
+        g_autoptr(spec_scope) spec = spec_from_packed(head->spec.data, head->spec.len);
+        struct subject former = access_subject(name, spec, NULL);
+        if (!token_allows(auth->token, DEPLOY, &former))
+            return token_lacks(auth->token, DEPLOY, "the data of the removed workload", name,
+                               auth->fault);
+        if (!may_replace(auth, name, spec, NULL)) return false;
+    }
+    return true;
+}
+
 /* The service or child must be in scope both as it is and as it would be. */
 static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
 {
@@ -374,6 +398,7 @@ static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
         return refuse_field(auth, "/name");
     if (!exists && !may_claim(auth, spec->name)) return refuse_field(auth, "/name");
     if (!may_run(auth, spec, &subject)) return false;
+    if (!exists && !may_take_data(auth, spec->name, spec->application)) return false;
     if (!may_replace_all(auth, spec->name)) return false;
     return may_use_secrets(auth, spec->application, spec->name, spec);
 }
@@ -611,7 +636,7 @@ static bool may_purge(struct auth_context *auth, const char *name)
         if (spec != NULL && !may_replace(auth, name, spec, state_child(auth->state, name)))
             return false;
     }
-    return may_erase_history(auth, name);
+    return may_erase_history(auth, name) && may_take_data(auth, name, NULL);
 }
 
 static bool may_patch_secrets(struct auth_context *auth, const Brood__ServiceRequest *request)

@@ -78,6 +78,7 @@ void retention_sweep(struct state *state)
 {
     /* The lost history may have used records that are unused in the restored copy. */
     if (state->era.settling) return;
+    removed_data_expire(state);
     remove_departed_nodes(state);
     remove_empty_supervisors(state);
     tokens_remove_expired(state);

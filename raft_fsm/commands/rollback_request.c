@@ -49,18 +49,6 @@ static bool check_is_latest(struct planning *planning, const struct change *chan
                          change->name, later->rollout->head->id);
     const struct workload *workload = state_workload(state, change->name);
     bool exists = workload != NULL;
-    /* The new workload would keep its own states, and the removed ones would expire unnoticed. */
-    if (exists && change->to == NULL && workload->create_index > head->create_index &&
-        removal_has_states(state, change->name, head->create_index)) {
-        const struct rollout *creator = state_rollout(state, workload->spec_index);
-        if (creator == NULL || !rollout_is_rollback(creator)) {
-            fault_set(planning->fault, FAULT_CONFLICT, "",
-                      "'%s' has been created again, so its removed states cannot be restored",
-                      change->name);
-            return fault_advise(planning->fault, ADVICE_ROLL_BACK_AFTER_REMOVAL, change->name,
-                                head->id);
-        }
-    }
     const struct spec *now = exists ? workload->wanted->spec : NULL;
     if (spec_equal(now, revision_spec(change->to)) || spec_equal(now, revision_spec(change->from)))
         return true;

@@ -86,6 +86,8 @@ static bool check_rollback(const struct state *state, const Brood__RolloutReques
     if (rollback->draft != NULL) {
         rollout_preview(state, rollback->draft, result->plan);
         name_targets(state, result);
+        EACH_POINTER (Brood__PlanStep, step, result->plan)
+            if (command->discard_state) string_set(&step->data, "discarded");
         result->changed = true;
         return true;
     }

@@ -16,6 +16,7 @@
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
@@ -304,7 +305,8 @@ static bool is_for_removed(const struct state *state, const Brood__ServiceReques
     if (command->kind != REQUEST(REMOVE) || !command->purge) return false;
     g_autoptr(GPtrArray) changes = workload_stored_changes(state, command->name);
     g_autoptr(GPtrArray) applications = applications_listing(state, command->name);
-    return changes->len > 0 || applications->len > 0;
+    g_autoptr(GPtrArray) tables = key_tables_named(state, command->name);
+    return changes->len > 0 || applications->len > 0 || tables->len > 0;
 }
 
 static void set_result(const struct state *state, const char *name, struct apply_result *result)

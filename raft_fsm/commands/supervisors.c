@@ -101,7 +101,7 @@ static size_t remove_workloads(struct state *state, const char *application)
         records += MAX(children->len, 1);
     }
     EACH_POINTER (const char, name, names)
-        workload_delete(state, name, 0);
+        workload_delete(state, name, DATA_KEPT);
     return records;
 }
 

@@ -206,9 +206,6 @@ void change_put_workload(struct state *state, const struct change *change)
 {
     /* A rotation stores only the count of a scaling request that has joined it. */
     if (change->to == NULL || (change->only_rotates && change->unchanged)) return;
-    if (change->to->count != COUNT_SINGLE)
-        removed_states_restore_keys(state, change->name, change->to->count == COUNT_ON_DEMAND,
-                                    change->restores);
     struct workload_origin origin = {
         .by_rollout = true,
         .deployed = change_follows_order(change) || state_workload(state, change->name) == NULL,

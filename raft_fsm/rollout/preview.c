@@ -3,10 +3,10 @@
 #include "lib/model/spec/spec_diff.h"
 #include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/child/spec_change.h"
-#include "raft_fsm/rollout/rollback.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
+#include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -28,14 +28,47 @@ static bool restarts_any(const struct state *state, const struct change *change)
     return false;
 }
 
+/* Whether this count leaves out a child that has a state or saved files. */
+static bool removes_data(const struct state *state, const struct workload *workload, int32_t count)
+{
+    if (count == workload->wanted->count) return false;
+    bool renames = count_renames_children(workload->wanted->count, count);
+    g_autoptr(GPtrArray) children = workload_children(state, workload->name);
+    EACH_POINTER (const struct child_record, child, children) {
+        bool has_data = child->stored != NULL || child->files != NULL;
+        if (has_data && (renames || replica_index(workload->name, child->name) >= count))
+            return true;
+    }
+    return false;
+}
+
+void plan_step_add_data(const struct state *state, Brood__PlanStep *step, const char *application,
+                        int32_t count)
+{
+    const struct workload *now = state_workload(state, step->name);
+    if (now == NULL) {
+        const struct key_table *table = removed_table_for(state, step->name, application, count);
+        if (table == NULL) return;
+        step->data = g_strdup("restored");
+        if (count == COUNT_ON_DEMAND)
+            MESSAGE_SET(step, keys, (uint32_t)name_set_count(table->keys));
+    } else if (now->wanted->count == COUNT_ON_DEMAND) {
+        struct key_totals totals = state_key_totals(state, step->name);
+        MESSAGE_SET(step, keys, totals.awake + totals.asleep);
+        if (application == NULL && step->keys > 0) step->data = g_strdup("kept");
+    } else if (removes_data(state, now, count)) {
+        step->data = g_strdup("kept");
+    }
+}
+
 /* Warns of what a rollback cannot restore. `present` is NULL if the workload does not exist. */
-static void warn_of_rollback(const struct state *state, const struct change *change,
-                             const struct spec *present, Brood__PlanStep *step)
+static void warn_of_rollback(const struct change *change, const struct spec *present,
+                             Brood__PlanStep *step)
 {
     const struct spec *target = revision_spec(change->to);
     if (present == NULL) {
         bool may_have_states = target->channel || target->has_state;
-        if (may_have_states && !removal_has_states(state, change->name, change->restores))
+        if (may_have_states && step->data == NULL)
             MESSAGE_APPEND(step, warnings, g_strdup("no stored state is kept for it"));
         return;
     }
@@ -61,6 +94,8 @@ void change_preview(const struct state *state, const struct change *change,
     MESSAGE_SET(step, service, spec->service != NULL);
     if (exists && now->wanted->count >= 0)
         MESSAGE_SET(step, previous_count, (uint32_t)now->wanted->count);
+    plan_step_add_data(state, step, change->to != NULL ? spec->application : NULL,
+                       change->to != NULL ? change->to->count : 0);
     if (change->to == NULL) return;
     if (step->service && revision_count(change->to) >= 0)
         MESSAGE_SET(step, count, (uint32_t)revision_count(change->to));
@@ -68,7 +103,7 @@ void change_preview(const struct state *state, const struct change *change,
     step->privileged_field = g_strdup(spec_privileged_field(target));
     if (exists) plan_step_set_specs(step, now->wanted->spec, revision_spec(change->to));
     if (kind == ROLLOUT_KIND(ROLLBACK))
-        warn_of_rollback(state, change, exists ? now->wanted->spec : NULL, step);
+        warn_of_rollback(change, exists ? now->wanted->spec : NULL, step);
     if (kind == ROLLOUT_KIND(RELOAD)) {
         MESSAGE_SET(step, reloads, true);
         return;

@@ -92,10 +92,8 @@ uint64_t workloads_remove(struct state *state, const GPtrArray *names)
 {
     uint64_t number = record_removal(state, names);
     state->rollouts->acting = number;
-    EACH_POINTER (const char, name, names) {
-        const struct workload *workload = state_workload(state, name);
-        if (workload != NULL) workload_delete(state, name, workload->deployed ? number : 0);
-    }
+    EACH_POINTER (const char, name, names)
+        if (state_workload(state, name) != NULL) workload_delete(state, name, DATA_KEPT);
     state->rollouts->acting = 0;
     return number;
 }
@@ -117,7 +115,8 @@ void workload_purge(struct state *state, const char *name)
     const struct workload *workload = state_workload(state, name);
     bool exists = workload != NULL;
     g_autoptr(spec_scope) spec = exists ? spec_ref(workload->wanted->spec) : NULL;
-    if (exists) workload_delete(state, name, 0);
+    if (exists) workload_delete(state, name, DATA_ERASED);
+    removed_data_purge(state, name);
     rollouts_erase_workload(state, name, 0, UINT64_MAX);
     if (spec != NULL) secrets_drop_spec(state, name, spec);
 }

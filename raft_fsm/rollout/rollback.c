@@ -2,12 +2,11 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/manifest/manifest.h"
-#include "lib/model/saved_files.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
-#include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/step_index.h"
@@ -41,46 +40,6 @@ static int32_t choose_count(const struct revision *present, const struct revisio
     if (present == NULL || present->count < 0 || goal->count < 0) return goal->count;
     bool is_scaled = present->rule->keep_count || present->rule->count != present->count;
     return is_scaled ? present->count : goal->count;
-}
-
-bool removal_has_states(const struct state *state, const char *workload, uint64_t rollout)
-{
-    const struct key_table *kept = rollout != 0 ? removed_states(state, workload, rollout) : NULL;
-    if (kept == NULL) return false;
-    /* A key may have files or parameters. Any other record may be for a hand-off without a state,
-     * or for a final save without files. */
-    if (kept->head->on_demand) return name_set_count(kept->keys) > 0;
-    struct name_cursor names = name_set_after(kept->keys, NULL);
-    for (const struct key_record *record; (record = key_of_name(name_cursor_next(&names))) != NULL;)
-        if (saved_files_has_versions(record->files) || record->has_files) return true;
-    return kept->with_state > 0;
-}
-
-struct removal {
-    uint64_t rollout; /* that has removed the workload's states; 0: none */
-    /* Something other than a rollback has created the name again. That is another workload, and the
-     * two never share their states. */
-    bool is_name_reused;
-};
-
-/* What has happened to the workload's states after `goal`. */
-static struct removal find_removal(const struct state *state, const struct application *application,
-                                   const struct release_entry *goal)
-{
-    uint64_t found = 0;
-    bool is_removed = false;
-    g_autoptr(GPtrArray) entries = workload_entries(application, goal->name);
-    for (guint i = entries->len; i-- > 0;) {
-        const struct release_entry *entry = entries->pdata[i];
-        if (entry->release <= goal->release) continue;
-        const Brood__ReleaseRecord *release = application_release(application, entry->release);
-        bool is_rollback = release != NULL && release->kind == RELEASE_KIND(ROLLBACK);
-        if (is_removed && entry->revision != NULL && !is_rollback)
-            return (struct removal){found, true};
-        is_removed = entry->revision == NULL;
-        if (is_removed && !removal_has_states(state, goal->name, found)) found = entry->rollout;
-    }
-    return (struct removal){found, false};
 }
 
 /* Whether the workload and all of its children have the change's target, and will keep it. */
@@ -163,8 +122,8 @@ static bool check_target(const struct state *state, const struct change *change,
     if (!workload_check_keeps_data(state, change->name, change->to->count, "", fault)) return false;
     if (!state_check_has_secrets(state, change->name, revision_spec(change->to), fault))
         return false;
-    if (change->to->spec->blobs == NULL) return true;
     message_autofree Brood__ChildSpec *spec = spec_unpack(revision_spec(change->to));
+    if (!removed_data_check(state, spec, change->to->count, "", fault)) return false;
     return check_blobs_exist(state, spec, "", fault);
 }
 
@@ -262,32 +221,11 @@ static struct change change_towards(const struct state *state, const struct goal
         change.update = goal->undone->update;
     else if (change.from != NULL || change.to != NULL)
         change.update = (change.from ?: change.to)->rule->update;
-    if (change.to != NULL && goal->entry != NULL) {
-        struct removal removal = find_removal(state, goal->part->application, goal->entry);
-        change.restores = now != NULL && removal.is_name_reused ? 0 : removal.rollout;
-    }
-    if (change.restores == 0 && goal->undone != NULL)
-        change.restores = goal->undone->rollout->head->create_index;
     change.was_stopped =
         now != NULL ? now->stopped
                     : (goal->latest != NULL && goal->latest->was_stopped) || change_is_job(&change);
     change.unchanged = is_in_place(state, &change, goal->part->retries);
     return change;
-}
-
-/* The new workload would keep its own states, and the removed ones would expire unnoticed. */
-static bool check_states_can_return(const struct state *state, const struct goal *goal,
-                                    const struct change *change, struct fault *fault)
-{
-    if (change->from == NULL || change->to == NULL || goal->entry == NULL) return true;
-    struct removal removal = find_removal(state, goal->part->application, goal->entry);
-    if (!removal.is_name_reused || !removal_has_states(state, change->name, removal.rollout))
-        return true;
-    fault_set(fault, FAULT_CONFLICT, "",
-              "'%s' has been created again, so its removed states cannot be restored",
-              change->name);
-    g_autofree char *how = g_strdup_printf("to release %" PRIu64, goal->part->to->number);
-    return fault_advise(fault, ADVICE_ROLL_BACK_AFTER_REMOVAL, change->name, how);
 }
 
 /* Whether the name now belongs to something that no release of the application has created. */
@@ -338,8 +276,7 @@ static bool add_workload(const struct state *state, struct rollback *rollback,
         change.has_no_fallback = to != NULL &&
                                  spec_equal(revision_spec(goal->undone->to), to->spec) &&
                                  change_has_step(goal->undone, STEPS_FAILED);
-    } else if (!check_target(state, &change, fault) ||
-               !check_states_can_return(state, goal, &change, fault)) {
+    } else if (!check_target(state, &change, fault)) {
         return false;
     }
     struct change *added = rollout_add_change(rollback->draft, &change);

@@ -45,8 +45,6 @@ bool rollback_of_rollout(const struct state *state, struct rollback *rollback,
 /* Whether the rollout, which may be NULL, is active, and holds all that its rollback needs. A
  * removal frees its names at once, so it does not count. */
 bool rollout_is_in_progress(const struct rollout *rollout);
-/* Whether states of the workload are kept for undoing its removal by this rollout. */
-bool removal_has_states(const struct state *state, const char *workload, uint64_t rollout);
 
 /* Begins the draft, and takes it out of `rollback`. Returns the number of the rollout. */
 uint64_t rollback_begin(struct state *state, struct rollback *rollback);

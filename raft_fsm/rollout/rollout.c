@@ -323,29 +323,7 @@ static void create_child(struct state *state, const struct step *step)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
     Brood__Rollout__Kind kind = change->rollout->head->kind;
     bool keeps_specs = kind == ROLLOUT_KIND(SCALE) || rollout_keeps_specs(change->rollout);
-    const struct child_record *removed = state_child(state, name);
-    bool was_kept = removed != NULL && removed_states_has(state, removed);
-    g_autoptr(stored_state_scope) stored =
-        removed_states_take(state, change->name, name, change->restores);
-    origin.stored = stored;
-    origin.resumes = was_kept && !removed_states_has(state, removed);
     child_create(state, name, keeps_specs ? canary_proven(state, workload) : change->to, &origin);
-}
-
-/* The rollout whose rollback would bring back what this change removes; 0 if there is none. */
-static uint64_t undone_through(const struct change *change)
-{
-    const Brood__Rollout *head = change->rollout->head;
-    return change->from != NULL && head->kind != ROLLOUT_KIND(SCALE) ? head->create_index : 0;
-}
-
-static void remove_subject(struct state *state, const struct step *step,
-                           const struct child_record *child)
-{
-    const char *workload = child->spec->service != NULL ? child->spec->service : child->name;
-    if (strcmp(workload, step->change->name) == 0)
-        removed_states_keep_child(state, child, undone_through(step->change));
-    child_remove(state, child);
 }
 
 /* A child that a failed release has left without a node does not count: the next release may have
@@ -368,7 +346,7 @@ static void step_begin(struct state *state, struct step *step)
     step_enter(state, step, STEP(STARTING));
     canary_record_begin(step);
     if (target == NULL) {
-        if (child != NULL) remove_subject(state, step, child);
+        if (child != NULL) child_remove(state, child);
         return;
     }
     if (step_is_of_worker(step)) {
@@ -519,7 +497,7 @@ static void record_outcome(struct state *state, const struct rollout *rollout,
 }
 
 /* A pruned service stays until its last replica goes. Sleeping workers have no steps, so their
- * states go only if the rollout has reached its goal. */
+ * service goes only if the rollout has reached its goal. */
 static void remove_emptied_workloads(struct state *state, const struct rollout *ended)
 {
     EACH_IN (const struct change, change, ended->changes, ended->change_count) {
@@ -530,7 +508,7 @@ static void remove_emptied_workloads(struct state *state, const struct rollout *
             continue;
         if (state_single_child(state, change->name) == NULL &&
             !workload_has_replicas(state, change->name))
-            workload_delete(state, change->name, undone_through(change));
+            workload_delete(state, change->name, DATA_KEPT);
     }
 }
 
@@ -591,8 +569,8 @@ void rollout_discard_states(struct state *state, uint64_t number)
     g_autoptr(GPtrArray) children = g_ptr_array_new();
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (change->unchanged) continue;
-        sleepers_discard_states(state, change->name);
-        removed_states_discard(state, change->name, change->restores);
+        const struct workload *workload = state_workload(state, change->name);
+        if (workload != NULL) workload_discard_idle_states(state, workload);
         collect_with_state(state_child(state, change->name), children);
         EACH_CHILD (child, walk_service_children(state, change->name, NULL))
             collect_with_state(child, children);

@@ -88,6 +88,9 @@ void changes_follow_node(struct state *state, GPtrArray *changes, const char *no
 /* Adds a restart for each child with old secrets to a set of changes, whose steps have ended. */
 void rollout_add_restarts(struct state *state, struct rollout *rollout, GHashTable *changes);
 /* ---- preview.c: for dry runs. `plan` takes ownership of the Brood__PlanStep * that are added. */
+/* Sets `keys` and `data`. The workload gets this application and count; NULL and 0 remove it. */
+void plan_step_add_data(const struct state *state, Brood__PlanStep *step, const char *application,
+                        int32_t count);
 /* Adds what the change would do to its workload, as part of a request of this kind. */
 void change_preview(const struct state *state, const struct change *change,
                     Brood__Rollout__Kind kind, GPtrArray *plan);

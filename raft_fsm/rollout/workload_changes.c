@@ -50,7 +50,7 @@ void workload_set_wanted(struct state *state, const char *name, const struct rev
     else state_store_workload(state, next, is_update ? "updated" : "scaled");
 }
 
-void workload_delete(struct state *state, const char *name, uint64_t rollout)
+void workload_delete(struct state *state, const char *name, enum data_fate fate)
 {
     const struct workload *workload = state_workload(state, name);
     g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
@@ -63,10 +63,10 @@ void workload_delete(struct state *state, const char *name, uint64_t rollout)
     if (single == NULL) rollouts_record_write(state, name);
     state_remove_workload(state, name);
     EACH_POINTER (const struct child_record, child, children) {
-        removed_states_keep_child(state, child, rollout);
-        child_remove(state, child);
+        if (fate == DATA_KEPT) removed_data_keep(state, workload, child);
+        child_erase(state, child);
     }
-    removed_states_keep_keys(state, workload->name, rollout);
+    removed_data_end_workload(state, workload);
     releases_record_departure(state, workload, !workload->deployed);
     secrets_drop_workload(state, workload->name);
 }

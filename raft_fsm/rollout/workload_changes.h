@@ -24,7 +24,8 @@ struct workload_origin {
  */
 void workload_set_wanted(struct state *state, const char *name, const struct revision *revision,
                          struct workload_origin origin);
-/* Removes the record, and all children at once. Their stored states are kept for a rollback of
- * `rollout`, unless that is 0. */
-void workload_delete(struct state *state, const char *name, uint64_t rollout);
+enum data_fate { DATA_KEPT, DATA_ERASED };
+/* Removes the record, and all children at once. `fate` applies to the data of these children. */
+void workload_delete(struct state *state, const char *name, enum data_fate fate);
+
 #endif

@@ -4,16 +4,14 @@
 #include "raft_fsm/snapshot/snapshot.h"
 
 struct kept_keys {
-    char *workload;
-    uint64_t removed_by;
+    Brood__KeyTable *head;
     struct name_set *keys;
 };
 
 struct kept_keys *kept_keys_new(const struct key_table *table)
 {
     struct kept_keys *kept = g_new(struct kept_keys, 1);
-    kept->workload = g_strdup(table->head->workload);
-    kept->removed_by = table->head->removed_by;
+    kept->head = message_copy(&table->head->base);
     kept->keys = name_set_copy(table->keys);
     return kept;
 }
@@ -21,7 +19,7 @@ struct kept_keys *kept_keys_new(const struct key_table *table)
 void kept_keys_free(struct kept_keys *kept)
 {
     name_set_free(kept->keys);
-    g_free(kept->workload);
+    message_free(kept->head);
     g_free(kept);
 }
 
@@ -30,8 +28,9 @@ static void append_key(GByteArray *bytes, const struct kept_keys *kept,
 {
     Brood__StoredState stored = stored_state_message(key->stored);
     Brood__SnapshotKey message = BROOD__SNAPSHOT_KEY__INIT;
-    message.workload = kept->workload;
-    message.removed_by = kept->removed_by;
+    message.workload = kept->head->workload;
+    message.kind = kept->head->kind;
+    message.application = kept->head->application;
     message.name = (char *)key->name;
     message.release = key->release;
     message.create_index = key->create_index;
@@ -74,13 +73,16 @@ bool kept_keys_append(const struct kept_keys *kept, const char **after, GByteArr
 
 const char *key_table_restore(struct state *state, const Brood__KeyTable *head)
 {
-    if (head->removed_by != 0) {
+    if (head->kind != TABLE(SLEEPERS)) {
+        g_autoptr(spec_scope) spec = spec_from_packed(head->spec.data, head->spec.len);
+        if (spec == NULL && head->kind != TABLE(FOUND_FILES))
+            return "the spec of a removed workload cannot be read";
         struct key_table *removed = key_table_new(head);
         g_tree_replace(state->keys->removed, removed->head, removed);
         return NULL;
     }
     const struct workload *service = state_service(state, head->workload);
-    if (service == NULL || !head->on_demand) return "there are keys without an on-demand service";
+    if (service == NULL) return "there are keys without an on-demand service";
     struct key_table *table = key_table_new(head);
     g_tree_remove(state->keys->crowded, head->workload); /* a damaged snapshot may repeat it */
     g_tree_replace(state->keys->tables, table->head->workload, table);
@@ -88,11 +90,12 @@ const char *key_table_restore(struct state *state, const Brood__KeyTable *head)
     return NULL;
 }
 
-static const char *check_key(const struct key_table *table, const Brood__SnapshotKey *message)
+static const char *check_key(const Brood__SnapshotKey *message)
 {
     struct fault fault;
     g_autofree char *service = worker_name_service(message->name);
-    if (table->head->on_demand && g_strcmp0(service, message->workload) != 0)
+    bool has_keys = message->kind == TABLE(SLEEPERS) || message->kind == TABLE(REMOVED_KEYS);
+    if (has_keys && g_strcmp0(service, message->workload) != 0)
         return "a key does not have the name of a worker";
     if ((message->has_files || message->copy_epoch != 0) && message->node == NULL)
         return "a key has files, but no node";
@@ -105,11 +108,12 @@ static const char *check_key(const struct key_table *table, const Brood__Snapsho
 
 const char *key_restore(struct state *state, Brood__SnapshotKey *message)
 {
-    struct key_table *table = message->removed_by != 0
-                                  ? removed_states(state, message->workload, message->removed_by)
-                                  : state_key_table(state, message->workload);
+    struct key_table *table =
+        message->kind != TABLE(SLEEPERS)
+            ? removed_table(state, message->workload, message->application, message->kind)
+            : state_key_table(state, message->workload);
     if (table == NULL) return "a key belongs to no table";
-    const char *fault = check_key(table, message);
+    const char *fault = check_key(message);
     if (fault != NULL) return fault;
     struct saved_files *files = saved_files_from_bytes(message->versions);
     if (message->has_versions && files == NULL) return "a key's versions are invalid";

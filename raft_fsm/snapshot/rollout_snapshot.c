@@ -59,7 +59,6 @@ static void fill_change(Brood__SnapshotRollout__Change *message, const struct ch
     fill_canary_state(message, &change->canary_state);
     message->adopts = change->adopts;
     message->was_stopped = change->was_stopped;
-    message->restores = change->restores;
     message->has_no_fallback = change->has_no_fallback;
 }
 
@@ -144,7 +143,6 @@ static bool restore_change(const struct state *state, struct rollout *rollout,
                                         .only_rotates = message->only_rotates,
                                         .adopts = message->adopts,
                                         .was_stopped = message->was_stopped,
-                                        .restores = message->restores,
                                         .has_no_fallback = message->has_no_fallback,
                                     });
     const struct revision *wanted = wanted_in(state->workloads->all, change->name);

@@ -27,7 +27,7 @@ struct release_entry {
     /* 0: the workload already existed when it entered this history. If it was moved here, its spec
      * names its former supervisor. */
     uint64_t release;
-    uint64_t rollout; /* of that release, or 0; the key of the states that it has removed */
+    uint64_t rollout; /* of that release, or 0; it orders the entries of different applications */
     struct revision *revision; /* NULL: the workload was removed, or has left */
     const char *git_sha;       /* the commit that its spec comes from, or NULL; a shared string */
     Brood__ReleaseRecord__JobResult job; /* without `changed`, the job ran in an earlier release */

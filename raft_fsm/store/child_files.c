@@ -78,7 +78,7 @@ static bool find_in_table(struct key_table *table, const char *name, uint64_t fi
 {
     const struct key_record *key = key_table_get(table, name);
     if (key == NULL || key_files_id(key) != files_id) return false;
-    if (key->files == NULL && !table->head->on_demand) return false; /* it has only a state */
+    if (key->files == NULL && worker_name_key(name) == NULL) return false; /* it has only a state */
     *owner = (struct files_owner){
         .key = key,
         .table = table,
@@ -95,14 +95,9 @@ static bool find_in_table(struct key_table *table, const char *name, uint64_t fi
 static bool find_in_workload(const struct state *state, char *workload, const char *name,
                              uint64_t files_id, struct files_owner *owner)
 {
-    if (find_in_table(state_key_table(state, workload), name, files_id, owner)) return true;
-    GTreeNode *at =
-        g_tree_lower_bound(state->keys->removed, &(Brood__KeyTable){.workload = workload});
-    for (; at != NULL; at = g_tree_node_next(at)) {
-        struct key_table *table = g_tree_node_value(at);
-        if (strcmp(table->head->workload, workload) != 0) break;
+    g_autoptr(GPtrArray) tables = key_tables_named(state, workload);
+    EACH_POINTER (struct key_table, table, tables)
         if (find_in_table(table, name, files_id, owner)) return true;
-    }
     return false;
 }
 

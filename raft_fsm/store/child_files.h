@@ -2,7 +2,7 @@
  * guards it.
  *
  * A name and a files_id identify a list of versions. One record owns it: a child, a sleeper, or
- * what is kept of a removed child (keys_internal.h). A child that is being removed owns none.
+ * what is kept of a removed child (removed_data.h). A child that is being removed owns none.
  *
  * The owner has a *copy epoch*, which was issued to one node, or else 0. Only that node's copy is
  * valid, and only that node may save. The owner has *unsaved files* if its last node has files that

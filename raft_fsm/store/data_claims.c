@@ -244,7 +244,7 @@ static void describe_keys(GString *text, unsigned *count, const struct key_table
     unsigned total = *count + GPOINTER_TO_UINT(g_hash_table_lookup(table->by_node, node));
     EACH_RECORD(claim, location, walk_locations(table->claims, node))
     {
-        describe_location(text, count, location, table->head->removed_by != 0);
+        describe_location(text, count, location, table->head->kind != TABLE(SLEEPERS));
         if (*count <= DESCRIBED_MAX) continue;
         *count = total;
         break;

@@ -390,7 +390,7 @@ void data_retain(struct state *state, const struct child_record *child)
 {
     bool has_directory = child->spec->has_state || child->spec->has_shared;
     if (child->rare->data == NULL || (has_directory && !child->spec->bound)) return;
-    if (child->spec->saved && child->rare->data->n_paths == 0) return; /* see removed_states.c */
+    if (child->spec->saved && child->rare->data->n_paths == 0) return; /* see removed_data.c */
     Brood__SnapshotDataLocation *entry = message_new(&brood__snapshot_data_location__descriptor);
     entry->name = g_strdup(child->name);
     entry->location = message_copy(&child->rare->data->base);

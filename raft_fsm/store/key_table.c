@@ -157,7 +157,6 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
     }
     size_t size = stored_state_size(key_table_stored(table, key));
     table->state_bytes = one_more ? table->state_bytes + size : table->state_bytes - size;
-    if (key->stored != NULL) table->with_state += one_more ? 1 : (uint32_t)-1;
     if (key->rare != NULL)
         blobs_count_parameters(table->blobs, PARAMETERS_OF(key->rare), one_more ? 1 : -1);
     claims_count(table->claims, key->name, NULL, key->data, one_more);

@@ -6,6 +6,8 @@
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/worker_places.h"
 
+#define TABLE(kind) BROOD__KEY_TABLE__KIND__##kind
+
 /* A record with all other fields zero. It may be edited until it is put into a table. */
 struct key_record *key_record_new(const char *name);
 struct key_record *key_copy(const struct key_record *key);
@@ -38,7 +40,6 @@ struct key_table {
     GTree *by_home;       /* a name_set for each node and agent id to which keys are bound */
     GHashTable *blobs;    /* see blobs_count_parameters */
     uint64_t state_bytes; /* of the keys */
-    uint32_t with_state;  /* how many of them have a stored state */
 
     /* Only while its service exists: */
     struct key_totals children; /* of the workers that have child records */

@@ -18,8 +18,8 @@ static int compare_heads(const void *a, const void *b, void *unused)
     const Brood__KeyTable *left = a, *right = b;
     (void)unused;
     int order = strcmp(left->workload, right->workload);
-    if (order != 0) return order;
-    return (left->removed_by > right->removed_by) - (left->removed_by < right->removed_by);
+    if (order == 0) order = strcmp(left->application, right->application);
+    return order != 0 ? order : (int)left->kind - (int)right->kind;
 }
 
 struct keys *keys_new(void)
@@ -70,7 +70,6 @@ void keys_follow_service(struct state *state, const struct workload *service)
     if (table == NULL) {
         Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
         head.workload = (char *)service->name;
-        head.on_demand = true;
         table = key_table_new(&head);
         g_tree_insert(state->keys->tables, table->head->workload, table);
     }
@@ -294,12 +293,6 @@ void sleeper_delete(struct state *state, const struct key_record *key, const cha
     key_table_remove(table, key);
 }
 
-void sleepers_discard_states(struct state *state, const char *service)
-{
-    struct key_table *table = state_key_table(state, service);
-    if (table != NULL) key_table_discard_states(table, state->index);
-}
-
 void sleepers_confirm(struct state *state, const char *service)
 {
     struct key_table *table = state_key_table(state, service);
@@ -387,7 +380,7 @@ GPtrArray *state_service_page(const struct state *state, const char *service, co
             continue;
         }
         g_ptr_array_add(page, key_as_child(state, key));
-        /* After a removal has been undone, the key's former process may still be stopping. */
+        /* After its service was created again, the key's former process may still be stopping. */
         if (child != NULL && strcmp(child->name, key->name) == 0) child = children.next(&children);
         key = keys.next(&keys);
     }
@@ -464,14 +457,9 @@ const char *keys_check_invariants(const struct state *state)
             return "a worker does not belong to an on-demand service";
     }
     EACH_TREE_KEY (const Brood__KeyTable, head, state->keys->removed) {
-        if (head->removed_by == KEPT_BY_RECOVERY) continue;
-        if (head->removed_by == KEPT_BY_SERVICE) {
-            if (state_workload(state, head->workload) != NULL) continue;
-            return "the files of replicas are kept for a service that does not exist";
-        }
-        const struct rollout *removal = state_rollout(state, head->removed_by);
-        if (removal == NULL || rollout_find_change(removal, head->workload) == NULL)
-            return "states are kept for a removal that cannot be undone";
+        bool will_expire = head->has_removed_ms || head->kind == TABLE(FOUND_FILES);
+        if (!will_expire && state_workload(state, head->workload) == NULL)
+            return "the data of a removed workload has no retention time";
     }
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
         const char *broken = check_table(state, table);

@@ -78,10 +78,10 @@ struct key_totals state_key_totals(const struct state *state, const char *servic
 /* How many sleepers of the service have a data location, files or a valid copy on the node. */
 uint32_t state_sleepers_on(const struct state *state, const char *service, const char *node);
 /* Whether the worker `name` has its data or its last run on the node, and is either asleep or
- * belongs to a removal that can be undone. */
+ * is kept for a removed service. */
 bool state_key_uses_node(const struct state *state, const char *name, const char *node);
 /* Whether the key that was created at this index for the worker `name` is awake, is asleep, or
- * belongs to a removal that can be undone. */
+ * is kept for a removed service. */
 bool state_key_exists(const struct state *state, const char *name, uint64_t create_index);
 
 #endif

@@ -754,11 +754,8 @@ static struct rollout *erase_changes(struct state *state, struct rollout *rollou
     if (g_hash_table_size(omitted) == 0) return rollout;
     remove_from_indexes(state, rollout);
     struct rollout *copy = rollout_copy(rollout, omitted);
-    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
-        if (!g_hash_table_contains(omitted, change)) continue;
-        removed_states_drop(state, change->name, rollout->head->create_index);
-        drop_failures(copy, change->name);
-    }
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count)
+        if (g_hash_table_contains(omitted, change)) drop_failures(copy, change->name);
     state_load_rollout(state, copy);
     return rollout_edit(state, copy); /* an active one may have been marked */
 }
@@ -814,8 +811,6 @@ void rollouts_trim(struct state *state)
     while (g_tree_nnodes(store->ended) > LIMIT_KEPT_ROLLOUTS ||
            (store->ended_bytes > LIMIT_ROLLOUTS_BYTES && g_tree_nnodes(store->ended) > 1)) {
         const struct rollout *oldest = g_tree_node_key(g_tree_node_first(store->ended));
-        EACH_IN (const struct change, change, oldest->changes, oldest->change_count)
-            removed_states_drop(state, change->name, oldest->head->create_index);
         remove_from_indexes(state, oldest);
         uint64_t number = oldest->head->create_index;
         g_hash_table_remove(store->numbers, oldest->head->id);

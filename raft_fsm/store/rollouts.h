@@ -72,7 +72,6 @@ struct change {
     Brood__EntryRule *initial; /* for entry_initial_state; NULL if all children begin to run */
     /* Governs its steps, and includes the rollout's pace. It belongs to the rollout. */
     const Brood__UpdatePolicy *update;
-    uint64_t restores; /* not 0: new children get the states that this rollout removed */
     size_t first_step, step_count; /* its part of the rollout's steps */
     struct canary_state canary_state;
     /* The release lists it, but changes none of its children. It has no steps, and does not hold

@@ -187,14 +187,19 @@ void state_load_workload(struct state *state, struct workload *workload)
 void state_store_workload(struct state *state, struct workload *next, const char *type)
 {
     next->modify_index = state->index;
+    removed_data_follow(state, state_workload(state, next->name), next);
     const struct workload *old = state_service(state, next->name);
+    struct key_table *keys = old != NULL ? state_key_table(state, next->name) : NULL;
+    uint64_t expire_ms = keys != NULL && keys->expire_ms != 0 ? keys->expire_ms : UINT64_MAX;
     if (old != NULL || unless_single(next) != NULL) {
-        struct key_table *keys = state_key_table(state, next->name);
-        if (keys != NULL && old != NULL && old->stopped) keys->head->resumed_ms = state->steady_ms;
         announce(state, next, type);
         waiting_moves_touch(state->waiting_moves, next->name); /* its budget may have changed */
     }
     state_load_workload(state, next);
+    /* A release or a rollback that shortens on_demand.expire_ms must not delete old keys at once.
+     */
+    if (keys != NULL && (old->stopped || (keys->expire_ms != 0 && keys->expire_ms < expire_ms)))
+        keys->head->resumed_ms = state->steady_ms;
 }
 
 void state_remove_workload(struct state *state, const char *name)

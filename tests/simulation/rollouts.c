@@ -2,7 +2,6 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
-#include "raft_fsm/rollout/rollback.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/rollouts.h"
@@ -484,32 +483,14 @@ static bool is_good_release(const struct application *application,
     return has_service;
 }
 
-/* Whether a workload has been removed after the release, with its states, and exists again. A
- * rollback may then be refused, because it could not return those states. */
-static bool precedes_removed_states(const struct state *state,
-                                    const struct application *application, uint64_t release)
-{
-    g_autoptr(GPtrArray) content = application_content(application, release);
-    EACH_POINTER (const struct release_entry, entry, content) {
-        if (entry->revision == NULL || state_service(state, entry->name) == NULL) continue;
-        g_autoptr(GPtrArray) history = workload_entries(application, entry->name);
-        EACH_POINTER (const struct release_entry, later, history)
-            if (later->release > release && later->revision == NULL &&
-                removal_has_states(state, later->name, later->rollout))
-                return true;
-    }
-    return false;
-}
-
 /* Returns 0 if there is none. */
-static uint64_t draw_good_release(const struct state *state, const struct application *application)
+static uint64_t draw_good_release(const struct application *application)
 {
     const GPtrArray *releases = application->releases;
     unsigned first = draw(releases->len);
     for (guint i = 0; i < releases->len; i++) {
         const Brood__ReleaseRecord *release = releases->pdata[(first + i) % releases->len];
         if (release->status == RELEASE_STATUS(RUNNING)) continue;
-        if (precedes_removed_states(state, application, release->number)) continue;
         if (is_good_release(application, release)) return release->number;
     }
     return 0;
@@ -528,7 +509,7 @@ bool rollouts_roll_back_all(const struct state *state)
     rollout_checks_expect_success(state_index(state));
     EACH_APPLICATION(application, state, NULL)
     {
-        uint64_t to = draw_good_release(state, application);
+        uint64_t to = draw_good_release(application);
         if (to == 0) continue;
         workload_submit(rollback_command(application->name, to, NULL, NULL), on_last_rollback,
                         NULL);

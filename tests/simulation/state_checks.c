@@ -10,11 +10,14 @@ struct kept {
     char name[LIMIT_CHILD_NAME_SIZE + 1];
     uint64_t create_index;
     unsigned version;
+    bool is_of_service;
+    uint64_t removed_ms; /* steady time */
 };
 
 static struct {
     GArray *versions; /* struct version, by number */
     GArray *kept;     /* struct kept */
+    GArray *removed;  /* struct kept: what must return with its name */
     bool has_recovered;
 } checks;
 
@@ -22,6 +25,7 @@ void state_checks_open(void)
 {
     checks.versions = g_array_new(FALSE, FALSE, sizeof(struct version));
     checks.kept = g_array_new(FALSE, FALSE, sizeof(struct kept));
+    checks.removed = g_array_new(FALSE, FALSE, sizeof(struct kept));
     checks.has_recovered = false;
     version_add((struct version){.is_committed = true});
 }
@@ -30,6 +34,7 @@ void state_checks_close(void)
 {
     g_array_unref(checks.versions);
     g_array_unref(checks.kept);
+    g_array_unref(checks.removed);
 }
 
 unsigned version_add(struct version version)
@@ -87,7 +92,8 @@ static void commit_version(unsigned number)
 static void commit(const struct child_record *child, unsigned version)
 {
     if (find_kept(child->name) == NULL) {
-        struct kept first = {.create_index = child->create_index};
+        struct kept first = {.create_index = child->create_index,
+                             .is_of_service = child->spec->service != NULL && !child->rare->surge};
         g_strlcpy(first.name, child->name, sizeof first.name);
         g_array_append_val(checks.kept, first);
     }
@@ -142,20 +148,52 @@ static bool check_kept(const struct state *state, const struct kept *kept)
     return exists;
 }
 
+/* A key that goes while its service stays may have been deleted on request. */
+static void expect_return(const struct state *state, struct kept kept)
+{
+    g_autofree char *service = worker_name_service(kept.name);
+    if (!kept.is_of_service || checks.has_recovered) return;
+    if (service != NULL && state_service(state, service) != NULL) return;
+    kept.removed_ms = state_steady_ms(state);
+    g_array_append_val(checks.removed, kept);
+}
+
+/* Returns false once the name has returned, or its state may have expired. The process may have
+ * handed off a later version while it stopped. */
+static bool check_removed(const struct state *state, const struct kept *kept)
+{
+    if (kept->removed_ms + (uint64_t)state_settings(state).retention_ms <= state_steady_ms(state))
+        return false;
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, kept->name);
+    if (child == NULL || child->removing) return true;
+    unsigned stored = parse_version(stored_state_text(child->stored));
+    if (stored < kept->version)
+        world_fail("%s has returned with version %u instead of %u", kept->name, stored,
+                   kept->version);
+    return false;
+}
+
 void state_checks_applied(const struct state *state, const Brood__Command *command,
                           const struct apply_result *result)
 {
     for (guint i = 0; result->states != NULL && i < result->states->len; i++)
         follow_write(state, command->report->report->states[i], result->states->pdata[i]);
-    for (guint i = checks.kept->len; i > 0; i--)
-        if (!check_kept(state, &g_array_index(checks.kept, struct kept, i - 1)))
-            g_array_remove_index(checks.kept, i - 1);
+    for (guint i = checks.kept->len; i > 0; i--) {
+        const struct kept *kept = &g_array_index(checks.kept, struct kept, i - 1);
+        if (check_kept(state, kept)) continue;
+        expect_return(state, *kept);
+        g_array_remove_index(checks.kept, i - 1);
+    }
+    for (guint i = checks.removed->len; i > 0; i--)
+        if (!check_removed(state, &g_array_index(checks.removed, struct kept, i - 1)))
+            g_array_remove_index(checks.removed, i - 1);
 }
 
 void state_checks_recovered(void)
 {
     checks.has_recovered = true;
     g_array_set_size(checks.kept, 0);
+    g_array_set_size(checks.removed, 0);
 }
 
 /* ---- what callers are told */

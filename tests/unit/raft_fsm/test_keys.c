@@ -329,12 +329,14 @@ END_TEST
 
 enum shape { SINGLE, REPLICA, AWAKE, ASLEEP, SHAPES };
 
+static const char *const shape_fields[] = {"'channel':true", "'channel':true,'count':1", ON_DEMAND,
+                                           ON_DEMAND};
+
 /* Creates "web", whose child must have no state yet, and stores one. Returns the child's name. */
 static const char *create_with_state(enum shape shape, const char *text)
 {
-    const char *fields[] = {"'channel':true", "'channel':true,'count':1", ON_DEMAND, ON_DEMAND};
     const char *names[] = {"web", "web-0", name_of("a"), name_of("a")};
-    deploy(web_with(1, fields[shape]));
+    deploy(web_with(1, shape_fields[shape]));
     if (shape >= AWAKE) wake("a");
     ck_assert_str_eq(state_of(names[shape]), "");
     DO(report_state(state, names[shape], text));
@@ -372,18 +374,6 @@ START_TEST(a_removal_that_is_undone_while_the_process_stops_keeps_its_last_state
 }
 END_TEST
 
-START_TEST(each_workload_that_has_had_a_name_gets_only_its_own_state)
-{
-    const char *name = create_with_state(_i % SHAPES, "7");
-    deploy(WEB("'remove'"));
-    uint64_t first = current;
-    create_with_state(_i % SHAPES, "8");
-    deploy(WEB("'remove'"));
-    deploy(rollout_request(_i < SHAPES ? first : current, REQUEST(ROLLBACK)));
-    ck_assert_str_eq(state_of(name), _i < SHAPES ? "7" : "8");
-}
-END_TEST
-
 START_TEST(returning_to_a_release_from_before_a_removal_restores_the_state)
 {
     const char *name = create_with_state(_i % SHAPES, "7");
@@ -396,31 +386,168 @@ START_TEST(returning_to_a_release_from_before_a_removal_restores_the_state)
 }
 END_TEST
 
-START_TEST(a_removal_is_not_undone_while_another_workload_has_the_name)
+static Brood__Command *web_in(const char *application, enum shape shape)
 {
-    const char *name = create_with_state(_i, "7");
-    uint64_t release = application_newest(state_application(state, "shop"))->number;
-    deploy(WEB("'remove'"));
-    uint64_t removal = current;
-    create_with_state(_i, "8");
-    REFUSED(rollout_request(removal, REQUEST(ROLLBACK)), CONFLICT);
-    REFUSED(rollback_request("shop", release), CONFLICT);
-    ck_assert_str_eq(state_of(name), "8");
+    return apply_manifest("{'application':'%s','update':{},'children':[{'name':'web','adopt':true,"
+                          "'command':['1'],%s}]}",
+                          application, shape_fields[shape]);
+}
 
-    deploy(WEB("'remove'")); /* as the refusal advises */
-    deploy(rollback_request("shop", release));
+enum departure { BY_REMOVAL, BY_PRUNING, BY_ROLLBACK, BY_FAILURE, DEPARTURES };
+
+/* Release 2 adds "web" to "api", and "web" stores the state 7. Returns the name that has it. */
+static const char *store_and_depart(enum shape shape, enum departure departure)
+{
+    const char *names[] = {"web", "web-0", name_of("a"), name_of("a")};
+    deploy(prune());
+    DO(apply_manifest("{'application':'shop','update':{},'children':[{'name':'api','command':"
+                      "['2']},{'name':'web','command':['1'],%s}]}",
+                      shape_fields[shape]));
+    if (shape >= AWAKE) wake("a");
+    else bring_up(names[shape]);
+    DO(report_state(state, names[shape], "7"));
+    if (shape == ASLEEP) complete(names[shape]);
+    if (departure == BY_FAILURE) {
+        bring_up("api");
+        crash("api");
+    }
+    settle();
+    if (departure == BY_REMOVAL) deploy(WEB("'remove'"));
+    if (departure == BY_PRUNING) deploy(prune());
+    if (departure == BY_ROLLBACK) deploy(rollback_request("shop", 1));
+    ck_assert_ptr_null(state_workload(state, "web"));
+    return names[shape];
+}
+
+START_TEST(the_state_returns_with_the_name_however_that_was_removed)
+{
+    enum shape shape = _i % SHAPES;
+    const char *name = store_and_depart(shape, _i / SHAPES);
+    deploy(web_in("shop", shape));
+    ck_assert_str_eq(state_of(name), "7");
+    deploy(rollback_request("shop", 2));
     ck_assert_str_eq(state_of(name), "7");
 }
 END_TEST
 
-START_TEST(a_removed_child_that_has_handed_off_nothing_blocks_no_rollback)
+START_TEST(another_application_gets_no_state_and_deletes_none)
 {
-    const char *fields = "'channel':true,'handoff_timeout_ms':1000";
-    deploy(web_with(1, fields));
-    uint64_t release = application_newest(state_application(state, "shop"))->number;
+    const char *name = store_and_depart(_i, BY_REMOVAL);
+    deploy(web_in("blog", _i));
+    if (_i >= AWAKE) wake("a");
+    ck_assert_str_eq(state_of(name), "");
+    DO(report_state(state, name, "8"));
+    REFUSED(web_in("shop", _i), CONFLICT);
     deploy(WEB("'remove'"));
-    deploy(web_with(2, fields));
-    deploy(rollback_request("shop", release));
+    deploy(web_in("shop", _i));
+    ck_assert_str_eq(state_of(name), "7");
+}
+END_TEST
+
+START_TEST(a_workload_of_another_kind_leaves_the_data_for_the_next_one)
+{
+    const char *name = store_and_depart(_i == 0 ? ASLEEP : REPLICA, BY_REMOVAL);
+    create_with_state(_i == 0 ? REPLICA : ASLEEP, "8");
+    deploy(WEB("'remove'"));
+    deploy(web_in("shop", _i == 0 ? ASLEEP : REPLICA));
+    ck_assert_str_eq(state_of(name), "7");
+}
+END_TEST
+
+START_TEST(a_child_that_a_count_leaves_out_keeps_its_state_as_long_as_its_workload)
+{
+    enum shape shape = _i % 2 == 0 ? SINGLE : REPLICA;
+    const char *name = create_with_state(shape, "7");
+    deploy(web_with(1, _i < 2 ? shape_fields[1 - _i] : "'channel':true,'count':0"));
+    ck_assert_str_eq(state_of(name), "-");
+    DO(at(MUCH_LATER_MS, sweep_command()));
+    deploy(web_in("blog", shape));
+    ck_assert_str_eq(state_of(name), "7");
+}
+END_TEST
+
+static Brood__Command *put_web(const char *group)
+{
+    Brood__Command *command = put_child("web", "1");
+    MESSAGE_SET(command->put_child->spec, channel, true);
+    if (group != NULL) MESSAGE_APPEND(command->put_child->spec, groups, g_strdup(group));
+    return command;
+}
+
+START_TEST(a_child_without_a_manifest_gets_its_state_back)
+{
+    for (int round = 0; round < 3; round++) {
+        DO(put_web(NULL));
+        bring_up("web");
+        ck_assert_str_eq(state_of("web"), round == 1 ? "7" : "");
+        DO(report_state(state, "web", "7"));
+        DO(CHILD("web", REMOVE));
+        finish_stops();
+        if (round == 1) DO(WEB("'remove','purge':true"));
+    }
+}
+END_TEST
+
+START_TEST(the_data_of_a_removed_workload_stays_in_the_scope_of_its_spec)
+{
+    g_autofree char *token = token_with("{'right':'deploy','scope':'group:blog','users':['root']}");
+    DO(put_web(NULL));
+    bring_up("web");
+    DO(report_state(state, "web", "7"));
+    DO(CHILD("web", REMOVE));
+    finish_stops();
+    REFUSED(by_token(token, put_web("blog")), FORBIDDEN);
+    REFUSED(by_token(token, WEB("'remove','purge':true")), FORBIDDEN);
+    DO(WEB("'remove','purge':true"));
+    DO(by_token(token, put_web("blog")));
+}
+END_TEST
+
+START_TEST(a_rollback_discards_the_returning_state_only_on_request)
+{
+    const char *name = store_and_depart(_i, BY_REMOVAL);
+    Brood__Command *back = rollback_request("shop", 0);
+    MESSAGE_SET(back->rollout_request, discard_state, true);
+    deploy(back);
+    ck_assert_str_eq(state_of(name), "");
+}
+END_TEST
+
+/* Frees the command. */
+static void expect_plan(Brood__Command *command, unsigned keys, const char *data)
+{
+    struct apply_result result;
+    state_try(state, command, &result);
+    const Brood__PlanStep *step = result.plan->pdata[result.plan->len - 1];
+    ck_assert_str_eq(step->name, "web");
+    ck_assert_uint_eq(step->keys, keys);
+    ck_assert_pstr_eq(step->data, data);
+    apply_result_clear(&result);
+    message_free(command);
+}
+
+START_TEST(a_plan_counts_the_keys_and_says_what_becomes_of_the_data)
+{
+    unsigned keys = _i >= AWAKE ? 1 : 0;
+    store_and_depart(_i, BY_REMOVAL);
+    expect_plan(web_in("shop", _i), keys, "restored");
+    expect_plan(web_in("blog", _i), 0, NULL);
+    expect_plan(rollback_request("shop", 0), keys, "restored");
+    deploy(web_in("shop", _i));
+    expect_plan(web_with(2, shape_fields[_i]), keys, NULL);
+    expect_plan(prune(), keys, "kept");
+    expect_plan(rollback_request("shop", 1), keys, "kept");
+}
+END_TEST
+
+START_TEST(a_rollback_to_a_shorter_expiry_begins_a_new_period)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'expire_ms':5000}"));
+    deploy(web_with(1, ON_DEMAND));
+    DO(replace_state("old", "1"));
+    deploy(at(START_MS + 6000, rollback_request("shop", 1)));
+    ck_assert_uint_eq(run_timers(START_MS + 10999), 0);
+    ck_assert_uint_eq(run_timers(START_MS + 11000), 1);
 }
 END_TEST
 
@@ -430,7 +557,7 @@ static bool snapshot_has(const char *text)
     return memmem(bytes->data, bytes->len, text, strlen(text)) != NULL;
 }
 
-START_TEST(a_purge_and_the_end_of_the_undo_period_delete_the_state)
+START_TEST(a_purge_and_the_end_of_the_retention_time_delete_the_state)
 {
     create_with_state(_i % SHAPES, "\"confidential\"");
     deploy(WEB("'remove'"));
@@ -683,14 +810,20 @@ Suite *suite_keys(void)
     tcase_add_loop_test(tests,
                         a_removal_that_is_undone_while_the_process_stops_keeps_its_last_state, 0,
                         2 * ASLEEP);
-    tcase_add_loop_test(tests, each_workload_that_has_had_a_name_gets_only_its_own_state, 0,
-                        2 * SHAPES);
     tcase_add_loop_test(tests, returning_to_a_release_from_before_a_removal_restores_the_state, 0,
                         2 * SHAPES);
-    tcase_add_test(tests, a_removed_child_that_has_handed_off_nothing_blocks_no_rollback);
-    tcase_add_loop_test(tests, a_removal_is_not_undone_while_another_workload_has_the_name, 0,
-                        SHAPES);
-    tcase_add_loop_test(tests, a_purge_and_the_end_of_the_undo_period_delete_the_state, 0,
+    tcase_add_loop_test(tests, the_state_returns_with_the_name_however_that_was_removed, 0,
+                        SHAPES * DEPARTURES);
+    tcase_add_loop_test(tests, another_application_gets_no_state_and_deletes_none, 0, SHAPES);
+    tcase_add_loop_test(tests, a_workload_of_another_kind_leaves_the_data_for_the_next_one, 0, 2);
+    tcase_add_loop_test(
+        tests, a_child_that_a_count_leaves_out_keeps_its_state_as_long_as_its_workload, 0, 4);
+    tcase_add_test(tests, a_child_without_a_manifest_gets_its_state_back);
+    tcase_add_test(tests, the_data_of_a_removed_workload_stays_in_the_scope_of_its_spec);
+    tcase_add_loop_test(tests, a_rollback_discards_the_returning_state_only_on_request, 0, SHAPES);
+    tcase_add_loop_test(tests, a_plan_counts_the_keys_and_says_what_becomes_of_the_data, 0, SHAPES);
+    tcase_add_test(tests, a_rollback_to_a_shorter_expiry_begins_a_new_period);
+    tcase_add_loop_test(tests, a_purge_and_the_end_of_the_retention_time_delete_the_state, 0,
                         2 * SHAPES);
     tcase_add_loop_test(tests, random_removals_rollbacks_and_timers_keep_the_keys_consistent, 0,
                         seed_count(10));

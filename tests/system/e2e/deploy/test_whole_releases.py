@@ -34,18 +34,21 @@ def test_one_rollback_restores_a_removed_application_with_its_states(cluster):
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
-def test_a_rollback_that_cannot_return_removed_states_is_refused_with_advice(cluster):
+def test_keys_return_with_their_name_and_plans_count_them(cluster):
     room = web(1, "on_demand", name="room", channel=True)
     state = "/v1/services/room/workers/lobby/state"
-    apply(cluster, DONE, room)
+    apply(cluster, DONE, web(1, 1))
+    apply(cluster, DONE, web(1, 1), room)
     cluster.api("PUT", state, {"visits": 7})
-    check(cluster, DONE, "rm", "room")
-    apply(cluster, DONE, room)
-    advice = "'brood rm room', and then roll back to release 1"
-    says(cluster, CONFLICT, advice, "rollback", "shop", "--to", "1")
-    check(cluster, DONE, "rm", "room")
-    check(cluster, DONE, "rollback", "shop", "--to", "1")
+    says(cluster, DONE, "1 key; the data is kept", "rollback", "shop", "--to", "1")
+    assert cluster.get(state).status == 404
+    plan = apply(cluster, DONE, web(1, 1), room, options=["--dry-run"])
+    assert "1 key; the data from before its removal returns" in plan
+    apply(cluster, DONE, web(1, 1), room)
     assert cluster.api("GET", state) == {"visits": 7}
+    check(cluster, DONE, "rm", "--purge", "room")
+    apply(cluster, DONE, web(1, 1), room)
+    assert cluster.get(state).status == 404
 
 
 @pytest.mark.cluster(servers=1, agents=1)

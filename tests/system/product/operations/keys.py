@@ -118,21 +118,24 @@ def stop_a_service(model, dice):
     yield repeatable(call("control", "start", name))
 
 
-def remove_and_restore(model, name):
+def remove_and_restore(model, dice, name):
     service = model.services.pop(name)
     yield Step(call("remove", name))
     model.services[name] = service
-    yield resumable(call("rollback", name))
+    if dice.random() < 0.5:
+        yield resumable(call("rollback", name))
+    else:
+        yield repeatable(call("apply_service", name, service))
 
 
 @operation(Kind.KEYS)
 def remove_and_restore_a_notebook(model, dice):
-    yield from remove_and_restore(model, dice.choice((NOTES, *SAVED)))
+    yield from remove_and_restore(model, dice, dice.choice((NOTES, *SAVED)))
 
 
 @operation(Kind.KEYS)
 def remove_and_restore_the_counters(model, dice):
-    yield from remove_and_restore(model, COUNTER)
+    yield from remove_and_restore(model, dice, COUNTER)
 
 
 # ---------------------------------------------------------------- single keys

@@ -1,0 +1,339 @@
+#include "raft_fsm/store/removed_data.h"
+#include "lib/base/message.h"
+#include "lib/model/advice.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/store/child_files.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts.h"
+#include <string.h>
+
+/* ------------------------------------------------------------------- tables */
+
+struct key_table *removed_table(const struct state *state, const char *workload,
+                                const char *application, Brood__KeyTable__Kind kind)
+{
+    Brood__KeyTable head = {
+        .workload = (char *)workload, .application = (char *)application, .kind = kind};
+    return g_tree_lookup(state->keys->removed, &head);
+}
+
+struct key_table *removed_table_for(const struct state *state, const char *workload,
+                                    const char *application, int32_t count)
+{
+    return removed_table(state, workload, application,
+                         count == COUNT_ON_DEMAND ? TABLE(REMOVED_KEYS) : TABLE(REMOVED_CHILDREN));
+}
+
+static struct key_table *children_table(const struct state *state, const struct workload *workload)
+{
+    return removed_table(state, workload->name, workload->wanted->spec->application,
+                         TABLE(REMOVED_CHILDREN));
+}
+
+GPtrArray *key_tables_named(const struct state *state, const char *workload)
+{
+    GPtrArray *tables = g_ptr_array_new();
+    struct key_table *table = state_key_table(state, workload);
+    if (table != NULL) g_ptr_array_add(tables, table);
+    Brood__KeyTable first = {.workload = (char *)workload, .application = ""};
+    for (GTreeNode *at = g_tree_lower_bound(state->keys->removed, &first); at != NULL;
+         at = g_tree_node_next(at)) {
+        table = g_tree_node_value(at);
+        if (strcmp(table->head->workload, workload) != 0) break;
+        g_ptr_array_add(tables, table);
+    }
+    return tables;
+}
+
+void removed_table_put(struct state *state, const Brood__KeyTable *head, struct key_record *record)
+{
+    struct key_table *table = g_tree_lookup(state->keys->removed, head);
+    if (table == NULL) {
+        table = key_table_new(head);
+        g_tree_insert(state->keys->removed, table->head, table);
+    }
+    const struct key_record *old = key_table_get(table, record->name);
+    if (old != NULL) files_record_release(state, old->name, old->files, old->copy_epoch);
+    key_table_put(table, record);
+}
+
+void removed_table_remove(struct state *state, struct key_table *table,
+                          const struct key_record *record)
+{
+    key_table_remove(table, record);
+    if (name_set_count(table->keys) == 0) g_tree_remove(state->keys->removed, table->head);
+}
+
+static void drop_table(struct state *state, struct key_table *table)
+{
+    g_tree_steal(state->keys->removed, table->head);
+    files_record_dropped_table(state, table);
+    g_ptr_array_add(state->keys->dropped, table);
+}
+
+/* Stores a table that is in no tree under the workload's application. */
+static void file_table(struct state *state, struct key_table *table, const struct workload *owner)
+{
+    const struct spec *spec = owner->wanted->spec;
+    string_set(&table->head->application, spec->application);
+    g_free(table->head->spec.data);
+    table->head->spec = (ProtobufCBinaryData){spec->size, g_memdup2(spec->packed, spec->size)};
+    struct key_table *other = g_tree_lookup(state->keys->removed, table->head);
+    if (other != NULL) drop_table(state, other); /* removed_data_check refuses such requests */
+    g_tree_insert(state->keys->removed, table->head, table);
+}
+
+/* ----------------------------------------------------------------- children */
+
+static bool has_files_to_keep(const struct child_record *child)
+{
+    return saved_files_has_versions(child->files) ||
+           (child->spec->saved && (child->copy_epoch != 0 || child_has_unsaved_files(child)));
+}
+
+/* A record that is not a key has `files` even without versions, because they carry the id. */
+static void copy_files_of_child(struct key_record *record, const struct child_record *child)
+{
+    const Brood__ChildRare *rare = child->rare;
+    record->files =
+        child->files != NULL ? saved_files_ref(child->files) : saved_files_new(child->create_index);
+    record->release = child->release;
+    record->epoch = child->epoch;
+    record->copy_epoch = child->copy_epoch;
+    record->has_files = child_has_unsaved_files(child);
+    shared_string_set(&record->node, record->has_files ? rare->files_on : rare->copy_on);
+    if (child->spec->saved && child_binding(child) != NULL)
+        record->data = message_copy(&rare->data->base);
+    if (!record->has_files || rare->save_error == NULL) return;
+    record->rare = message_new(&brood__child_rare__descriptor);
+    record->rare->save_error = g_strdup(rare->save_error);
+}
+
+void removed_data_keep(struct state *state, const struct workload *workload,
+                       const struct child_record *child)
+{
+    if (child->removing || child->rare->surge) return;
+    if (child->is_worker) {
+        sleeper_store(state, child);
+        return;
+    }
+    bool may_hand_off = child->node != NULL && child_assigned_spec(child)->hands_off;
+    bool keeps_state = child->stored != NULL || may_hand_off;
+    if (!keeps_state && !has_files_to_keep(child)) return;
+    struct key_record *record = key_record_new(child->name);
+    if (keeps_state) record->create_index = child->create_index;
+    record->stored = stored_state_ref(child->stored);
+    if (has_files_to_keep(child)) copy_files_of_child(record, child);
+    const struct spec *spec = workload->wanted->spec;
+    Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
+    head.workload = (char *)workload->name;
+    head.application = (char *)spec->application;
+    head.kind = TABLE(REMOVED_CHILDREN);
+    head.spec = (ProtobufCBinaryData){spec->size, (uint8_t *)spec->packed};
+    removed_table_put(state, &head, record);
+}
+
+/* The table of `workload` with the record of the child that was created at this index, or NULL. */
+static struct key_table *find_keeper(const struct state *state, const char *workload,
+                                     const char *name, uint64_t create_index)
+{
+    g_autoptr(GPtrArray) tables = key_tables_named(state, workload);
+    EACH_POINTER (struct key_table, table, tables) {
+        const struct key_record *record = key_table_get(table, name);
+        if (record != NULL && record->create_index == create_index) return table;
+    }
+    return NULL;
+}
+
+static struct key_table *keeper_of(const struct state *state, const struct child_record *child)
+{
+    return find_keeper(state, child->spec->service ?: child->name, child->name,
+                       child->create_index);
+}
+
+bool removed_data_has_state(const struct state *state, const struct child_record *child)
+{
+    return keeper_of(state, child) != NULL;
+}
+
+void removed_data_update_state(struct state *state, const struct child_record *child)
+{
+    struct key_table *table = keeper_of(state, child);
+    struct key_record *record = key_copy(key_table_get(table, child->name));
+    stored_state_unref(record->stored);
+    record->stored = stored_state_ref(child->stored);
+    if (child->is_worker) record->wake_at_ms = sleeper_wake_at_ms(state, child->stored);
+    key_table_put(table, record);
+}
+
+static void inherit_files(const struct state *state, struct child_record *next,
+                          const struct key_record *record)
+{
+    Brood__ChildRare *rare = next->rare;
+    saved_files_set(&next->files, saved_files_ref(record->files));
+    next->copy_epoch = record->copy_epoch;
+    string_set(&rare->copy_on, record->copy_epoch != 0 ? record->node : NULL);
+    string_set(&rare->files_on, record->has_files ? record->node : NULL);
+    string_set(&rare->save_error, record->rare != NULL ? record->rare->save_error : NULL);
+    if (next->node == NULL) {
+        shared_string_set(&next->previous_node, record->node);
+        next->epoch = record->epoch;
+    }
+    if (record->data != NULL) {
+        message_free(rare->data);
+        rare->data = message_copy(&record->data->base);
+    }
+    if (next->spec->saved) data_follow_spec(state, next);
+}
+
+bool removed_data_inherit(struct state *state, struct child_record *next,
+                          const struct child_record *removed)
+{
+    if (next->is_worker || next->rare->surge) return false;
+    struct key_table *table = children_table(state, state_workload_of(state, next));
+    const struct key_record *record = key_table_get(table, next->name);
+    if (record == NULL) return false;
+    bool resumes = removed != NULL && record->create_index == removed->create_index;
+    child_set_stored(next, stored_state_ref(record->stored));
+    if (record->files != NULL) inherit_files(state, next, record);
+    removed_table_remove(state, table, record);
+    return resumes;
+}
+
+bool state_key_uses_node(const struct state *state, const char *name, const char *node)
+{
+    g_autofree char *service = worker_name_service(name);
+    if (service == NULL) return false;
+    g_autoptr(GPtrArray) tables = key_tables_named(state, service);
+    EACH_POINTER (const struct key_table, table, tables) {
+        const struct key_record *key = key_table_get(table, name);
+        if (key == NULL) continue;
+        if (g_strcmp0(key->node, node) == 0 ||
+            (key->data != NULL && strcmp(key->data->node, node) == 0) ||
+            (key->rare != NULL && g_strcmp0(key->rare->move_to, node) == 0))
+            return true;
+    }
+    return false;
+}
+
+bool state_key_exists(const struct state *state, const char *name, uint64_t create_index)
+{
+    g_autofree char *service = worker_name_service(name);
+    if (service != NULL && find_keeper(state, service, name, create_index) != NULL) return true;
+    const struct child_record *child = state_child(state, name);
+    return child != NULL && child->create_index == create_index;
+}
+
+/* ---------------------------------------------------------------- workloads */
+
+void removed_data_follow(struct state *state, const struct workload *old,
+                         const struct workload *next)
+{
+    const char *application = next->wanted->spec->application;
+    if (old != NULL && strcmp(old->wanted->spec->application, application) == 0) return;
+    struct key_table *table = NULL;
+    if (next->wanted->count != COUNT_ON_DEMAND && old != NULL) table = children_table(state, old);
+    else if (next->wanted->count == COUNT_ON_DEMAND && old == NULL)
+        table = removed_table(state, next->name, application, TABLE(REMOVED_KEYS));
+    if (table == NULL) return;
+    g_tree_steal(state->keys->removed, table->head);
+    if (old != NULL) {
+        file_table(state, table, next);
+        return;
+    }
+    table->head->kind = TABLE(SLEEPERS);
+    table->head->resumed_ms = state->steady_ms;
+    g_tree_insert(state->keys->tables, table->head->workload, table);
+}
+
+void removed_data_end_workload(struct state *state, const struct workload *workload)
+{
+    struct key_table *found = removed_table(state, workload->name, "", TABLE(FOUND_FILES));
+    if (found != NULL) MESSAGE_SET(found->head, removed_ms, state->steady_ms);
+    struct key_table *table = state_key_table(state, workload->name);
+    if (table != NULL) {
+        g_tree_remove(state->keys->crowded, workload->name);
+        g_tree_steal(state->keys->tables, workload->name);
+        table->head->kind = TABLE(REMOVED_KEYS);
+        table->expire_ms = 0;
+        table->max_running = 0;
+    } else {
+        table = children_table(state, workload);
+        if (table == NULL) return;
+        g_tree_steal(state->keys->removed, table->head);
+    }
+    MESSAGE_SET(table->head, removed_ms, state->steady_ms);
+    file_table(state, table, workload);
+    if (name_set_count(table->keys) == 0) drop_table(state, table);
+}
+
+bool removed_data_check(const struct state *state, const Brood__ChildSpec *spec, int32_t count,
+                        const char *field, struct fault *fault)
+{
+    const struct workload *old = state_workload(state, spec->name);
+    bool has_data = removed_table_for(state, spec->name, spec->application, count) != NULL;
+    if (old != NULL && has_data && strcmp(old->wanted->spec->application, spec->application) != 0)
+        return fault_set(fault, FAULT_CONFLICT, field,
+                         "cannot move '%s': the application '%s' still has the data of a removed "
+                         "workload of that name; wait until the retention time has passed",
+                         spec->name, spec->application);
+    bool may_store = spec->channel || count == COUNT_ON_DEMAND ||
+                     (spec->has_files && spec->files == FILES(SAVED));
+    if (old != NULL || has_data || !may_store) return true;
+    if (g_tree_nnodes(state->keys->removed) < REMOVED_TABLES_MAX) return true;
+    fault_set(fault, FAULT_LIMIT, field,
+              "the cluster has reached the limit of %d removed workloads whose data is kept",
+              REMOVED_TABLES_MAX);
+    return fault_advise(fault, ADVICE_PURGE, NULL, NULL);
+}
+
+void workload_discard_idle_states(struct state *state, const struct workload *workload)
+{
+    struct key_table *table = state_key_table(state, workload->name);
+    if (table != NULL) {
+        key_table_discard_states(table, state->index);
+        return;
+    }
+    table = children_table(state, workload);
+    if (table == NULL) return;
+    struct name_set *records = name_set_copy(table->keys);
+    struct name_cursor names = name_set_after(records, NULL);
+    for (const char *name; (name = name_cursor_next(&names)) != NULL;) {
+        struct key_record *record = key_copy(key_of_name(name));
+        g_clear_pointer(&record->stored, stored_state_unref);
+        record->create_index = 0; /* a process that is still stopping cannot store it again */
+        key_table_put(table, record);
+    }
+    name_set_free(records);
+}
+
+void removed_data_purge(struct state *state, const char *workload)
+{
+    g_autoptr(GPtrArray) tables = key_tables_named(state, workload);
+    EACH_POINTER (struct key_table, table, tables)
+        drop_table(state, table);
+}
+
+/* The data of a replica that was scaled away lasts as long as its workload. */
+static bool is_expired(const struct state *state, const struct key_table *table)
+{
+    const Brood__KeyTable *head = table->head;
+    if (!head->has_removed_ms) return false;
+    if (head->removed_ms + (uint64_t)state->retention_ms > state->steady_ms) return false;
+    const struct workload *workload = state_workload(state, head->workload);
+    if (workload == NULL) return state_change(state, head->workload) == NULL;
+    const struct revision *wanted = workload->wanted;
+    return head->kind != TABLE(FOUND_FILES) &&
+           table !=
+               removed_table_for(state, workload->name, wanted->spec->application, wanted->count);
+}
+
+void removed_data_expire(struct state *state)
+{
+    g_autoptr(GPtrArray) expired = g_ptr_array_new();
+    EACH_TREE_VALUE (struct key_table, table, state->keys->removed)
+        if (is_expired(state, table)) g_ptr_array_add(expired, table);
+    EACH_POINTER (struct key_table, table, expired)
+        drop_table(state, table);
+}
