@@ -660,7 +660,7 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"name": "replace", "in": "query", "description": "If false, respond with 409 `exists` when the child has a different spec", "schema": {"type": "boolean", "default": true}}
-        - {"name": "adopt", "in": "query", "description": "Take the child over from another owner or supervisor, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
+        - {"name": "adopt", "in": "query", "description": "Take the child over from another application, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -1086,7 +1086,7 @@ paths:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "backup"}
         - {"name": "like", "in": "query", "description": "A service or child whose environment, secrets and artifacts the job inherits (docs/guides/jobs.md). It requires the right to deploy that workload", "schema": {"type": "string"}}
         - {"name": "replace", "in": "query", "description": "If false, respond with 409 `exists` when the child has a different spec", "schema": {"type": "boolean", "default": false}}
-        - {"name": "adopt", "in": "query", "description": "Take the child over from another owner or supervisor, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
+        - {"name": "adopt", "in": "query", "description": "Take the child over from another application, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -1117,7 +1117,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "`limit`; `exists`; or `conflict`: a run is in progress, or the name belongs to a service, a replica or another owner"
+          description: "`limit`; `exists`; or `conflict`: a run is in progress, or the name belongs to a service, a replica or another application"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1571,7 +1571,6 @@ paths:
       description: "An application is a supervisor, or one workload of the default supervisor."
       parameters:
         - {"name": "application", "in": "query", "description": "Only workloads of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
-        - {"name": "owner", "in": "query", "description": "Only workloads of this owner", "schema": {"type": "string"}}
         - {"name": "jobs", "in": "query", "description": "Include the jobs of the default supervisor that have no schedule", "schema": {"type": "boolean", "default": true}}
         - {"name": "removed", "in": "query", "description": "Include removed applications that a rollback can restore", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/limit"}
@@ -1601,7 +1600,6 @@ paths:
       description: "Reports which release and commit each workload runs, and which jobs have run."
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "The application, or one of its workloads", "schema": {"type": "string"}, "example": "api"}
-        - {"name": "owner", "in": "query", "description": "Only workloads of this owner", "schema": {"type": "string"}}
         - {"name": "workloads_after", "in": "query", "description": "Only workloads whose names follow this one", "schema": {"type": "string"}}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
@@ -1713,7 +1711,6 @@ paths:
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
         - {"name": "application", "in": "query", "description": "Only services of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
-        - {"name": "owner", "in": "query", "description": "Only services of this owner", "schema": {"type": "string"}}
         - {"$ref": "#/components/parameters/specs"}
       responses:
         "200":
@@ -1760,7 +1757,7 @@ paths:
       description: "The same as applying a manifest that has only this entry."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"name": "adopt", "in": "query", "description": "Take the service over from another owner or supervisor, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
+        - {"name": "adopt", "in": "query", "description": "Take the service over from another application, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2634,7 +2631,7 @@ paths:
       operationId: applyManifest
       tags: ["apply"]
       summary: "Apply one or more manifests as one release"
-      description: "The body is a Manifest, or several in the form Manifests. It is accepted or rejected as a whole, and creates one rollout (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `application` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
+      description: "The body is a Manifest, or several in the form Manifests. It is accepted or rejected as a whole, and creates one rollout (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `application` is created if it does not exist. Its settings from an earlier manifest are reset if this one omits them. `prune` removes the workloads of the application that the manifest omits, except temporary ones. A child of another application is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2722,7 +2719,6 @@ paths:
         - {"$ref": "#/components/parameters/about"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
-        - {"name": "owner", "in": "query", "description": "Only rollouts of this owner", "schema": {"type": "string"}}
         - {"name": "application", "in": "query", "description": "Only rollouts of this supervisor", "schema": {"type": "string"}}
         - {"name": "state", "in": "query", "description": "Only rollouts in this state", "schema": {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}}
       responses:
@@ -2913,38 +2909,6 @@ paths:
         "409":
           description: "A later release has changed the same service or child, or the rollout only created services or children, or only ran jobs"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/rollback:
-    post:
-      operationId: rollbackRelease
-      tags: ["apply"]
-      summary: "Roll back the latest rollout of an owner"
-      description: "Like the rollback of that rollout. A repeated request is refused, and does not go further back."
-      parameters:
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/wait"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-        - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema: {"$ref": "#/components/schemas/ReleaseRollbackRequest"}
-            example: {"owner": "git:shop", "pace": {"max_parallel": 2, "stable_ms": 0}}
-      responses:
-        "200":
-          description: "The targets, the plan and the rollout to follow"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RollbackPlan"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409": {"$ref": "#/components/responses/Conflict"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/applications/{name}/rollback:
@@ -4794,7 +4758,7 @@ components:
     specs:
       name: specs
       in: query
-      description: "Include whole specs. By default, `spec` has only name, supervisor, service, owner, description, groups, restart, schedule and, if it has at most 256 bytes, env"
+      description: "Include whole specs. By default, `spec` has only name, supervisor, service, description, groups, restart, schedule and, if it has at most 256 bytes, env"
       schema: {"type": "boolean"}
     limit:
       name: limit
@@ -4982,7 +4946,7 @@ components:
         paths: {"type": "array", "items": {"type": "string"}, "description": "The paths that can be read without naming an object."}
     Application:
       type: "object"
-      description: "The workloads of a supervisor, or one workload of the default supervisor. It includes only what the token may read."
+      description: "The workloads that name one `application`, or one workload that names none. It includes only what the token may read."
       required: ["name", "removed", "release", "rollback_target", "running", "rollout", "workloads", "more_workloads_after", "jobs", "secrets"]
       properties:
         name: {"type": "string"}
@@ -5114,7 +5078,7 @@ components:
     ApplicationWorkload:
       type: "object"
       description: "A service, or a child that is not a replica, as a part of its application."
-      required: ["name", "kind", "state", "ready", "count", "sleeping", "rollout", "owner", "releases"]
+      required: ["name", "kind", "state", "ready", "count", "sleeping", "rollout", "releases"]
       properties:
         name: {"type": "string"}
         kind: {"type": "string", "enum": ["service", "per_node", "on_demand", "child", "job", "scheduled_job"]}
@@ -5123,7 +5087,6 @@ components:
         count: {"type": "integer", "format": "int64"}
         sleeping: {"type": "integer", "format": "int64"}
         rollout: {"type": "string", "nullable": true}
-        owner: {"type": "string", "nullable": true}
         releases: {"type": "array", "items": {"$ref": "#/components/schemas/ReleaseLabel"}, "description": "The releases that its children have, newest first. There are several while replicas are being replaced."}
     Artifact:
       type: "object"
@@ -5370,17 +5333,16 @@ components:
       required: ["command"]
       properties:
         name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
-        application: {"type": "string", "x-default": "default", "description": "The supervisor: a set of children with a common restart strategy."}
+        application: {"type": "string", "nullable": true, "description": "The workloads of an application share their releases, secrets and restart strategy. A workload without one is its own application."}
         description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
-        owner: {"type": "string", "nullable": true, "description": "The child's source, normally the manifest's `owner`."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user.", "example": "www-data:adm"}
         dynamic_user: {"type": "boolean", "x-default": false, "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
-        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same supervisor, which requires the right to deploy that workload. `brood run --like` sets it."}
+        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same application, which requires the right to deploy that workload. `brood run --like` sets it."}
         umask: {"type": "string", "x-default": "0022", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
@@ -5618,7 +5580,7 @@ components:
         problems: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterProblem"}, "description": "Only the problems of the responding server itself. GET /v1/status has those of the whole cluster."}
         flush_ms: {"type": "integer", "format": "int64", "description": "The median duration of the responding server's last nine writes to its Raft log."}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off."}
-        retention_ms: {"type": "integer", "format": "int64", "description": "How long expired tokens and empty implicit supervisors are kept, and how long a removal can be undone."}
+        retention_ms: {"type": "integer", "format": "int64", "description": "How long expired tokens and the settings of empty applications are kept, and how long a removal can be undone."}
         node_retention_ms: {"type": "integer", "format": "int64", "description": "How long a node without children or data is kept after it was lost or has left."}
         snapshot_dir: {"type": "string", "nullable": true, "description": "The directory for automatic backups; null if they are off."}
         snapshot_every_ms: {"type": "integer", "format": "int64", "description": "The interval between automatic backups."}
@@ -5685,7 +5647,7 @@ components:
         format: {"type": "integer", "format": "int64", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone."}
         lease_ms: {"type": "integer", "format": "int64", "minimum": 2000, "maximum": 300000, "description": "The nodes' lease. lease_ms, max_outage_ms and maintenance_ms take effect on a node with its next renewal; see `lease_settled`."}
         max_outage_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 604800000, "description": "How long witnesses extend leases after the last grant of a leader; 0 turns them off."}
-        retention_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 315360000000, "description": "How long expired tokens and empty implicit supervisors are kept, and how long a removal can be undone."}
+        retention_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 315360000000, "description": "How long expired tokens and the settings of empty applications are kept, and how long a removal can be undone."}
         node_retention_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 315360000000, "description": "How long a node without children or data is kept after it was lost or has left."}
         maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Starts a maintenance window of this length now, replacing any current window; 0 ends the window."}
         confirm_tokens: {"type": "boolean", "description": "true ends the warning `tokens_unconfirmed` until the next recovery. It changes no token."}
@@ -5777,7 +5739,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The index of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "application", "rollout", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the application has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -5791,7 +5753,7 @@ components:
         by: {"type": "string", "nullable": true, "description": "Who sent the request: token:NAME, node:NAME, join:NAME, server:ID, client:NAME, local or anonymous. Null for a decision of the leader."}
         from: {"type": "string", "nullable": true, "description": "The caller's IP address."}
         request_id: {"type": "string", "nullable": true, "description": "The request's X-Request-Id."}
-        previous_application: {"type": "string", "nullable": true, "description": "The supervisor that the child left in this event."}
+        previous_application: {"type": "string", "nullable": true, "description": "The application that the child left in this event."}
     EventList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -6193,17 +6155,16 @@ components:
       required: ["name", "application", "restart"]
       properties:
         name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
-        application: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
+        application: {"type": "string", "nullable": true, "description": "The workloads of an application share their releases, secrets and restart strategy. A workload without one is its own application."}
         description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
-        owner: {"type": "string", "nullable": true, "description": "The child's source, normally the manifest's `owner`."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user."}
         dynamic_user: {"type": "boolean", "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
-        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same supervisor, which requires the right to deploy that workload. `brood run --like` sets it."}
+        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same application, which requires the right to deploy that workload. `brood run --like` sets it."}
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
@@ -6298,21 +6259,20 @@ components:
       additionalProperties: false
       properties:
         children: {"type": "array", "items": {"$ref": "#/components/schemas/ManifestEntry"}, "description": "The specs. Required."}
-        application: {"type": "string", "description": "The supervisor of all the manifest's children."}
+        application: {"type": "string", "description": "The application of all the manifest's children."}
         strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children are restarted when one exits: only that child, all children, or that child and the children after it. They stop in reverse order of creation, and start in order."}
         max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The limit on children."}
         max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The limit on restarts within `max_seconds`."}
         max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, by default 5."}
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "`stop_child` counts restarts per child and fails that child. `stop_all` adds them up and fails all children."}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
-        owner: {"type": "string", "description": "The manifest's source, such as `git:shop`: up to 255 ASCII characters without spaces.", "example": "git:shop"}
         cluster: {"type": "string", "description": "A cluster with another name refuses the release.", "example": "production"}
-        allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete children of a supervisor for which the release lists nothing."}
+        allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete workloads of an application for which the release lists nothing."}
         message: {"type": "string", "maxLength": 1024, "description": "A description for the history."}
         git_sha: {"type": "string", "maxLength": 1024, "description": "The commit, for the history."}
         by: {"type": "string", "maxLength": 1024, "description": "The author; `brood apply` defaults to your login name."}
-        prune: {"type": "boolean", "x-default": false, "description": "Deletes children that the manifest does not list. If the manifest has an `owner`, only children with that owner are deleted, in any supervisor. Otherwise, only children that belong to the manifest's `application` and have no owner are deleted. A job (`restart: temporary`) is pruned only if it has a `schedule`."}
-        adopt: {"type": "boolean", "x-default": false, "description": "Takes over children that belong to another supervisor or owner."}
+        prune: {"type": "boolean", "x-default": false, "description": "Deletes the workloads of the manifest's `application` that no manifest of the release lists. A job (`restart: temporary`) is pruned only if it has a `schedule`."}
+        adopt: {"type": "boolean", "x-default": false, "description": "Moves workloads that belong to another application into this one."}
     ManifestEntry:
       allOf:
         - $ref: "#/components/schemas/ChildSpec"
@@ -6331,9 +6291,8 @@ components:
       properties:
         manifests: {"type": "array", "items": {"$ref": "#/components/schemas/Manifest"}}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
-        owner: {"type": "string", "description": "The manifest's source, such as `git:shop`: up to 255 ASCII characters without spaces.", "example": "git:shop"}
         cluster: {"type": "string", "description": "A cluster with another name refuses the release.", "example": "production"}
-        allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete children of a supervisor for which the release lists nothing."}
+        allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete workloads of an application for which the release lists nothing."}
         message: {"type": "string", "maxLength": 1024, "description": "A description for the history."}
         git_sha: {"type": "string", "maxLength": 1024, "description": "The commit, for the history."}
         by: {"type": "string", "maxLength": 1024, "description": "The author; `brood apply` defaults to your login name."}
@@ -6543,7 +6502,7 @@ components:
         cluster_name: {"type": "string", "nullable": true, "description": "The cluster that the plan is for; null if it has no name."}
         plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
         left_over: {"type": "array", "items": {"type": "string"}, "description": "Without `prune`: the services and children that remain although the manifest omits them."}
-        supervisors: {"type": "array", "items": {"$ref": "#/components/schemas/SupervisorStep"}, "description": "The supervisors that the manifests name."}
+        supervisors: {"type": "array", "items": {"$ref": "#/components/schemas/SupervisorStep"}, "description": "What happens to the restart strategy and limits of each application that the manifests name."}
         index: {"type": "integer", "format": "int64"}
         result: {"$ref": "#/components/schemas/Rollout"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
@@ -6670,16 +6629,6 @@ components:
         number: {"type": "integer", "format": "int64"}
         git_sha: {"type": "string", "nullable": true, "description": "The commit; null if none was given, or the release is no longer kept."}
         message: {"type": "string", "nullable": true}
-    ReleaseRollbackRequest:
-      type: "object"
-      description: "The body of POST /v1/rollback."
-      required: ["owner"]
-      additionalProperties: false
-      properties:
-        owner: {"type": "string", "description": "Selects the latest rollout that changed a spec of this owner.", "example": "git:shop"}
-        pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
-        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
     ReloadRequest:
       type: "object"
       additionalProperties: false
@@ -6783,11 +6732,11 @@ components:
         message: {"type": "string", "nullable": true}
         jobs: {"type": "array", "items": {"type": "string"}, "description": "One-off jobs that differ from that release. They are neither run again nor undone."}
         kept: {"type": "array", "items": {"type": "string"}, "description": "Workloads that differ from that release, but that the request leaves out."}
-        settings: {"type": "boolean", "description": "The settings of the supervisor are restored too."}
+        settings: {"type": "boolean", "description": "The restart strategy and limits are restored too."}
         aborts: {"type": "array", "items": {"type": "string"}, "description": "The rollouts of later releases that are still in progress, and are aborted."}
     Rollout:
       type: "object"
-      required: ["id", "state", "reason", "automatic", "done", "total", "application", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
+      required: ["id", "state", "reason", "automatic", "done", "total", "application", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
       properties:
         id: {"type": "string", "description": "APPLICATION@RELEASE, with its first application; or KIND-INDEX, such as \"restart-1148\", if it is not a release.", "example": "shop@9"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -6795,8 +6744,7 @@ components:
         automatic: {"type": "boolean", "description": "It is a rollback that the failure of `rollback_of` has begun."}
         done: {"type": "integer", "format": "int64"}
         total: {"type": "integer", "format": "int64"}
-        application: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
-        owner: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
+        application: {"type": "string", "nullable": true, "description": "null if it concerns several."}
         message: {"type": "string", "nullable": true}
         git_sha: {"type": "string", "nullable": true}
         by: {"type": "string", "nullable": true, "description": "Who deployed, according to the manifest."}
@@ -6838,7 +6786,7 @@ components:
           description: "A step for each child that the rollout changes or watches."
         supersedes: {"type": "string", "nullable": true}
         kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove", "reload"], "description": "What caused the rollout."}
-        release: {"type": "boolean", "description": "The rollout changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
+        release: {"type": "boolean", "description": "The rollout changes, adds or removes the spec of something other than a job, or its application's settings."}
         awaits_promotion: {"type": "boolean", "description": "The rollout is paused because its canaries have passed."}
         halt: {"type": "string", "enum": ["none", "nodes_lost", "nothing_passed"], "description": "Why brood has paused the rollout to limit a new release. nodes_lost: see `lost_nodes`; nothing_passed: the replicas that had the release were removed before any of them passed."}
         lost_nodes: {"type": "array", "items": {"type": "string"}, "description": "The nodes that went down while they ran one of the rollout's new specs; at most 10."}
@@ -7051,10 +6999,11 @@ components:
     Selection:
       type: "object"
       description: "What a name means."
-      required: ["kind", "name", "workloads", "stop_rank"]
+      required: ["kind", "name", "application", "workloads", "stop_rank"]
       properties:
         kind: {"type": "string", "enum": ["service", "child", "rollout", "application", "node"]}
         name: {"type": "string"}
+        application: {"type": "string", "nullable": true, "description": "The application of a service or child."}
         workloads:
           type: "array"
           items:
@@ -7065,7 +7014,7 @@ components:
               job: {"type": "boolean", "description": "It runs to completion, once or on a schedule."}
               finished: {"type": "boolean", "description": "It is a job without a schedule that has completed or failed."}
               stop_rank: {"type": "integer", "format": "int64", "nullable": true, "description": "As `stop_rank` of the selection."}
-          description: "The services and single children of a supervisor. Empty for other kinds."
+          description: "The services and single children of an application. Empty for other kinds."
         stop_rank: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service or child: the length of the longest chain of running children that depend on it, if there are any. To stop several workloads in order, send the requests by ascending rank. There is no need to wait between them."}
     Self:
       type: "object"
@@ -7253,20 +7202,19 @@ components:
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
-      required: ["name", "application", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "dynamic_user", "dynamic_user_of", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
+      required: ["name", "application", "description", "groups", "meta", "service", "command", "cwd", "user", "dynamic_user", "dynamic_user_of", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
         name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
-        application: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
+        application: {"type": "string", "nullable": true, "description": "The workloads of an application share their releases, secrets and restart strategy. A workload without one is its own application."}
         description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
-        owner: {"type": "string", "nullable": true, "description": "The child's source, normally the manifest's `owner`."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user."}
         dynamic_user: {"type": "boolean", "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
-        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same supervisor, which requires the right to deploy that workload. `brood run --like` sets it."}
+        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same application, which requires the right to deploy that workload. `brood run --like` sets it."}
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
@@ -7639,7 +7587,7 @@ components:
       type: "object"
       additionalProperties: false
       properties:
-        name: {"type": "string", "description": "The name of the supervisor."}
+        name: {"type": "string", "description": "The name of the application."}
         strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children are restarted when one exits: only that child, all children, or that child and the children after it. They stop in reverse order of creation, and start in order."}
         max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The limit on children."}
         max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The limit on restarts within `max_seconds`."}
@@ -7647,7 +7595,7 @@ components:
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "`stop_child` counts restarts per child and fails that child. `stop_all` adds them up and fails all children."}
     SupervisorStep:
       type: "object"
-      description: "What a release does to a supervisor's settings or to the order of its children."
+      description: "What a release does to an application's settings or to the order of its children."
       required: ["name", "action"]
       properties:
         name: {"type": "string"}

@@ -106,7 +106,8 @@ class Field:
         self.enum = schema.enums.get(value.type_name)
 
         self.default = None
-        if proto.HasField("default_value"):
+        # The default of a nullable field only stands for null.
+        if proto.HasField("default_value") and not self.options.nullable:
             default = proto.default_value.lower() if self.enum else proto.default_value
             self.default = default if self.type == "string" else json.loads(default)
 

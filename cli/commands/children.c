@@ -470,13 +470,11 @@ static int check_entry(struct api *api, const Brood__ChildSpec *entry)
     if (workload == NULL) return exit_code;
     const Brood__ChildSpec *spec = workload->spec;
     const char *application = entry->application != NULL ? entry->application : "default";
-    if (g_strcmp0(spec->application, application) == 0 && g_strcmp0(spec->owner, entry->owner) == 0)
-        return exit_code;
-    return command_fail(
-        EXIT_CONFLICT,
-        "'%s' has a different application or owner than in the manifest, so nothing "
-        "was removed; see 'brood show %s'",
-        entry->name, entry->name);
+    if (g_strcmp0(spec->application, application) == 0) return exit_code;
+    return command_fail(EXIT_CONFLICT,
+                        "'%s' has a different application than in the manifest, so nothing "
+                        "was removed; see 'brood show %s'",
+                        entry->name, entry->name);
 }
 
 /* As expand_names, for the entries of the manifests that -f names. */

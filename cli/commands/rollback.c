@@ -11,7 +11,7 @@
 #define NOT_GIVEN UINT64_MAX
 
 static struct {
-    char *owner, *if_plan;
+    char *if_plan;
     char **only;
     uint64_t to;
     bool dry_run, discard_state;
@@ -22,7 +22,6 @@ static const struct cli_option rollback_options[] = {
      "Release to return to (default: the previous one that worked)"},
     {"only", 0, OPTION_TEXTS(&options.only, "WORKLOAD"),
      "Roll back only this workload; can be repeated"},
-    {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Undo the latest apply of this owner"},
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Show the plan, and change nothing"},
     {"if-plan", 0, OPTION_TEXT(&options.if_plan, "ID"),
      "Roll back only if the plan still has this ID (plan_id in '--dry-run -o json')"},
@@ -90,13 +89,11 @@ static int check_unambiguous(struct api *api, const char *name)
 /* Sets `*path`, for g_free, and adds the selection to the body. Returns the exit code. */
 static int select_subject(const struct invocation *call, cJSON *body, char **path)
 {
-    const char *word = call->count > 0 ? call->arguments[0] : NULL;
-    if (word == NULL || is_rollout_id(word)) {
+    const char *word = call->arguments[0];
+    if (is_rollout_id(word)) {
         if (options.to != NOT_GIVEN || options.only != NULL)
             return command_fail(EXIT_USAGE, "--to and --only require the name of an application");
-        if (word == NULL) cJSON_AddStringToObject(body, "owner", options.owner);
-        *path =
-            word != NULL ? api_path("/v1/rollouts/", word, "/rollback") : g_strdup("/v1/rollback");
+        *path = api_path("/v1/rollouts/", word, "/rollback");
         return EXIT_DONE;
     }
     message_autofree Brood__Selection *meaning = NULL;
@@ -130,7 +127,6 @@ static bool post(struct api *api, struct api_request request, bool dry_run, cons
 
 static int run_rollback(const struct invocation *call)
 {
-    if ((call->count > 0) == (options.owner != NULL)) return command_fail_usage(call);
     g_autoptr(cJSON) body = NULL;
     g_autofree char *path = NULL;
     int exit_code = rollout_body_new(&body);
@@ -166,20 +162,19 @@ static int run_rollback(const struct invocation *call)
 const struct command rollback_command = {
     .name = "rollback",
     .summary = "Return an application to an earlier release",
-    .usage = "NAME | ROLLOUT | --owner OWNER [OPTION...]",
-    .description =
-        "Returns a whole application to its previous release that worked, or undoes\n"
-        "the release that is in progress. NAME is the application or one of its\n"
-        "workloads; 'brood history NAME' lists the releases. The command prints its\n"
-        "target and plan, and exits with 0 once that plan has been carried out.\n"
-        "Values of secrets, counts set by 'brood scale' and one-off jobs are kept.\n\n"
-        "  brood rollback shop --dry-run\n"
-        "  brood rollback shop --to 3 --rolling 2 --stable 0\n"
-        "  brood rollback shop --only worker\n\n"
-        "With ROLLOUT or --owner, undoes one apply in every application that it changed.\n"
-        "Repeating such a command never goes further back, which suits pipelines.\n\n"
-        "  brood rollback shop@9",
-    .arguments = {0, 1},
+    .usage = "NAME | ROLLOUT [OPTION...]",
+    .description = "Returns a whole application to its previous release that worked, or undoes\n"
+                   "the release that is in progress. NAME is the application or one of its\n"
+                   "workloads; 'brood history NAME' lists the releases. The command prints its\n"
+                   "target and plan, and exits with 0 once that plan has been carried out.\n"
+                   "Values of secrets, counts set by 'brood scale' and one-off jobs are kept.\n\n"
+                   "  brood rollback shop --dry-run\n"
+                   "  brood rollback shop --to 3 --rolling 2 --stable 0\n"
+                   "  brood rollback shop --only worker\n\n"
+                   "With ROLLOUT, undoes one apply in every application that it changed.\n"
+                   "Repeating such a command never goes further back, which suits pipelines.\n\n"
+                   "  brood rollback shop@9",
+    .arguments = {1, 1},
     .options = {rollback_options, pace_options, rollout_wait_options},
     .run = run_rollback,
 };

@@ -9,11 +9,10 @@
 #include <stdio.h>
 
 static struct {
-    char *owner, *application;
+    char *application;
 } options;
 
 static const struct cli_option filter_options[] = {
-    {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Filter by owner"},
     {"application", 0, OPTION_TEXT(&options.application, "NAME"), "Filter by application"},
     {0},
 };
@@ -130,8 +129,7 @@ static void print_details(const Brood__Rollout *rollout)
 
 static int run_rollouts(const struct invocation *call)
 {
-    const struct api_filter filters[] = {
-        {"owner", options.owner}, {"application", options.application}, {0}};
+    const struct api_filter filters[] = {{"application", options.application}, {0}};
     g_autofree char *path = api_list_path("/v1/rollouts", filters);
     if (call->count == 0)
         return show_list(call->api, &(struct listing){.path = path, .columns = &rollout_columns});

@@ -25,7 +25,7 @@ static const struct cli_option run_options[] = {
      "Fail if the name is taken, even by a child with the same spec"},
     {"replace", 0, OPTION_FLAG(&options.replace), "Replace the whole spec of an existing child"},
     {"adopt", 0, OPTION_FLAG(&options.adopt),
-     "Like --replace, even if the child belongs to another application or owner"},
+     "Like --replace, even if the child belongs to another application"},
     {"like", 0, OPTION_TEXT(&options.like, "NAME"),
      "Run a one-off job with the environment, secrets and artifacts of this service or child"},
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Validate the spec without changing anything"},

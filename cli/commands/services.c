@@ -7,11 +7,10 @@
 #include <stdio.h>
 
 static struct {
-    char *owner, *application;
+    char *application;
 } options;
 
 static const struct cli_option ls_options[] = {
-    {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Filter by owner"},
     {"application", 0, OPTION_TEXT(&options.application, "NAME"), "Filter by application"},
     {0},
 };
@@ -50,8 +49,7 @@ static void add_application(void *item, cJSON *json, void *data)
     if (output->exit_code != EXIT_DONE) return;
     add_workloads(output, part);
     while (part->more_workloads_after != NULL) {
-        const struct api_filter filters[] = {
-            {"workloads_after", part->more_workloads_after}, {"owner", options.owner}, {0}};
+        const struct api_filter filters[] = {{"workloads_after", part->more_workloads_after}, {0}};
         g_autofree char *base = api_path("/v1/applications/", part->name, "");
         g_autofree char *path = api_list_path(base, filters);
         g_auto(api_response) response = {0};
@@ -71,8 +69,7 @@ static void add_application(void *item, cJSON *json, void *data)
 
 static int run_ls(const struct invocation *call)
 {
-    const struct api_filter filters[] = {
-        {"owner", options.owner}, {"application", options.application}, {0}};
+    const struct api_filter filters[] = {{"application", options.application}, {0}};
     g_autofree char *path = api_list_path("/v1/applications", filters);
     g_autoptr(cJSON) document = cJSON_CreateObject();
     struct ls_output output = {.api = call->api,

@@ -30,8 +30,6 @@ const struct cli_option manifest_file_options[] = {
      "Value of a variable that is declared under 'vars' (repeatable)"},
     {"var-file", 0, OPTION_TEXTS(&options.var_files, "FILE"),
      "YAML or JSON map of variables to values; --var overrides it (repeatable)"},
-    {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
-     "Owner of the children, such as git:shop"},
     {0},
 };
 
@@ -39,12 +37,11 @@ const struct cli_option manifest_set_options[] = {
     {"meta", 0, OPTION_FIELD(&options.of_child, field_pairs, "meta", "KEY=VALUE"),
      "Metadata entry for every child (repeatable)"},
     {"prune", 0, OPTION_FIELD(&options.of_manifest, field_flag, "prune", NULL),
-     "Remove unlisted children that belong to a manifest's owner (or to its application, if the "
-     "manifest has no owner)"},
+     "Remove the workloads of each application that the manifests do not list"},
     {"allow-empty", 0, OPTION_FIELD(&options.of_manifest, field_flag, "allow_empty", NULL),
      "Prune even an application for which the manifests list nothing"},
     {"adopt", 0, OPTION_FIELD(&options.of_manifest, field_flag, "adopt", NULL),
-     "Take over children that belong to another application or owner"},
+     "Move workloads here that belong to another application"},
     {"message", 'm', OPTION_FIELD(&options.of_manifest, field_text, "message", "TEXT"),
      "Description of the change, shown in the history"},
     {"git-sha", 0, OPTION_FIELD(&options.of_manifest, field_text, "git_sha", "SHA"),
@@ -263,9 +260,6 @@ int manifest_set_read(struct manifest_set *set, enum secret_values values)
     g_autoptr(GError) error = NULL;
     if (options.files == NULL)
         return command_fail(EXIT_USAGE, "no manifest given; use -f FILE|DIR");
-    set->may_be_partial = !json_true(options.of_manifest, "prune");
-    for (char **file = options.files; *file != NULL; file++)
-        if (g_file_test(*file, G_FILE_TEST_IS_DIR)) set->may_be_partial = false;
     if (!read_files(set, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     g_autoptr(GArray) diagnostics = diagnostics_new();
     int exit_code = fill_in(set, diagnostics);
@@ -307,39 +301,6 @@ static char *apply_path(bool dry_run, const char *plan_id)
     return g_string_free(path, FALSE);
 }
 
-/* A manifest that prunes what may be listed in another of its owner's files; or NULL. */
-static const cJSON *find_blind_prune(const struct manifest_set *set)
-{
-    JSON_EACH (manifest, set->manifests) {
-        if (set->may_be_partial && json_true(manifest, "prune") &&
-            json_string(manifest, "owner") != NULL)
-            return manifest;
-    }
-    return NULL;
-}
-
-static int check_pruning(const struct manifest_set *set, const cJSON *manifest,
-                         const Brood__ApplyResponse *result)
-{
-    g_autoptr(GPtrArray) names = g_ptr_array_new();
-    EACH_REPEATED (const Brood__PlanStep, step, result, plan) {
-        if (g_strcmp0(step->action, "delete") == 0)
-            g_ptr_array_add(names, (char *)text_or(step->name, ""));
-    }
-    if (names->len == 0) return EXIT_DONE;
-    const char *cluster = text_or(result->cluster_name, "");
-    const char *place =
-        manifest_file_at(set->files, &(int){json_line(json_member(manifest, "prune"))});
-    g_autofree char *list = words_text((char **)names->pdata, names->len);
-    return command_fail(
-        EXIT_CONFLICT,
-        "%s: 'prune' would remove %s%s%s, which another manifest with the owner '%s' may still "
-        "list; "
-        "pass the directory with all of that owner's manifests, or confirm with --prune",
-        place, list, *cluster != '\0' ? " from cluster " : "", cluster,
-        json_string(manifest, "owner"));
-}
-
 void apply_report_clear(apply_report *report)
 {
     g_clear_pointer(&report->message, message_free);
@@ -377,14 +338,6 @@ static void warn_of_ignored(GPtrArray *ignored)
 int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_run,
                       const char *plan_id, apply_report *report)
 {
-    const cJSON *pruning = find_blind_prune(set);
-    if (pruning != NULL) {
-        g_autofree char *path = apply_path(true, plan_id);
-        g_auto(apply_report) preview = {0};
-        int exit_code = post(set, api, path, !dry_run, &preview);
-        if (exit_code == EXIT_DONE) exit_code = check_pruning(set, pruning, preview.message);
-        if (exit_code != EXIT_DONE) return exit_code;
-    }
     g_autofree char *path = apply_path(dry_run, plan_id);
     int exit_code = post(set, api, path, !dry_run, report);
     if (exit_code == EXIT_DONE && plan_count(report->message, "delete") > 0)

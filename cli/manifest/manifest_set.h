@@ -8,8 +8,7 @@
 #include "cli/secret_input.h"
 
 extern const struct cli_option manifest_set_options[];
-/* The options that select the files, their variables and their owner. The table above omits them.
- */
+/* The options that select the files and their variables. The table above omits them. */
 extern const struct cli_option manifest_file_options[];
 /* Adds each of the NULL-terminated `paths`, as -f does. */
 void manifest_set_add_files(char *const *paths);
@@ -20,8 +19,6 @@ struct manifest_set {
     cJSON *manifests;   /* an array */
     GPtrArray *files;   /* see manifests_read */
     GPtrArray *ignored; /* see manifest_search */
-    /* It may be only a part of an owner's files: no directory was given, and no --prune. */
-    bool may_be_partial;
 };
 void manifest_set_clear(struct manifest_set *set);
 #define manifest_set_autoclear __attribute__((cleanup(manifest_set_clear)))

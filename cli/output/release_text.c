@@ -85,13 +85,12 @@ void workload_table_add(struct table *table, const char *application,
     cell_release_numbers(table, workload->releases, workload->n_releases);
     cell_release_commits(table, workload->releases, workload->n_releases);
     table_add(table, workload->rollout);
-    table_add(table, workload->owner);
 }
 
 struct table *workload_table_new(void)
 {
     static const char *const headings[] = {"APPLICATION", "WORKLOAD", "KIND",    "STATE", "READY",
-                                           "RELEASE",     "COMMIT",   "ROLLOUT", "OWNER", NULL};
+                                           "RELEASE",     "COMMIT",   "ROLLOUT", NULL};
     return table_new(headings);
 }
 

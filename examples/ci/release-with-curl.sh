@@ -17,7 +17,7 @@ ask() {
 }
 
 manifest=$(jq -n --arg build "$build" --arg commit "$commit" '[{blob: $build, unpack: true}] as $artifacts | {
-    application: "shop", owner: "git:shop", prune: true, git_sha: $commit,
+    application: "shop", prune: true, git_sha: $commit,
     update: {max_parallel: 1, stable: "5s", on_failure: "rollback"},
     children: [
         {name: "migrate", restart: "temporary", user: "www-data", $artifacts,

@@ -28,15 +28,13 @@ bool applications_interest(struct request *request, struct waiter_interest *inte
 struct filter {
     const char *application; /* or NULL */
     bool with_jobs, with_removed;
-    struct application_query query;
 };
 
 /* Returns false after responding with a problem. */
 static bool read_filter(struct request *request, struct filter *filter)
 {
     *filter = (struct filter){.application = request_parameter(request, "application"),
-                              .with_jobs = true,
-                              .query.owner = request_parameter(request, "owner")};
+                              .with_jobs = true};
     if (!request_flag(request, "removed", &filter->with_removed)) return false;
     if (request_parameter(request, "jobs") == NULL) return true;
     return request_flag(request, "jobs", &filter->with_jobs);
@@ -48,7 +46,8 @@ static Brood__Application *describe_listed(const struct application_view *view,
 {
     const char *application = view->is_supervisor ? view->name : "default";
     if (filter->application != NULL && strcmp(filter->application, application) != 0) return NULL;
-    message_autofree Brood__Application *shown = application_describe(view, &filter->query);
+    message_autofree Brood__Application *shown =
+        application_describe(view, &(struct application_query){0});
     if (shown->n_workloads == 0)
         return shown->removed && filter->with_removed ? g_steal_pointer(&shown) : NULL;
     bool is_job = !view->is_supervisor && strcmp(shown->workloads[0]->kind, "job") == 0;
@@ -99,10 +98,8 @@ static bool lock_application(struct request *request, struct application_view *v
 
 void applications_get(struct request *request)
 {
-    struct application_query query = {.owner = request_parameter(request, "owner"),
-                                      .workloads_after =
-                                          request_parameter(request, "workloads_after"),
-                                      .with_details = true};
+    struct application_query query = {
+        .workloads_after = request_parameter(request, "workloads_after"), .with_details = true};
     struct application_view view;
     if (!lock_application(request, &view)) return;
     message_autofree Brood__Application *shown = application_describe(&view, &query);

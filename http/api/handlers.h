@@ -49,7 +49,7 @@ bool applications_interest(struct request *request, struct waiter_interest *inte
 /* rollouts.c */
 route_handler rollouts_list, rollouts_get, rollouts_act;
 /* rollback.c */
-route_handler rollback_application, rollback_rollout, rollback_owner;
+route_handler rollback_application, rollback_rollout;
 /* nodes.c */
 route_handler nodes_list, nodes_get, nodes_patch, nodes_cordon, nodes_drain, nodes_confirm_dead,
     nodes_rebalance, nodes_act;

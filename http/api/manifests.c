@@ -40,7 +40,7 @@ static Brood__ApplyResponse *response_of(struct request *request, const struct a
     return response;
 }
 
-/* Any manifest can name another team's owner. */
+/* A token may cover only a part of an application. */
 static void hide_foreign(struct request *request, GPtrArray *names)
 {
     const struct state *state = request_read_lock(request);
@@ -168,8 +168,6 @@ static cJSON *wrap_entry(struct request *request, cJSON *entry)
     cJSON_AddItemToArray(cJSON_AddArrayToObject(manifest, "children"), entry);
     if (!request_flag(request, "adopt", &adopts)) return NULL;
     cJSON_AddBoolToObject(manifest, "adopt", adopts);
-    if (json_string(entry, "owner") != NULL)
-        cJSON_AddStringToObject(manifest, "owner", json_string(entry, "owner"));
     const cJSON *given = json_member(entry, "name");
     if (name != NULL && given != NULL && !cJSON_IsNull(given) && !json_is(entry, "name", name)) {
         response_problem(request, FAULT_INVALID, "/name",

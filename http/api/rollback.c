@@ -1,4 +1,4 @@
-/* rollback.c — rolls back an application, a rollout, or the latest rollout of an owner. */
+/* rollback.c — rolls back an application or a rollout. */
 #include "http/api/handlers.h"
 #include "http/api/rollouts.h"
 #include "http/render.h"
@@ -50,8 +50,6 @@ static void submit(struct request *request, Brood__RolloutRequest *command,
     else if (command->n_only > ONLY_MAX)
         response_problem(request, FAULT_INVALID, "/only", "'only' may have at most %d names",
                          ONLY_MAX);
-    else if (command->rollout == 0 && command->application == NULL && command->owner == NULL)
-        response_problem(request, FAULT_INVALID, "/owner", "'owner' is required");
     else
         request_write(request, COMMAND(ROLLOUT_REQUEST, .rollout_request = command), rollback_done);
 }
@@ -70,10 +68,4 @@ void rollback_rollout(struct request *request)
     command.rollout = request_rollout_number(request, id);
     if (command.rollout != 0) submit(request, &command, &brood__restart_request__descriptor);
     else response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found", id);
-}
-
-void rollback_owner(struct request *request)
-{
-    Brood__RolloutRequest command = BROOD__ROLLOUT_REQUEST__INIT;
-    submit(request, &command, &brood__release_rollback_request__descriptor);
 }

@@ -188,9 +188,9 @@ static bool is_listed(const struct request *request, const struct state *state,
                       const struct rollout *rollout)
 {
     const char *wanted = request_parameter(request, "state");
+    const char *application = request_parameter(request, "application");
     return (wanted == NULL || state_from_name(wanted) == (int)rollout->head->state) &&
-           rollout_concerns(rollout, request_parameter(request, "owner"),
-                            request_parameter(request, "application")) &&
+           (application == NULL || rollout_concerns(rollout, application)) &&
            selection_has_rollout(request->about, rollout) &&
            access_rollout(state, request->caller.rules, BROOD__RULE__RIGHT__READ,
                           rollout->head->create_index, NULL);

@@ -69,17 +69,15 @@ bool services_interest(struct request *request, struct waiter_interest *interest
 }
 
 /* Describes the first service after the name `after` (NULL: the first of all) that the caller may
- * read and that matches the request's ?supervisor and ?owner. Returns NULL if there is none, and
+ * read and that matches the request's ?application. Returns NULL if there is none, and
  * otherwise a message for message_free. */
 static Brood__Service *describe_next(struct request *request, const char *after)
 {
     const char *application = request_parameter(request, "application");
-    const char *owner = request_parameter(request, "owner");
     Brood__Service *found = NULL;
     const struct state *state = request_read_lock_again(request);
     EACH_SERVICE (service, state, after) {
         if ((application == NULL || strcmp(application, service->wanted->spec->application) == 0) &&
-            (owner == NULL || g_strcmp0(owner, service->wanted->spec->owner) == 0) &&
             access_service(request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL)) {
             found = workload_describe(state, service);
             break;

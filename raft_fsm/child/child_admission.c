@@ -2,6 +2,7 @@
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/parameters.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workloads.h"
 #include <string.h>
@@ -140,25 +141,16 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
     return true;
 }
 
-bool check_owner(const struct state *state, const char *name, const char *owner,
-                 const char *application, const char *field, struct fault *fault)
+bool check_stays_in_application(const struct state *state, const char *name,
+                                const char *application, const char *field, struct fault *fault)
 {
     const struct workload *workload = state_workload(state, name);
-    if (workload == NULL) return true;
-    const struct spec *old = workload->wanted->spec;
-    const char *what = old->service != NULL ? "service" : "child";
-    if (old->owner != NULL) {
-        if (g_strcmp0(old->owner, owner) == 0) return true;
-        return fault_set(fault, FAULT_CONFLICT, field,
-                         "the %s '%s' has the owner '%s': specify that owner, or set adopt to take "
-                         "it over",
-                         what, name, old->owner);
-    }
-    if (strcmp(old->application, application) == 0) return true;
+    if (workload == NULL || strcmp(workload->wanted->spec->application, application) == 0)
+        return true;
     return fault_set(fault, FAULT_CONFLICT, field,
-                     "the %s '%s' belongs to the application '%s', not to '%s': choose another "
-                     "name, or set adopt to take it over",
-                     what, name, old->application, application);
+                     "'%s' belongs to the application '%s': choose another name, or set adopt to "
+                     "move it",
+                     name, application_name(name, workload->wanted->spec));
 }
 
 bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault)

@@ -28,11 +28,9 @@ bool check_child_capacity(const struct state *state, const char *name, const str
 /* Whether `count` more children fit within the cluster's limit. */
 bool check_cluster_capacity(const struct state *state, size_t count, const char *field,
                             struct fault *fault);
-/* Whether a spec with this owner (may be NULL) and supervisor may be written to `name` without
- * `adopt`. A workload belongs to its owner, or to its supervisor if it has none. A name that a
- * rollout is about to write belongs to that rollout's spec. */
-bool check_owner(const struct state *state, const char *name, const char *owner,
-                 const char *application, const char *field, struct fault *fault);
+/* Whether a spec with this `application` may be written to `name` without `adopt`. */
+bool check_stays_in_application(const struct state *state, const char *name,
+                                const char *application, const char *field, struct fault *fault);
 /* Refuses a replica or a surge replica, unless it is being removed. Accepts NULL. */
 bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault);
 /* Checks that every blob in the spec exists. The fault names `field`, or the artifact if NULL. */

@@ -137,7 +137,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
     if ((creates || room.joining > 0) && !check_supervisor_capacity(state, &room, fault))
         return false;
     if (!command->adopt &&
-        !check_owner(state, spec->name, spec->owner, spec->application, "", fault))
+        !check_stays_in_application(state, spec->name, spec->application, "", fault))
         return false;
     if (creates && !check_name_free(state, spec->name, "/name", fault)) return false;
     if (!creates && !check_spec_change(state, old, command, changes_secrets, fault)) return false;

@@ -56,8 +56,8 @@ static bool may_take(const struct checking *checking, const char *name,
                      const Brood__ChildSpec *spec)
 {
     return may_adopt(checking, spec->name) ||
-           check_owner(checking->state, name, spec->owner, spec->application, "/children",
-                       &checking->result->fault);
+           check_stays_in_application(checking->state, name, spec->application, "/children",
+                                      &checking->result->fault);
 }
 
 /* Checks the entry's policy together with the options of the release. `old` may be NULL. */
@@ -303,10 +303,9 @@ static bool check_predecessors(const struct checking *checking)
 /* ------------------------------------------------------------------ pruning */
 
 /* A job without a schedule is never pruned: its record is what keeps it from running again. */
-static bool may_prune(const Brood__ApplyManifest__Part *part, const struct spec *spec)
+static bool may_prune(const struct spec *spec)
 {
-    return manifest_part_covers(part, spec) &&
-           (spec->restart != BROOD__RESTART_POLICY__TEMPORARY || spec->scheduled);
+    return spec->restart != BROOD__RESTART_POLICY__TEMPORARY || spec->scheduled;
 }
 
 static bool prunes_too_much(const struct checking *checking)
@@ -321,7 +320,7 @@ static bool record_omitted(struct checking *checking, const struct workload *ser
     const char *name = service->name;
     const struct spec *spec = service->wanted->spec;
     struct apply_result *result = checking->result;
-    if (!may_prune(checking->part, spec)) return true;
+    if (!may_prune(spec)) return true;
     if (!g_hash_table_add(checking->named, (char *)name)) return true;
     if (!checking->part->prune) {
         g_ptr_array_add(result->left_over, g_strdup(name));
@@ -347,25 +346,21 @@ static bool record_omitted(struct checking *checking, const struct workload *ser
     return !prunes_too_much(checking);
 }
 
-/* Searches for the manifests that prune, or for the others: each owner and each supervisor once. A
- * manifest with neither omits nothing. */
+/* Searches the applications of the manifests that prune, or those of the others. */
 static void find_omitted(struct checking *checking, bool prune)
 {
-    const struct state *state = checking->state;
-    g_autoptr(GHashTable) owners = g_hash_table_new(g_str_hash, g_str_equal);
-    g_autoptr(GHashTable) supervisors = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) searched = g_hash_table_new(g_str_hash, g_str_equal);
     EACH_REPEATED (const Brood__ApplyManifest__Part, part, checking->command, parts) {
-        char *name = part->owner ?: part->application;
+        char *name = part->application;
         if ((part->prune != 0) != prune || name == NULL) continue;
-        if (!g_hash_table_add(part->owner != NULL ? owners : supervisors, name)) continue;
+        if (strcmp(name, NO_APPLICATION) == 0 || !g_hash_table_add(searched, name)) continue;
         checking->part = part;
-        EACH_WORKLOAD (workload, part->owner != NULL ? walk_owned(state, name)
-                                                     : walk_workloads_of(state, name, NULL))
+        EACH_WORKLOAD (workload, walk_workloads_of(checking->state, name, NULL))
             if (!record_omitted(checking, workload)) return;
     }
 }
 
-/* A supervisor that is missing altogether suggests a forgotten file or a wrong variable. */
+/* An application without any entry suggests a forgotten file or a wrong variable. */
 static bool plan_pruning(struct checking *checking)
 {
     struct fault *fault = &checking->result->fault;

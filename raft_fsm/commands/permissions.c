@@ -579,7 +579,7 @@ static bool may_roll_back(struct auth_context *auth, const Brood__RolloutRequest
     if (request->application != NULL && !may_know_releases(auth, request->application))
         return false;
     rollback_autoclear struct rollback plan = {0};
-    if (!rollback_plan(auth->state, request, auth->token, &plan, &(struct fault){0}))
+    if (!rollback_plan(auth->state, request, &plan, &(struct fault){0}))
         return true; /* the command is refused anyway */
     if (plan.draft == NULL) {
         if (!may_control(auth, plan.existing->head->create_index)) return false;

@@ -3,7 +3,6 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/store/access.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -122,38 +121,6 @@ static bool plan_rollout(struct planning *planning, const struct rollout *rollou
     EACH_ACTIVE_ROLLOUT (active, planning->state)
         if (active->undoes == head->create_index) return plan_existing(planning, active);
     return plan_undoing(planning, rollout);
-}
-
-/* A rollout of several manifests may list the owner's entries, but change only others. */
-static bool changes_owned(const struct rollout *rollout, const char *owner)
-{
-    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        const struct spec *spec = change_spec(change);
-        if (!change->unchanged && spec != NULL && g_strcmp0(spec->owner, owner) == 0) return true;
-    }
-    return g_strcmp0(rollout->head->owner, owner) == 0;
-}
-
-static bool plan_owner(struct planning *planning, const Brood__Token *token)
-{
-    const struct state *state = planning->state;
-    EACH_ROLLOUT (rollout, state, UINT64_MAX) {
-        const Brood__Rollout *head = rollout->head;
-        if (!head->release || !changes_owned(rollout, planning->request->owner)) continue;
-        /* Any team can name any owner, and must not be able to block another's rollback. */
-        if (!access_rollout(state, token, BROOD__RULE__RIGHT__READ, head->create_index, NULL))
-            continue;
-        if (rollout_is_rollback(rollout) && rollout_is_active(rollout))
-            return plan_existing(planning, rollout);
-        /* A pipeline that is retried must not bring the bad release back. */
-        if (head->kind == ROLLOUT_KIND(ROLLBACK) || head->state == ROLLOUT(ROLLED_BACK))
-            return fault_set(planning->fault, FAULT_CONFLICT, "",
-                             "the owner's latest rollout, %s, is a rollback or has already been "
-                             "rolled back; to go further back, name the application",
-                             head->id);
-        return plan_rollout(planning, rollout);
-    }
-    return fault_set(planning->fault, FAULT_NOT_FOUND, "/owner", "no matching release found");
 }
 
 /* ---------------------------------------------------------------- applications */
@@ -344,22 +311,21 @@ static bool plan_application(struct planning *planning)
 
 /* ---------------------------------------------------------------- all of it */
 
-static bool plan_selected(struct planning *planning, const Brood__Token *token)
+static bool plan_selected(struct planning *planning)
 {
     const Brood__RolloutRequest *request = planning->request;
     if (request->application != NULL) return plan_application(planning);
-    if (request->owner != NULL) return plan_owner(planning, token);
     const struct rollout *rollout = state_rollout(planning->state, request->rollout);
     if (rollout != NULL) return plan_rollout(planning, rollout);
     return fault_set(planning->fault, FAULT_NOT_FOUND, "", "the rollout was not found");
 }
 
 bool rollback_plan(const struct state *state, const Brood__RolloutRequest *request,
-                   const Brood__Token *token, struct rollback *rollback, struct fault *fault)
+                   struct rollback *rollback, struct fault *fault)
 {
     rollback_init(rollback);
     struct planning planning = {state, request, rollback, fault};
-    if (!plan_selected(&planning, token)) return false;
+    if (!plan_selected(&planning)) return false;
     struct rollout *draft = rollback->draft;
     if (draft == NULL) return true;
     draft->head->by = g_strdup(request->by);

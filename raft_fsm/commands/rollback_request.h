@@ -10,10 +10,9 @@
 const struct application *rollback_find_application(const struct state *state, const char *name);
 
 /* Fills in `*rollback`, which needs rollback_clear even if the request is refused with a fault.
- * Checks no permission, but a request by owner ignores the rollouts that `token` may not read.
- * `token` may be NULL. */
+ * Checks no permission. */
 bool rollback_plan(const struct state *state, const Brood__RolloutRequest *request,
-                   const Brood__Token *token, struct rollback *rollback, struct fault *fault);
+                   struct rollback *rollback, struct fault *fault);
 
 /* Identifies a plan by its releases, whose content never changes. The progress of a rollout
  * therefore does not invalidate the id, but every new release of the application does. */

@@ -48,13 +48,6 @@ static bool check_active(const Brood__Rollout *head, Brood__RolloutRequest__Kind
     return true;
 }
 
-/* For token_unref; NULL if the caller has no token. */
-static struct token_record *token_of(const struct state *state, const Brood__Caller *caller)
-{
-    if (caller == NULL || caller->token == NULL) return NULL;
-    return state_caller_token(state, caller->token);
-}
-
 static void name_targets(const struct state *state, struct apply_result *result)
 {
     EACH_POINTER (const Brood__RollbackTarget, target, result->targets) {
@@ -74,9 +67,7 @@ static bool check_rollback(const struct state *state, const Brood__RolloutReques
     struct fault *fault = &result->fault;
     if (!check_pace(command->pace, fault)) return false;
     if (!author_check(command->by, fault)) return false;
-    g_autoptr(token_scope) record = token_of(state, result->caller ?: state->caller);
-    if (!rollback_plan(state, command, record != NULL ? record->token : NULL, rollback, fault))
-        return false;
+    if (!rollback_plan(state, command, rollback, fault)) return false;
     result->plan_id = rollback_plan_id(state, command, rollback);
     if (command->has_if_plan && command->if_plan != result->plan_id)
         return fault_set(fault, FAULT_PRECONDITION, "/if_plan",

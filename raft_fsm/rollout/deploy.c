@@ -19,12 +19,6 @@
 /* The children of a first release start together, and one may crash until another is running. */
 #define FIRST_MAX_FAILURES 3
 
-bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct spec *spec)
-{
-    return g_strcmp0(spec->owner, part->owner) == 0 &&
-           (part->owner != NULL || g_strcmp0(spec->application, part->application) == 0);
-}
-
 int32_t entry_count(const struct state *state, const Brood__EntryRule *rule)
 {
     if (rule == NULL || !rule->has_count) return COUNT_SINGLE;
@@ -40,7 +34,7 @@ bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct r
         for (size_t j = 0; part->prune && j < older->change_count; j++) {
             const struct change *change = &older->changes[j];
             if (!change->unchanged && change->to != NULL &&
-                manifest_part_covers(part, revision_spec(change->to)))
+                g_strcmp0(change->to->spec->application, part->application) == 0)
                 return true;
         }
     }
@@ -128,7 +122,6 @@ struct rollout *workload_draft(const struct state *state, const struct workload 
 {
     struct rollout *draft = rollout_draft(state, kind, pace);
     draft->head->application = g_strdup(workload->wanted->spec->application);
-    draft->head->owner = g_strdup(workload->wanted->spec->owner);
     rollout_add_workload(draft, workload);
     return draft;
 }
@@ -326,15 +319,13 @@ static struct rollout *draft_of(const struct state *state, const Brood__ApplyMan
     if (command->has_stable_ms) MESSAGE_SET(&pace, stable_ms, command->stable_ms);
     if (command->force) MESSAGE_SET(&pace, max_parallel, 0);
     struct rollout *draft = rollout_draft(state, ROLLOUT_KIND(APPLY), &pace);
-    const char *application = NULL, *owner = NULL;
+    const char *application = NULL;
     for (size_t i = 0; i < command->n_parts; i++) {
         const Brood__ApplyManifest__Part *part = command->parts[i];
         application =
             i == 0 || g_strcmp0(application, part->application) == 0 ? part->application : NULL;
-        owner = i == 0 || g_strcmp0(owner, part->owner) == 0 ? part->owner : NULL;
     }
     draft->head->application = g_strdup(application);
-    draft->head->owner = g_strdup(owner);
     draft->head->message = g_strdup(release->message);
     draft->head->git_sha = g_strdup(release->git_sha);
     draft->head->by = g_strdup(release->by);

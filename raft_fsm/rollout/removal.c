@@ -53,17 +53,14 @@ bool check_removal_capacity(const struct state *state, const char *name, struct 
     return fault_advise(fault, ADVICE_PURGE, NULL, NULL);
 }
 
-/* Sets the message, and the supervisor and owner if all workloads have the same. */
+/* Sets the message, and the application if all workloads have the same. */
 static void describe_removal(struct rollout *draft)
 {
     const char *application = draft->changes[0].from->spec->application;
-    const char *owner = draft->changes[0].from->spec->owner;
     EACH_IN (const struct change, change, draft->changes, draft->change_count) {
         if (g_strcmp0(application, change->from->spec->application) != 0) application = NULL;
-        if (g_strcmp0(owner, change->from->spec->owner) != 0) owner = NULL;
     }
     draft->head->application = g_strdup(application);
-    draft->head->owner = g_strdup(owner);
     if (draft->change_count == 1)
         draft->head->message = g_strdup_printf("remove '%s'", draft->changes[0].name);
     else draft->head->message = g_strdup_printf("remove %zu workloads", draft->change_count);

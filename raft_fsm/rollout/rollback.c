@@ -342,10 +342,6 @@ static void describe_draft(const struct state *state, const struct rollback *rol
         keep_common(&head->git_sha, target->git_sha, i == 0);
         keep_common(&head->message, target->message, i == 0);
     }
-    for (size_t i = 0; i < rollback->draft->change_count; i++) {
-        const struct spec *spec = change_spec(&rollback->draft->changes[i]);
-        keep_common(&head->owner, spec != NULL ? spec->owner : NULL, i == 0);
-    }
 }
 
 bool rollback_to_release(const struct state *state, struct rollback *rollback,

@@ -12,8 +12,6 @@
 #define ON_FAILURE(what) BROOD__UPDATE_POLICY__ON_FAILURE__##what
 
 /* ---- deploy.c: how a rollout begins */
-/* Whether the spec has the manifest's owner or, if neither has one, its supervisor. */
-bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct spec *spec);
 /* The count that a manifest's entry gives to its workload, taking `keep_count` into account. The
  * rule may be NULL. */
 int32_t entry_count(const struct state *state, const Brood__EntryRule *rule);

@@ -13,11 +13,8 @@
 
 /* ------------------------------------------------------------------ finding */
 
-static bool is_wanted(const struct application_view *view, const struct application_query *query,
-                      const struct workload *workload)
+static bool may_read(const struct application_view *view, const struct workload *workload)
 {
-    if (query->owner != NULL && g_strcmp0(query->owner, workload->wanted->spec->owner) != 0)
-        return false;
     return access_name(view->state, view->token, READ, workload->name, NULL);
 }
 
@@ -29,12 +26,12 @@ static GPtrArray *list_workloads(const struct application_view *view,
     if (!view->is_supervisor) {
         const struct workload *own = state_workload(view->state, view->name);
         if (own != NULL && strcmp(own->wanted->spec->application, "default") == 0 &&
-            g_strcmp0(own->name, query->workloads_after) > 0 && is_wanted(view, query, own))
+            g_strcmp0(own->name, query->workloads_after) > 0 && may_read(view, own))
             g_ptr_array_add(found, (void *)own);
         return found;
     }
     EACH_WORKLOAD (workload, walk_workloads_of(view->state, view->name, query->workloads_after)) {
-        if (is_wanted(view, query, workload)) g_ptr_array_add(found, (void *)workload);
+        if (may_read(view, workload)) g_ptr_array_add(found, (void *)workload);
         if (found->len == limit) break;
     }
     return found;
@@ -245,7 +242,6 @@ static Brood__ApplicationWorkload *describe_workload(const struct state *state,
     shown->count = service->count;
     shown->sleeping = service->sleeping;
     shown->rollout = g_strdup(service->rollout);
-    shown->owner = g_strdup(workload->wanted->spec->owner);
     GPtrArray *labels = running_releases(state, workload);
     shown->n_releases = labels->len;
     shown->releases = (Brood__ReleaseLabel **)g_ptr_array_free(labels, FALSE);

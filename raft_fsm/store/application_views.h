@@ -31,7 +31,6 @@ const char *application_candidate_after(const struct state *state, const char *a
 
 /* Selects what application_describe includes. */
 struct application_query {
-    const char *owner;           /* only its workloads; NULL: all */
     const char *workloads_after; /* NULL: from the first */
     bool with_details;           /* jobs and secrets */
 };

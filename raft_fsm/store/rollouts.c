@@ -4,6 +4,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec_checks.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -385,19 +386,14 @@ int64_t rollout_deadline_ms(const struct rollout *rollout)
     return begun_ms > 0 ? begun_ms : longest_deadline_ms(rollout, STEPS_WAITING);
 }
 
-static bool matches(const char *wanted, const char *value)
-{
-    return wanted == NULL || g_strcmp0(wanted, value) == 0;
-}
-
-bool rollout_concerns(const struct rollout *rollout, const char *owner, const char *application)
+bool rollout_concerns(const struct rollout *rollout, const char *application)
 {
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         const struct spec *spec = change_spec(change);
-        if (spec != NULL && matches(owner, spec->owner) && matches(application, spec->application))
+        if (spec != NULL && strcmp(application, application_name(change->name, spec)) == 0)
             return true;
     }
-    return matches(owner, rollout->head->owner) && matches(application, rollout->head->application);
+    return g_strcmp0(application, rollout->head->application) == 0;
 }
 
 bool rollout_only_watches(const struct rollout *rollout)

@@ -154,8 +154,8 @@ const char *step_service(const struct step *step);
 /* How long an active one may go without progress: the longest deadline_ms of the steps that have
  * begun, or else of those that wait. Cost: O(changes with such steps). */
 int64_t rollout_deadline_ms(const struct rollout *rollout);
-/* Whether it, or one of its entries, has this owner and this supervisor. NULL matches any. */
-bool rollout_concerns(const struct rollout *rollout, const char *owner, const char *application);
+/* Whether it, or one of its entries, belongs to this application. */
+bool rollout_concerns(const struct rollout *rollout, const char *application);
 /* Whether it has only created things, and has nothing left to do but watch them. */
 bool rollout_only_watches(const struct rollout *rollout);
 /* How much longer than deadline_ms the rollout may go without progress at present, because

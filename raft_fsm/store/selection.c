@@ -132,8 +132,7 @@ bool selection_has_rollout(const struct selection *selection, const struct rollo
 {
     if (selection == NULL || selection->kind == SELECTS(ROLLOUT))
         return selection_is(selection, SELECTS(ROLLOUT), rollout->head->id);
-    if (selection->kind == SELECTS(APPLICATION))
-        return rollout_concerns(rollout, NULL, selection->name);
+    if (selection->kind == SELECTS(APPLICATION)) return rollout_concerns(rollout, selection->name);
     /* A rollout must not be steered through the name of a workload that it leaves alone. */
     const struct change *change = rollout_find_change(rollout, selection->name);
     return change != NULL && has_workload(selection, change->name) &&

@@ -24,8 +24,7 @@
 struct spec {
     gatomicrefcount references;
     uint32_t size;         /* of `packed` */
-    char *application;     /* stored after `packed`, like the next two */
-    char *owner;           /* or NULL */
+    char *application;     /* stored after `packed`, like the next */
     char *service;         /* whose template it is, or NULL */
     char *follows;         /* placement.same_node_as, or NULL */
     uint64_t memory_bytes; /* its limit; 0: none */

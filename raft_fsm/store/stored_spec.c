@@ -13,20 +13,16 @@
 /* With room for `size` packed bytes. */
 static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
 {
-    size_t supervisor_size = strlen(message->application) + 1;
-    size_t owner_size = message->owner != NULL ? strlen(message->owner) + 1 : 0;
+    size_t application_size = strlen(message->application) + 1;
     size_t service_size = message->service != NULL ? strlen(message->service) + 1 : 0;
-    size_t total =
-        offsetof(struct spec, packed) + size + supervisor_size + owner_size + service_size;
+    size_t total = offsetof(struct spec, packed) + size + application_size + service_size;
     struct spec *spec = g_malloc(MAX(total, sizeof *spec));
     *spec = (struct spec){.size = (uint32_t)size};
     g_atomic_ref_count_init(&spec->references);
-    spec->application = memcpy(spec->packed + size, message->application, supervisor_size);
-    if (message->owner != NULL)
-        spec->owner = memcpy(spec->application + supervisor_size, message->owner, owner_size);
+    spec->application = memcpy(spec->packed + size, message->application, application_size);
     if (message->service != NULL)
-        spec->service = memcpy(spec->application + supervisor_size + owner_size, message->service,
-                               service_size);
+        spec->service =
+            memcpy(spec->application + application_size, message->service, service_size);
     return spec;
 }
 

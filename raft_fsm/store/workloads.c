@@ -100,7 +100,6 @@ struct workloads *workloads_new(void)
     store->services = name_set_new(NULL, NULL);
     store->per_node = name_set_new(NULL, NULL);
     store->by_supervisor = index_new();
-    store->by_owner = index_new();
     store->retired = g_ptr_array_new_with_free_func((GDestroyNotify)workload_unref);
     store->touched_nodes = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     store->replica_counts = replica_counts_new();
@@ -112,7 +111,6 @@ void workloads_free(struct workloads *workloads)
     g_hash_table_unref(workloads->replica_counts);
     g_tree_unref(workloads->touched_nodes);
     g_ptr_array_unref(workloads->retired);
-    g_hash_table_unref(workloads->by_owner);
     g_hash_table_unref(workloads->by_supervisor);
     name_set_free(workloads->per_node);
     name_set_free(workloads->services);
@@ -152,7 +150,6 @@ static void replace_record(struct state *state, const struct workload *old, stru
     const struct spec *to = next != NULL ? next->wanted->spec : &none;
     if (old != NULL) g_ptr_array_add(store->retired, workload_ref(old));
     reindex(store->by_supervisor, from->application, to->application, name);
-    reindex(store->by_owner, from->owner, to->owner, name);
     blobs_count_spec(state->blobs, to, 1);
     blobs_count_spec(state->blobs, from, -1);
     old = unless_single(old);
@@ -275,11 +272,6 @@ struct record_walk walk_workloads_of(const struct state *state, const char *appl
 {
     return workload_set_walk(g_hash_table_lookup(state->workloads->by_supervisor, application),
                              after);
-}
-
-struct record_walk walk_owned(const struct state *state, const char *owner)
-{
-    return workload_set_walk(g_hash_table_lookup(state->workloads->by_owner, owner), NULL);
 }
 
 size_t state_service_count(const struct state *state)

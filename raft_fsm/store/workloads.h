@@ -50,10 +50,9 @@ bool state_no_workload(const struct state *state, const char *name, struct fault
 #define EACH_SERVICE(each, state, after) EACH_WORKLOAD (each, walk_services(state, after))
 struct record_walk walk_workloads(const struct state *state, const char *after);
 struct record_walk walk_services(const struct state *state, const char *after);
-/* Those whose wanted spec has this supervisor, or this owner. */
+/* Those whose wanted spec has this `application`. */
 struct record_walk walk_workloads_of(const struct state *state, const char *application,
                                      const char *after);
-struct record_walk walk_owned(const struct state *state, const char *owner);
 size_t state_service_count(const struct state *state);
 
 /* Whether the child is no replica of any kind, and is not being removed. Accepts NULL. */

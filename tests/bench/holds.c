@@ -129,13 +129,6 @@ static void manifests(void)
     if (records > LIMIT_RELEASE_CHILDREN)
         offer(apply_manifest(
             "{'application':'fleet','prune':true,'allow_empty':true,'children':[]}"));
-    situation = "1,000 owners beside the most services";
-    add_entries("idle", up_to(LIMIT_SERVICES - 1000), 1000, "'command':['x'],'count':0");
-    g_autoptr(GString) text = g_string_new(NULL);
-    for (unsigned i = 0; i < 1000; i++)
-        g_string_append_printf(text, "%s{'owner':'o%u','children':[]}", i > 0 ? "," : "", i);
-    submit(apply_manifest("{'manifests':[%s]}", text->str));
-    remove_supervisor("idle");
 }
 
 static void operate_service(void)

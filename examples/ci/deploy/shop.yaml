@@ -1,5 +1,4 @@
 application: shop
-owner: git:shop
 prune: true
 vars: [build]  # the checksum that `brood artifact push` prints
 update: {max_parallel: 1, stable: 5s, on_failure: rollback}

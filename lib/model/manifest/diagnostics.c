@@ -89,7 +89,6 @@ static const struct {
     {"/count/", {"/on_demand/", "/service/", "/initial_state/", "/keep_count/"}},
     {"/channel/", {"/may_call/"}},
     {"/max_restarts/", {"/max_seconds/"}},
-    {"/owner/", {"/prune/", "/owner/"}},
     {"/application/", {"/prune/"}},
     {"/forking/", {"/pid_file/"}},
     {"/url/", {"/sha256/"}},

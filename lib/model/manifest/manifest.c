@@ -121,7 +121,6 @@ static bool read_release(struct reading *reading, const cJSON *object)
     const Brood__Release *common = reading->common;
     message_autofree Brood__UpdatePolicy *update = own->update;
     reading->update = own->update = update_policy_merge(common->update, update);
-    reading->part->owner = g_strdup(own->owner != NULL ? own->owner : common->owner);
     MESSAGE_SET(reading->part, allow_empty, (own->has_allow_empty ? own : common)->allow_empty);
     if (!release_check(own, reading->fault)) return false;
     return require_cluster(reading, own->cluster);
@@ -148,18 +147,6 @@ static bool read_flag(const cJSON *object, const char *key, bool *flag, struct f
     return true;
 }
 
-/* The owner that every entry names, or NULL. Borrowed. */
-static const char *common_owner(const cJSON *children)
-{
-    const char *owner = NULL;
-    JSON_EACH (child, children) {
-        const char *own = cJSON_GetStringValue(member(child, "owner"));
-        if (own == NULL || (owner != NULL && strcmp(own, owner) != 0)) return NULL;
-        owner = own;
-    }
-    return owner;
-}
-
 static bool read_flags(struct reading *reading, const cJSON *object)
 {
     struct fault *fault = reading->fault;
@@ -168,15 +155,9 @@ static bool read_flags(struct reading *reading, const cJSON *object)
     if (!read_flag(object, "prune", &prune, fault)) return false;
     if (!read_flag(object, "adopt", &reading->adopt, fault)) return false;
     MESSAGE_SET(reading->part, prune, prune);
-    if (prune && reading->part->application == NULL && reading->part->owner == NULL) {
-        reading->part->owner = g_strdup(common_owner(member(object, "children")));
-        if (reading->part->owner == NULL)
-            return fault_set(
-                fault, FAULT_INVALID, "/prune",
-                "'prune' requires 'application' or 'owner', to select the children that it "
-                "may delete");
-        return true;
-    }
+    if (prune && strcmp(reading->part->application ?: NO_APPLICATION, NO_APPLICATION) == 0)
+        return fault_set(fault, FAULT_INVALID, "/prune",
+                         "'prune' requires 'application', whose other workloads it deletes");
     return true;
 }
 
@@ -239,22 +220,13 @@ static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
         strcmp(spec->application, part->application) != 0) {
         return json_path_refuse_key(path, "application", fault,
                                     "the manifest is for the application '%s': put children of "
-                                    "other supervisors in a separate manifest",
+                                    "other applications in a separate manifest",
                                     part->application);
     }
     if (spec->application != brood__child_spec__application__default_value)
         g_free(spec->application);
     spec->application = g_strdup(part->application);
     return true;
-}
-
-static bool join_owner(Brood__ChildSpec *spec, const char *owner, const struct json_path *path,
-                       struct fault *fault)
-{
-    if (spec->owner == NULL) spec->owner = g_strdup(owner);
-    if (owner == NULL || strcmp(spec->owner, owner) == 0) return true;
-    return json_path_refuse_key(path, "owner", fault,
-                                "'owner' must match the owner of the manifest, '%s'", owner);
 }
 
 static bool refuse_twin(const struct reading *reading, const char *name, size_t first,
@@ -343,7 +315,6 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (entry.count == COUNT_ON_DEMAND && !spec->has_files && !spec_has_local_state(spec))
         MESSAGE_SET(spec, files, FILES(SAVED));
     if (!join_supervisor(spec, object, reading->part, &path, fault)) return false;
-    if (!join_owner(spec, reading->part->owner, &path, fault)) return false;
     if (!spec_check(spec, at, fault)) return false;
     if (!check_service_name(&entry, &path, fault)) return false;
     /* spec_check cannot know whether the replicas of a service have keys. */

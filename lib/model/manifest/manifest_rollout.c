@@ -48,7 +48,6 @@ bool release_check(const Brood__Release *release, struct fault *fault)
 {
     const Brood__UpdatePolicy *update = release->update;
     struct json_path at = json_path_start("");
-    if (!owner_check(release->owner, "", fault)) return false;
     if (!field_rules_check(release_rules, &release->base, &at, fault)) return false;
     if (update != NULL && update->canary > 0 &&
         update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__CONTINUE)

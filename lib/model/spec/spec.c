@@ -686,20 +686,6 @@ static bool check_files(const Brood__ChildSpec *spec, const struct json_path *at
                                 "or 'channel: true'");
 }
 
-bool owner_check(const char *owner, const char *at, struct fault *fault)
-{
-    struct json_path path = json_path_start(at);
-    if (owner == NULL) return true;
-    size_t size = 0;
-    while (g_ascii_isgraph(owner[size]))
-        size += 1;
-    if (size > 0 && size <= LIMIT_ADDRESS_BYTES && owner[size] == '\0') return true;
-    return json_path_refuse_key(
-        &path, "owner", fault,
-        "'owner' must be 1 to %d ASCII characters without spaces, such as 'git:shop'",
-        LIMIT_ADDRESS_BYTES);
-}
-
 bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault)
 {
     struct json_path path = json_path_start(at);
@@ -708,7 +694,6 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
     if (!check_name(spec->name, &name, fault)) return false;
     if (!check_name(spec->application, &supervisor, fault)) return false;
     if (!field_rules_check(child_spec_rules, &spec->base, &path, fault)) return false;
-    if (!owner_check(spec->owner, at, fault)) return false;
     if (!check_process(spec, &path, fault)) return false;
     if (!check_callees(spec, &path, fault)) return false;
     if (!check_life(spec, &path, fault)) return false;

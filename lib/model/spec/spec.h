@@ -13,8 +13,10 @@
 bool name_is_valid(const char *name);
 /* The same with a fault that names `field`. */
 bool name_check(const char *name, const char *field, struct fault *fault);
-/* The member "owner" of the object at `at`. Accepts NULL. */
-bool owner_check(const char *owner, const char *at, struct fault *fault);
+
+/* The `application` of a spec that names none, and the name of the supervisor that all such
+ * workloads share. It is never the name of their application: see application_name. */
+#define NO_APPLICATION "default"
 
 /* Validates every field of a spec. `at` is the JSON Pointer of the spec. */
 bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault);

@@ -15,7 +15,6 @@ from tests.system.product.model import (
     LEDGERS,
     MIGRATION,
     NOTES,
-    OWNER,
     SAVED,
     TIMER,
     commit_of,
@@ -197,7 +196,11 @@ class Driver:
             else:
                 manifest = manifests.setdefault(workload.application, head | {"children": []})
                 manifest["children"].append(entry | policy)
-        return list(manifests.values())
+        # Only an application that a manifest names is pruned.
+        named = {workload.application for workload in workloads.values()}
+        earlier = {each.application for commit in self.commits.values() for each in commit.values()}
+        empty = sorted(earlier & {"shop", "backend"} - named)
+        return list(manifests.values()) + [{"application": name, "children": []} for name in empty]
 
     def service_manifest(self, name, service):
         manifest = {"name": name, "count": "on_demand"}
@@ -222,7 +225,7 @@ class Driver:
 
     # ------------------------------------------------------------ releases
 
-    def apply(self, workloads, label=None, owner=OWNER, allow_empty=True, wait=True, secrets=None):
+    def apply(self, workloads, label=None, allow_empty=True, wait=True, secrets=None):
         manifests = self.manifests(workloads, secrets or {})
         self.commits[commit_of(workloads)] = dict(workloads)
         self.applies += 1
@@ -233,10 +236,10 @@ class Driver:
                 self.fleet.write(f"{folder}/{number}.json", json.dumps(manifest))
         flags = ["--allow-empty"] * allow_empty + ["--no-wait"] * (not wait)
         reply = self.send(
-            ["apply", "-f", folder, "--owner", owner, "--prune", "--output=json", *flags],
+            ["apply", "-f", folder, "--prune", "--output=json", *flags],
             "POST",
             "apply?wait" if wait else "apply",
-            {"manifests": manifests, "owner": owner, "prune": True, "allow_empty": allow_empty},
+            {"manifests": manifests, "prune": True, "allow_empty": allow_empty},
         )
         if rollout := label and (reply.body.get("result", {}).get("id") or reply.body["rollout"]):
             self.rollouts.setdefault(label, rollout)
@@ -302,9 +305,6 @@ class Driver:
         assert history == [(*kind, "failed") for kind in kinds], newest
         self.fleet.note(f"$ rm {marker}")
         marker.unlink()
-
-    def rollback_owner(self):
-        return self.send_rollback([f"--owner={OWNER}"], "rollback", {"owner": OWNER})
 
     def rollback_rollout(self, label):
         name = self.rollouts[label]

@@ -7,7 +7,6 @@ import typing
 
 from tests.system.product.journal import NO_KEY
 
-OWNER = "git:shop"
 NO_SECRET = "-"
 MIGRATION = "migrate"  # the job that precedes each version of `web`
 ANY = "*"  # in a collection of names or labels

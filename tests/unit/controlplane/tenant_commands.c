@@ -95,7 +95,6 @@ static Brood__Command *random_manifest(const struct draw *draw)
         g_string_append_printf(text, "'application':'%s',", application);
         if (one_in(draw, 3)) g_string_append(text, "'strategy':'one_for_all',");
     }
-    if (one_in(draw, 2)) g_string_append_printf(text, "'owner':'%s',", ONE_OF(draw, "ci", "own"));
     if (one_in(draw, 4)) g_string_append(text, "'prune':true,");
     if (!one_in(draw, 4)) g_string_append(text, "'adopt':true,");
     if (one_in(draw, 2))
@@ -206,11 +205,6 @@ static Brood__Command *random_rollout_request(const struct draw *draw)
         collect_rollout(rollout, numbers);
     size_t position = below(draw, numbers->len);
     int kind = any_value(draw, &brood__rollout_request__kind__descriptor);
-    if (kind == BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK && one_in(draw, 4)) {
-        Brood__Command *latest = rollout_request(0, BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK);
-        latest->rollout_request->owner = g_strdup("ci");
-        return latest;
-    }
     return rollout_request(g_array_index(numbers, uint64_t, position),
                            (Brood__RolloutRequest__Kind)kind);
 }

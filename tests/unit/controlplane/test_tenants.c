@@ -186,7 +186,7 @@ static uint64_t deploy(const char *token, Brood__Command *manifest)
 
 static void set_up_victim(void)
 {
-    deploy(victim, apply_manifest("{'application':'bank','owner':'ci','children':["
+    deploy(victim, apply_manifest("{'application':'bank','children':["
                                   "{'name':'ledger'," BANK ",'groups':['pay','tier-0','shop-fans',"
                                   "'mail.group','tier-n1','shop-was.next']},"
                                   "{'name':'bin-0'," BANK "},"
@@ -210,7 +210,7 @@ static void set_up_victim(void)
                      "{'name':'idle','user':'shop','command':['bank'],'application':'shop-idle',"
                      "'count':0}]}"));
     active_rollout = must(
-        victim, apply_manifest("{'owner':'ci'," SLOWLY ",'children':["
+        victim, apply_manifest("{" SLOWLY ",'children':["
                                "{'name':'web','application':'bank'," BANK ",'count':2,'cwd':'/2'},"
                                "{'name':'" VICTIM_PENDING "','application':'bank','user':'shop',"
                                "'command':['bank'],'after':{'web':'ready'}}]}"));

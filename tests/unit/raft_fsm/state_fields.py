@@ -121,7 +121,6 @@ RULES = {
     "rollouts.numbers": HASH_INDEX,
     "workloads.all": each("EACH_WORKLOAD (item, workload_set_walk($, NULL))", "workload"),
     "workload.name": "VISIT(text, $);",
-    "workloads.by_owner": HASH_INDEX,
     "workloads.by_supervisor": HASH_INDEX,
     "workloads.services": "NUMBER(name_set_count($));",
     "workloads.per_node": "NUMBER(name_set_count($));",

@@ -9,46 +9,39 @@
 static Brood__Command *pair(int a, int b, const char *update_of_b)
 {
     return apply_manifest(
-        "{'owner':'git','prune':true,'manifests':["
+        "{'prune':true,'manifests':["
         "{'application':'x','max_restarts':1%d,'children':[{'name':'a','command':['%d']}]},"
         "{'application':'y','max_restarts':1%d,'update':{'stable_ms':9000},'children':"
         "[{'name':'b','count':1,'command':['%d'],'update':{%s}}]}]}",
         a, a, b, b, update_of_b);
 }
 
-static Brood__Command *roll_back(const char *owner)
-{
-    Brood__Command *command = rollout_request(0, REQUEST(ROLLBACK));
-    command->rollout_request->owner = g_strdup(owner);
-    return command;
-}
-
 START_TEST(every_kind_of_rollback_restores_specs_policies_and_supervisors)
 {
     deploy(pair(1, 1, ""));
     DO(pair(2, _i < 4 ? 2 : 1, "'max_parallel':2"));
+    uint64_t second = current;
     if (_i % 4 >= 2) settle();
     if (_i % 4 == 3) deploy(pair(3, 3, "'max_parallel':3"));
     if (_i % 4 == 0) bring_up("a"), crash("a");
-    else DO(_i % 4 == 3 ? rollback_request("x", 1) : roll_back("git"));
+    else DO(_i % 4 == 3 ? rollback_request("x", 1) : rollout_request(second, REQUEST(ROLLBACK)));
     settle();
     if (_i % 4 == 3) DO(rollback_request("y", 1));
     settle();
     struct apply_result again = apply(state, pair(1, 1, ""));
     ck_assert(again.fault.code == FAULT_NONE && !again.changed);
     apply_result_clear(&again);
-    REFUSED(roll_back("git"), CONFLICT);
-    REFUSED(roll_back("other"), NOT_FOUND);
 }
 END_TEST
 
-START_TEST(a_rollback_is_refused_as_a_whole_if_another_owner_has_adopted_an_entry)
+START_TEST(a_rollback_is_refused_as_a_whole_if_another_application_has_adopted_an_entry)
 {
     deploy(pair(1, 1, ""));
     deploy(pair(2, 2, ""));
-    deploy(
-        apply_manifest("{'owner':'new','adopt':true,'children':[{'name':'a','command':['9']}]}"));
-    REFUSED(roll_back("git"), CONFLICT);
+    uint64_t second = current;
+    deploy(apply_manifest(
+        "{'application':'new','adopt':true,'children':[{'name':'a','command':['9']}]}"));
+    REFUSED(rollout_request(second, REQUEST(ROLLBACK)), CONFLICT);
     expect_children("a=9 b-0=2 web-0=1 web-1=1 web-2=1");
 }
 END_TEST
@@ -252,22 +245,12 @@ END_TEST
 START_TEST(a_return_leaves_the_other_applications_of_its_rollout_alone)
 {
     for (int i = 1; i <= 2; i++) {
-        deploy(
-            apply_manifest("{'manifests':[{'owner':'x','children':[{'name':'a','command':['%d']}]},"
-                           "{'owner':'y','children':[{'name':'b','command':['%d']}]}]}",
-                           i, i));
+        deploy(apply_manifest("{'manifests':[{'children':[{'name':'a','command':['%d']}]},"
+                              "{'children':[{'name':'b','command':['%d']}]}]}",
+                              i, i));
     }
     deploy(rollback_request("a", 1));
     expect_children("a=1 b=2 web-0=1 web-1=1 web-2=1");
-}
-END_TEST
-
-START_TEST(the_common_owner_of_the_entries_selects_what_is_pruned)
-{
-    for (int name = 'a'; name <= 'b'; name++)
-        deploy(apply_manifest(
-            "{'prune':true,'children':[{'name':'%c','owner':'x','command':['1']}]}", name));
-    expect_children("b=1 web-0=1 web-1=1 web-2=1");
 }
 END_TEST
 
@@ -279,7 +262,8 @@ Suite *suite_releases(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_loop_test(tests, every_kind_of_rollback_restores_specs_policies_and_supervisors, 0,
                         8);
-    tcase_add_test(tests, a_rollback_is_refused_as_a_whole_if_another_owner_has_adopted_an_entry);
+    tcase_add_test(tests,
+                   a_rollback_is_refused_as_a_whole_if_another_application_has_adopted_an_entry);
     tcase_add_test(tests, a_rollback_of_a_supervisor_skips_a_release_that_changed_only_another);
     tcase_add_test(tests, a_purge_keeps_the_failure_of_a_workload_with_a_similar_name);
     tcase_add_loop_test(
@@ -297,7 +281,6 @@ Suite *suite_releases(void)
         tests, a_return_across_a_removal_restores_the_count_unless_it_was_scaled_since, 0, 8);
     tcase_add_test(tests, later_rollouts_do_not_displace_a_removal);
     tcase_add_test(tests, a_return_leaves_the_other_applications_of_its_rollout_alone);
-    tcase_add_test(tests, the_common_owner_of_the_entries_selects_what_is_pruned);
     suite_add_tcase(suite, tests);
     return suite;
 }

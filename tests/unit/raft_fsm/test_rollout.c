@@ -239,27 +239,24 @@ START_TEST(a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_
 }
 END_TEST
 
-START_TEST(prune_takes_the_children_of_its_owner_alone_and_no_job)
+START_TEST(prune_takes_the_children_of_its_applications_alone_and_no_job)
 {
-    DO(apply_manifest("{'application':'old','owner':'a','children':[{'name':'x','command':['x']},"
+    DO(apply_manifest("{'application':'old','children':[{'name':'x','command':['x']},"
                       "{'name':'job','command':['j'],'restart':'temporary'}]}"));
-    DO(apply_manifest(
-        "{'application':'kept','owner':'a','children':[{'name':'y','command':['y']}]}"));
+    DO(apply_manifest("{'application':'kept','children':[{'name':'y','command':['y']}]}"));
     for (int confirmed = 0; confirmed <= 1; confirmed++)
         ck_assert_int_eq(
-            ask(apply_manifest("{'owner':'a','prune':true,'allow_empty':%s,'manifests':["
+            ask(apply_manifest("{'prune':true,'allow_empty':%s,'manifests':["
                                "{'application':'shop','children':[{'name':'z','command':['z']}]},"
-                               "{'application':'kept','children':[{'name':'y','command':['y']}]}]}",
+                               "{'application':'old','children':[]}]}",
                                confirmed ? "true" : "false")),
             confirmed ? FAULT_NONE : FAULT_CONFLICT);
-    pass("z"), pass("y");
-    EXPECT("succeeded: z/done y/done -/done");
+    pass("z");
+    EXPECT("succeeded: z/done -/done");
     ck_assert_ptr_null(state_child(state, "x"));
-    DO(apply_manifest("{'application':'kept','prune':true,'allow_empty':true,'children':[]}"));
-    EXPECT("succeeded:");
+    ck_assert(state_child(state, "y") != NULL && state_child(state, "job") != NULL);
     ck_assert_int_eq(
-        ask(apply_manifest(
-            "{'application':'kept','owner':'b','children':[{'name':'y','command':['y']}]}")),
+        ask(apply_manifest("{'application':'shop','children':[{'name':'y','command':['y']}]}")),
         FAULT_CONFLICT);
 }
 END_TEST
@@ -604,7 +601,7 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, a_broken_release_fails_each_time_that_it_is_applied);
     tcase_add_test(tests, a_broken_surge_replica_never_touches_its_child);
     tcase_add_test(tests, a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_job);
-    tcase_add_test(tests, prune_takes_the_children_of_its_owner_alone_and_no_job);
+    tcase_add_test(tests, prune_takes_the_children_of_its_applications_alone_and_no_job);
     tcase_add_test(tests, a_child_that_is_stopped_on_trial_has_failed_and_stays_stopped);
     tcase_add_test(tests, a_transient_service_that_exits_with_success_has_failed);
     tcase_add_test(tests,

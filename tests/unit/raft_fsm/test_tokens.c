@@ -178,12 +178,12 @@ END_TEST
 START_TEST(a_manifest_that_prunes_cannot_supersede_a_foreign_rollout)
 {
     DO(put_supervisor("bank", -1));
-    DO(apply_manifest(
-        "{'owner':'git','update':{},'children':[" ENTRY("ledger", ",'application':'bank'") "]}"));
+    DO(apply_manifest("{'update':{},'children':[" ENTRY(
+        "ledger", ",'application':'bank'") "," ENTRY("cart", ",'application':'shop'") "]}"));
     uint64_t foreign = state_index(state);
-    FORBIDDEN(by_token(ci, apply_manifest("{'owner':'git','prune':true,"
+    FORBIDDEN(by_token(ci, apply_manifest("{'application':'shop','prune':true,"
                                           "'children':[" ENTRY("web", "") "]}")));
-    DO(by_token(ci, apply_manifest("{'owner':'git','children':[" ENTRY("web", "") "]}")));
+    DO(by_token(ci, apply_manifest("{'application':'shop','children':[" ENTRY("web", "") "]}")));
     ck_assert(rollout_is_active(state_rollout(state, foreign)));
 }
 END_TEST

@@ -67,7 +67,7 @@ def service_manifest(version, **update):
         "reload": {"signal": "SIGCONT", "settle_ms": 0},
         "env": {"V": version},
     }
-    return {"owner": "git:api", "children": [SLEEP | entry], "update": {"stable_ms": 0, **update}}
+    return {"children": [SLEEP | entry], "update": {"stable_ms": 0, **update}}
 
 
 def furnish_saved_files(api, cluster):
@@ -348,13 +348,8 @@ def releases(api):
     stale = "0" * 16
     api("rollbackApplication", 412, if_plan=stale)
     api("rollbackRollout", 412, id=second, if_plan=stale)
-    api("rollbackRelease", 412, {"owner": "git:api"}, if_plan=stale)
-    api("rollbackRelease", 404, {"owner": "nobody"})
     follow(api, exercise(api, "promoteRollout", 200, id=second))
     follow(api, exercise(api, "rollbackRollout", 200, id=second, if_plan=None))
-    api("rollbackRelease", 409, {"owner": "git:api"})
-    api("applyManifest", 200, service_manifest("2"), **RUNNING)
-    follow(api, exercise(api, "rollbackRelease", 200, {"owner": "git:api"}, if_plan=None))
     api("applyManifest", 200, service_manifest("2"), **RUNNING)
     follow(api, exercise(api, "rollbackApplication", 200, if_plan=None))
     mixed = follow(api, api("applyManifest", 200, service_manifest("3", canary=1)), "paused")

@@ -86,7 +86,7 @@ versions() { api groups/web | jq -r '.members[] | "\(.address):\(.ports.http)"' 
 push() { build=$(sha256sum "$1" | cut -c1-64) && api "blobs/$build" --fail --upload-file "$1"; }
 manifest() {
     jq -n --arg blob "$build" --arg message "$1" --argjson canary "${2:-0}" '{
-        application: "shop", owner: "git:shop", $message, update: {stable_ms: 0, $canary},
+        application: "shop", $message, update: {stable_ms: 0, $canary},
         children: [{name: "web", count: 3, artifacts: [{$blob, to: "shop.py"}],
                     command: ["python3", "${BROOD_ARTIFACTS}/shop.py", "${BROOD_PORT_HTTP}"],
                     ports: {http: 0}, ready: {type: "http", port: "http"}, groups: ["web"]}]}'
@@ -131,7 +131,7 @@ versions  # prints 1.0 1.0
 post children/migrate/runs '{"restart": "temporary", "command": ["true"]}'  # prints succeeded
 post apply "$(manifest Pipeline)"  # prints succeeded
 versions  # prints 1.2 1.2 1.2
-post rollback '{"owner": "git:shop"}'  # prints succeeded
+post applications/shop/rollback  # prints succeeded
 versions  # prints 1.0 1.0
 """
 
@@ -241,7 +241,7 @@ def test_the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
     said = shell(
         cluster,
         folder,
-        "brood rollback --owner git:shop",
+        "brood rollback shop",
         4,
         **dict(cluster.environment, BROOD_TOKEN=token),
     )

@@ -69,7 +69,7 @@ def test_applying_an_export_revives_nothing(cluster, client):
 
 @pytest.mark.cluster(servers=1, agents=0)
 def test_a_service_is_written_with_one_put(cluster):
-    path, web = "/v1/services/web", {"count": 2, "command": ["/bin/true"], "owner": "a"}
+    path, web = "/v1/services/web", {"count": 2, "command": ["/bin/true"]}
     for fields, field in (
         ({"name": "other"}, "/name"),
         ({"count": -1}, "/count"),
@@ -81,8 +81,8 @@ def test_a_service_is_written_with_one_put(cluster):
     for status in (200, 412):
         cluster.api("PUT", path, web, (status,), headers={"If-None-Match": "*"})
     assert not cluster.api("POST", "/v1/apply", web | {"name": "web"})["changed"], "as an apply"
-    cluster.api("PUT", path, web | {"owner": "b"}, (409,))
-    cluster.api("PUT", path + "?adopt", web | {"owner": "b", "count": 3})
+    cluster.api("PUT", path, web | {"application": "b"}, (409,))
+    cluster.api("PUT", path + "?adopt", web | {"application": "b", "count": 3})
     assert cluster.api("GET", path)["count"] == 3
 
 

@@ -7,11 +7,11 @@ from tests.system.e2e.deploy.test_pipeline import SLEEP, says
 
 
 @pytest.mark.cluster(servers=1, agents=0)
-def test_every_write_of_a_spec_respects_its_owner(cluster):
+def test_every_write_of_a_spec_respects_its_application(cluster):
     waiting = {"name": "later", "command": SLEEP, "after": {"db": "ready"}}
-    cluster.apply([{"name": "db", "command": SLEEP}, waiting], owner="git:shop")
+    cluster.apply([{"name": "db", "command": SLEEP}, waiting], application="bank")
     cluster.apply([{"name": "cache", "command": SLEEP}], application="shop")
-    for name, holder in (("db", "'git:shop'"), ("later", "'git:shop'"), ("cache", "'shop'")):
+    for name, holder in (("db", "'bank'"), ("later", "'bank'"), ("cache", "'shop'")):
         job = {"name": name, "command": ["/bin/true"], "restart": "temporary"}
         for method, path, body in (
             ("PUT", f"/v1/children/{name}", job),
@@ -22,12 +22,12 @@ def test_every_write_of_a_spec_respects_its_owner(cluster):
             assert holder in problem["detail"], f"{method} {path}: {problem}"
         says(cluster, CONFLICT, holder, "run", name, "--replace", "--", "/bin/true")
     assert [child["spec"]["command"] for child in cluster.children()] == [SLEEP] * 2
-    cluster.api("PUT", "/v1/children/db", {"command": ["/bin/cat"], "owner": "git:shop"}, 409)
+    cluster.api("PUT", "/v1/children/db", {"command": ["/bin/cat"], "application": "bank"}, 409)
     adopt = ("run", "db", "--adopt", "--no-wait", "--", *SLEEP)
     says(cluster, CONFLICT, "would abort the release", *adopt)
     check(cluster, DONE, "rollout", "abort", "db")
     check(cluster, DONE, *adopt)
-    assert cluster.child("db")["spec"]["owner"] is None, "the owner after --adopt"
+    assert cluster.child("db")["spec"]["application"] != "bank", "after --adopt"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -63,7 +63,7 @@ def test_a_one_off_job_runs_in_the_environment_of_a_workload(cluster, count):
         "groups": ["front"],
         "placement": {"require": ["node == n1"]},
     }
-    cluster.apply([web | count], application="shop", owner="git:shop")
+    cluster.apply([web | count], application="shop")
     (before,) = cluster.wait_all_running(1)
     task = ["/bin/sh", "${BROOD_ARTIFACTS}/task"]
     done = cluster.run("run", "--like", "web", "--env", "B=own", "--", *task)
@@ -75,10 +75,9 @@ def test_a_one_off_job_runs_in_the_environment_of_a_workload(cluster, count):
     response = cluster.request("POST", path, {"command": task, "placement": {"require": ["!a"]}})
     assert response.status == 201 and "open-sesame" not in response.text, str(response)
     spec = response.json["spec"]
-    assert [spec[key] for key in ("restart", "application", "owner", "groups", "ports")] == [
+    assert [spec[key] for key in ("restart", "application", "groups", "ports")] == [
         "temporary",
         "shop",
-        None,
         [],
         {"http": 0},
     ], "the job's spec"

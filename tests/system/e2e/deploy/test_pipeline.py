@@ -524,8 +524,6 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
             command,
             "-f",
             os.path.dirname(files[0]),
-            "--owner",
-            "git:shop",
             "--var",
             f"v={version}",
             "--meta",
@@ -553,7 +551,7 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
         ["api", "mail", "web"],
         "succeeded",
     )
-    os.unlink(files[1])
+    write_json(cluster, "deploy/mail.json", {"application": "mail", "children": []})
     plan = release("diff", 2, FAILED, "--rolling", "1")
     assert [(step["name"], step["action"]) for step in plan["plan"]] == [
         ("api", "update"),
@@ -593,9 +591,10 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
     says(cluster, DONE, "2222222  No more mail", "history", "web")
     check(cluster, NOT_FOUND, "diff", "web", "9")
     check(cluster, NOT_FOUND, "ps", "--application", "wbe")
-    check(cluster, DONE, "rollback", "--owner", "git:shop")
+    check(cluster, DONE, "rollback", "api@2")
     assert with_version(1) == ["api", "mail", "web"], "children of the first release"
-    says(cluster, CONFLICT, "is a rollback", "rollback", "--owner", "git:shop")
+    check(cluster, DONE, "rollback", "api@2")
+    assert with_version(1) == ["api", "mail", "web"], "after a repeated rollback"
     check(cluster, DONE, "apply", "-f", "-", stdin=check(cluster, DONE, "history", "web", "2"))
     assert cluster.child("web")["spec"]["env"] == {
         "V": "2",

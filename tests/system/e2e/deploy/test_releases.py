@@ -18,9 +18,9 @@ def test_files_with_different_policies_are_released_and_rolled_back_together(clu
             if name == "web":
                 entry["update"] = {"stable_ms": 100}
             path = tmp_path / f"{name}.json"
-            path.write_text(json.dumps({"application": name, "children": [entry]}))
+            path.write_text(json.dumps({"application": name, "children": [entry] if value else []}))
             files += ["-f", str(path)]
-        arguments = ("apply", "-o", "json", "--owner", "git:shop", "--prune", *files, *options)
+        arguments = ("apply", "-o", "json", "--prune", *files, *options)
         return json.loads(check(cluster, code, *arguments))
 
     def versions():
@@ -30,8 +30,8 @@ def test_files_with_different_policies_are_released_and_rolled_back_together(clu
     release(DONE, web="1001", worker="1001")
     release(ROLLED_BACK, web="1002", worker="broken")
     assert versions() == ["1001", "1001"], "after a failure in the second file"
-    release(CONFLICT, web="1003")
-    release(DONE, "--allow-empty", web="1003")
+    release(CONFLICT, web="1003", worker=None)
+    pruned = release(DONE, "--allow-empty", web="1003", worker=None)
     assert versions() == ["1003"], "after a confirmed prune"
-    check(cluster, DONE, "rollback", "--owner", "git:shop", "--stable", "0")
+    check(cluster, DONE, "rollback", pruned["result"]["id"], "--stable", "0")
     assert release(DONE, web="1001", worker="1001")["changed"] is False, "after the rollback"

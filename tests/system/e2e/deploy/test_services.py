@@ -2,8 +2,6 @@
 
 import getpass
 import json
-import os
-import pathlib
 import re
 
 import pytest
@@ -16,7 +14,6 @@ from tests.system.e2e.cli.test_commands import (
     NOT_FOUND,
     USAGE,
     check,
-    write_json,
 )
 from tests.system.e2e.deploy.test_pipeline import (
     ROLLED_BACK,
@@ -52,7 +49,6 @@ def apply(cluster, code, *entries, options=(), **update):
     """Returns what it has printed."""
     manifest = {
         "application": "shop",
-        "owner": "git:shop",
         "update": {"stable_ms": 0, **update},
         "children": entries,
     }
@@ -224,7 +220,7 @@ def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(c
     check(cluster, DONE if count else CONFLICT, "scale", "web", "2")
     size = 2 if count else 1
     check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
-    check(cluster, DONE, "rollback", "--owner", "git:shop", "--rolling", "2")
+    check(cluster, DONE, "rollback", third, "--rolling", "2")
     assert (running(), latest(cluster)["by"]) == (
         ([2] * size, 2),
         getpass.getuser(),
@@ -358,32 +354,6 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count
         pids(cluster),
         cluster.api("GET", "/v1/services?specs")["items"],
     ) == before, "processes and services"
-
-
-@pytest.mark.cluster(servers=1, agents=1)
-def test_applying_one_file_of_an_owner_does_not_prune_the_others(cluster):
-    folder = pathlib.Path(cluster.directory, "deploy")
-    folder.mkdir()
-    db, front = (
-        write_json(
-            cluster,
-            f"deploy/{name}.json",
-            {
-                "application": "shop",
-                "owner": "git:shop",
-                "prune": True,
-                "children": [{"name": name, "command": SLEEP}],
-            },
-        )
-        for name in ("db", "front")
-    )
-    check(cluster, DONE, "apply", "-f", str(folder))
-    for command in ("apply", "diff"):
-        says(cluster, CONFLICT, "would remove db", command, "-f", front)
-    assert cluster.child("db")["desired"] == "running", "db after the refusal"
-    says(cluster, FAILED, "- db: delete", "diff", "-f", front, "--prune")
-    os.unlink(db)
-    says(cluster, DONE, "1 deleted", "apply", "-f", str(folder))
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -57,7 +57,7 @@ def test_a_command_that_would_abort_a_release_says_so_first(cluster):
     apply(cluster, AWAITS_PROMOTION, *shop(2), canary=1)
     canary = cluster.api("GET", "/v1/services/web")["rollout"]
     says(cluster, CONFLICT, f"{canary}, which awaits promotion", "rm", "worker")
-    entry = web(3, application="shop", owner="git:shop")
+    entry = web(3, application="shop")
     assert cluster.api("PUT", "/v1/services/web", entry, status=409)["field"] == "/abort_release"
     assert canary in apply(cluster, DONE, web(3), options=["--dry-run"])
     assert cluster.api("GET", f"/v1/rollouts/{canary}")["awaits_promotion"]

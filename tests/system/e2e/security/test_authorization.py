@@ -403,7 +403,6 @@ def check_rollouts(cluster, shop):
     cluster.apply(
         [dict(SPEC, name="first"), dict(SPEC, name="second", after={"first": "ready"})],
         application="bank",
-        owner="git:bank",
     )
     refused(
         cluster, shop, "PUT", "/v1/children/second", dict(SPEC, application="shop"), "the rollout"
@@ -419,20 +418,6 @@ def check_rollouts(cluster, shop):
         "/v1/children/next",
         dict(SPEC, application="shop"),
         "as the user 'root'",
-    )
-    refused(
-        cluster,
-        shop,
-        "POST",
-        "/v1/apply",
-        {
-            "application": "shop",
-            "owner": "git:bank",
-            "prune": True,
-            "children": [dict(SPEC, name="x")],
-        },
-        "the rollout",
-        "/prune",
     )
     cluster.put(dict(SPEC, name="mighty", application="shop", user="root"), wait=None)
     refused(
@@ -463,11 +448,9 @@ def check_rollouts(cluster, shop):
 def check_idle_manifests(cluster, shop):
     """Those that change no child of another scope neither show it anything nor see anything of
     it."""
-    probe = {"application": "shop", "owner": "git:bank", "children": [dict(SPEC, name="x")]}
-    assert [
-        cluster.api("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"]
-        for who in ({}, shop)
-    ] == [["first"], []]
+    probe = {"application": "bank", "children": []}
+    assert "first" in cluster.api("POST", "/v1/apply?dry_run", probe)["left_over"]
+    refused(cluster, shop, "POST", "/v1/apply?dry_run", probe, "the application 'bank'")
     refused(
         cluster,
         shop,
@@ -600,7 +583,7 @@ def check_previews(cluster):
     for foreign in (
         dict(manifest(name="ledger"), adopt=True),
         dict(manifest(), application="bank", adopt=True),
-        dict(manifest(name="x"), owner="git:bank", prune=True),
+        dict(manifest(name="x"), application="bank", prune=True),
         manifest(placement={"same_node_as": "ledger"}),
     ):
         refused(cluster, reader, "POST", "/v1/apply?dry_run", foreign, "'read'")

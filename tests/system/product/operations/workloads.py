@@ -102,10 +102,7 @@ def undo_a_release(model, dice):
     yield deploy(model, edited(model, dice), label)
     yield from meanwhile(model, dice, BYSTANDERS, 0.4)
     model.workloads = earlier
-    if dice.random() < 0.5:
-        yield resumable(call("rollback_owner"), again="refused")
-    else:
-        yield resumable(call("rollback_rollout", label))
+    yield resumable(call("rollback_rollout", label))
 
 
 @operation(Kind.RELEASE)
@@ -214,7 +211,7 @@ def release_that_hangs(model, dice):
     yield repeatable(action, "accepted", waits=False, may_stop=[name], runs=runs)
     del model.trials[name]
     if dice.random() < 0.5:
-        yield resumable(dice.choice((call("rollback_owner"), call("rollback", name))))
+        yield resumable(call("rollback", name))
     else:
         yield deploy(model, model.changed(name, version=model.unique("v")))
 
@@ -497,7 +494,6 @@ def release_while_a_member_is_missing(model, dice):
 def mistakes(model, dice):
     invalid = edited(model, dice) | {"typo": Workload("v0", count=-1, application="backend")}
     yield resumable(call("apply", invalid), "invalid")
-    yield resumable(call("apply", edited(model, dice), owner="git:other"), "refused")
     staging = {"staging": Workload("v0", application="staging")}
     yield resumable(call("apply", staging, allow_empty=False), "refused")
     yield resumable(call("run", "db", model.unique("job"), replace=dice.random() < 0.5), "refused")

@@ -41,7 +41,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'same_node_as':null},"
         "'partition':'auto','retain_ms':null,'channel':false,"
         "'handoff_timeout_ms':0,'limits':null,"
-        "'logs':{'max_bytes':10485760,'keep':5},'success_signals':[],'owner':null,"
+        "'logs':{'max_bytes':10485760,'keep':5},'success_signals':[],"
         "'artifacts':[],'secrets':{},'env_files':[],'directories':[],'process':null,"
         "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main','service':null,"
         "'stop_delay_ms':0,'time_limit_ms':null,'retries':null,'keep_runs':10,"

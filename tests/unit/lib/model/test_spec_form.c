@@ -108,7 +108,6 @@ static const struct decision {
 } decisions[] = {
     {"application", "", "'application':'shop'", false},
     {"description", "", "'description':'x'", false},
-    {"owner", "", "'owner':'git:shop'", false},
     {"command", "'command':['/bin/true']", "'command':['/bin/true','x']", true},
     {"env", "", "'env':{'A':''}", true},
     {"secrets", "'secrets':{'A':'x'}", "'secrets':{'A':'y'}", true},
