@@ -23,7 +23,7 @@ static const struct spelling aliases[] = {
     {"service", "ls"},
     {"application", "ls"},
     {"ls ls", "ls"},
-    {"application", "ls supervisors"},
+    {"supervisor", "ls supervisors"},
     {"ls supervisors ls", "ls supervisors"},
     {"deployment", "rollout"},
     {"rollout *", "rollout show"},

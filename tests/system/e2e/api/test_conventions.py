@@ -60,7 +60,7 @@ def test_responses_have_the_standard_headers_and_obey_preconditions(cluster):
                 ), f"{write} {path} with {condition}"
                 kept = [
                     answer.json[kind]
-                    for kind in ("child", "application", "node")
+                    for kind in ("child", "supervisor", "node")
                     if kind in answer.json
                 ]
                 assert len(kept) == 1, f"{write} {path}: the present object in the 412"

@@ -304,7 +304,7 @@ def test_a_rollout_reloads_one_replica_at_a_time_and_ends_at_a_reload_that_fails
         }
         spec = {"name": "web", "count": 2, "cwd": str(web.home), "command": SLEEP, "reload": reload}
         path = "/v1/rollouts/" + cluster.apply([spec], update={"stable_ms": 0})["rollout"]
-        wait_until("the rollout ends", lambda: cluster.api("GET", path)["state"] != "running")
+        wait_until("the rollout ends", lambda: cluster.api("GET", path)["outcome"] != "pending")
         return cluster.api("GET", path)
 
     roll("1")

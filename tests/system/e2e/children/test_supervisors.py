@@ -198,7 +198,7 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
         {"failed": 2},
         {},
     )
-    assert shown["reason"], "the application says no reason"
+    assert shown["reason"], "the supervisor says no reason"
     table = cluster.run("supervisors").stdout
     assert (
         "3 in 60 s, stop_all" in table and "3 in 60 s, stop_child" in table

@@ -113,7 +113,8 @@ def test_commands_on_a_workload_act_on_all_its_instances(cluster, count):
     says(cluster, DONE, "unchanged", "secret", "set", "web", "PASSWORD", stdin="sesame")
     check(cluster, DONE, "secret", "rm", "web", "PASSWORD")
     check(cluster, NOT_FOUND, "secret", "rm", "web", "PASSWORD")
-    assert {child["spec_release"] for child in cluster.children()} == {4}
+    history = cluster.api("GET", "/v1/applications/shop/releases")["items"]
+    assert [release["kind"] for release in history] == ["put", "put", "apply", "apply"]
 
     check(cluster, DONE, "stop", "web")
     assert releases(cluster) == [], "after stop"
@@ -291,15 +292,16 @@ def test_the_workloads_that_an_aborted_release_has_not_reached_are_reported(clus
         entry = web(release, count, after={"migrate": "completed"})
         return job, entry, dict(entry, name="new")
 
-    apply(cluster, DONE, web(1, count))
+    first = {"application": "shop", "update": {"stable_ms": 0}, "children": [web(1, count)]}
+    cluster.api("POST", "/v1/apply?wait", first)
     check(cluster, DONE, "status")
-    rollout = cluster.api("POST", "/v1/apply", {"application": "shop", "children": entries(2)})
-    check(cluster, DONE, "rollout", "abort", rollout["rollout"])
+    second = cluster.api("POST", "/v1/apply", dict(first, children=entries(2)))
+    check(cluster, DONE, "rollout", "abort", second["rollout"])
 
     assert releases(cluster) == [1]
     assert cluster.api("GET", "/v1/services/web")["mixed"]
     exported = json.loads(check(cluster, DONE, "export", "web", "-o", "json"))
-    assert exported["manifests"][0]["children"][0]["env"] == {"V": "2"}
+    assert exported[0]["children"][0]["env"] == {"V": "2"}
     status = says(cluster, FAILED, "service web: mixed releases: 1 of 1", "status")
     assert "service new: has fewer replicas than its count" in status
 

@@ -404,9 +404,8 @@ def check_rollouts(cluster, shop):
         [dict(SPEC, name="first"), dict(SPEC, name="second", after={"first": "ready"})],
         application="bank",
     )
-    refused(
-        cluster, shop, "PUT", "/v1/children/second", dict(SPEC, application="shop"), "the rollout"
-    )
+    spec = dict(SPEC, application="shop")
+    refused(cluster, shop, "PUT", "/v1/children/second", spec, "the child 'second'")
     cluster.apply(
         [dict(SPEC, name="gate"), dict(SPEC, name="next", user="root", after={"gate": "ready"})],
         application="shop",
