@@ -18,6 +18,7 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/workloads.h"
+#include "raft_fsm/views/application_views.h"
 
 #include <string.h>
 

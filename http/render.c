@@ -12,10 +12,10 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/planned_stop.h"
-#include "raft_fsm/store/release_views.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/stranded_keys.h"
+#include "raft_fsm/views/release_views.h"
 
 #include <stdlib.h>
 #include <string.h>

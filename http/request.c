@@ -11,7 +11,7 @@
 #include "http/response.h"
 #include "lib/httpd/connections.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/selection.h"
+#include "raft_fsm/views/selection.h"
 
 #include <string.h>
 

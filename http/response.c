@@ -7,6 +7,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_text.h"
+#include "raft_fsm/views/application_views.h"
 
 #include <stdarg.h>
 #include <stdio.h>

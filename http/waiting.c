@@ -21,6 +21,7 @@
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workloads.h"
+#include "raft_fsm/views/application_views.h"
 
 #include <string.h>
 

@@ -94,7 +94,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
 	raft_fsm/snapshot/snapshot_restore.c \
 	raft_fsm/store/access.c raft_fsm/store/access.h \
-	raft_fsm/store/application_views.c raft_fsm/store/application_views.h \
 	raft_fsm/store/applications.c raft_fsm/store/applications.h raft_fsm/store/applications_internal.h \
 	raft_fsm/store/availability.c raft_fsm/store/availability.h \
 	raft_fsm/store/blobs.c raft_fsm/store/blobs.h \
@@ -125,11 +124,9 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/name_set.c raft_fsm/store/name_set.h \
 	raft_fsm/store/penalties.c raft_fsm/store/penalties.h \
 	raft_fsm/store/planned_stop.c raft_fsm/store/planned_stop.h \
-	raft_fsm/store/placement_warnings.c raft_fsm/store/placement_warnings.h \
 	raft_fsm/store/record_ref.h \
 	raft_fsm/store/records.c raft_fsm/store/records.h \
 	raft_fsm/store/reloads.h \
-	raft_fsm/store/release_views.c raft_fsm/store/release_views.h \
 	raft_fsm/store/releases.c raft_fsm/store/releases.h \
 	raft_fsm/store/removed_data.c \
 	raft_fsm/store/removed_data.h \
@@ -139,7 +136,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/object_settings.c raft_fsm/store/object_settings.h \
 	raft_fsm/store/sealed_secrets.c raft_fsm/store/sealed_secrets.h \
 	raft_fsm/store/secret_store.c raft_fsm/store/secret_store.h \
-	raft_fsm/store/selection.c raft_fsm/store/selection.h \
 	raft_fsm/store/replica_counts.c raft_fsm/store/replica_counts.h \
 	raft_fsm/store/revision.c raft_fsm/store/revision.h \
 	raft_fsm/store/workloads.c raft_fsm/store/workloads.h \
@@ -150,7 +146,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/state_servers.c \
 	raft_fsm/store/state_store.c \
 	raft_fsm/store/step_index.c raft_fsm/store/step_index.h \
-	raft_fsm/store/step_records.c raft_fsm/store/step_records.h \
 	raft_fsm/store/stop_settings.c raft_fsm/store/stop_settings.h \
 	raft_fsm/store/stored_spec.c \
 	raft_fsm/store/stranded_keys.c raft_fsm/store/stranded_keys.h \
@@ -158,5 +153,10 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/waiting_moves.c raft_fsm/store/waiting_moves.h \
 	raft_fsm/store/walk.h \
 	raft_fsm/store/worker_health.c raft_fsm/store/worker_health.h \
-	raft_fsm/store/worker_places.c raft_fsm/store/worker_places.h
+	raft_fsm/store/worker_places.c raft_fsm/store/worker_places.h \
+	raft_fsm/views/application_views.c raft_fsm/views/application_views.h \
+	raft_fsm/views/placement_warnings.c raft_fsm/views/placement_warnings.h \
+	raft_fsm/views/release_views.c raft_fsm/views/release_views.h \
+	raft_fsm/views/selection.c raft_fsm/views/selection.h \
+	raft_fsm/views/step_records.c raft_fsm/views/step_records.h
 RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(RAFT_LIBS) $(GNUTLS_LIBS)

@@ -3,7 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
 #include "lib/model/manifest/replica.h"
-#include "raft_fsm/store/selection.h"
+#include "raft_fsm/views/selection.h"
 
 #define DETAILS_MAX 3 /* that one item joins */
 

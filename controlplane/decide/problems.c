@@ -13,9 +13,10 @@
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
-#include "raft_fsm/store/selection.h"
 #include "raft_fsm/store/stranded_keys.h"
 #include "raft_fsm/store/worker_health.h"
+#include "raft_fsm/views/application_views.h"
+#include "raft_fsm/views/selection.h"
 
 #define SLEEPERS_MAX 100
 #define CHILD(state) BROOD__CHILD_STATE__##state

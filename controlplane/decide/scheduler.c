@@ -9,7 +9,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys.h"
-#include "raft_fsm/store/placement_warnings.h"
+#include "raft_fsm/views/placement_warnings.h"
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>

@@ -6,7 +6,7 @@
 #include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/application_views.h"
+#include "raft_fsm/views/application_views.h"
 
 #include <string.h>
 

@@ -16,11 +16,11 @@
 #include "lib/model/manifest/readable.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/rollout/canary.h"
-#include "raft_fsm/store/application_views.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workloads.h"
+#include "raft_fsm/views/application_views.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "http/api/log_places.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/keys.h"
-#include "raft_fsm/store/step_records.h"
+#include "raft_fsm/views/step_records.h"
 
 #include <string.h>
 

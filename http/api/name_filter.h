@@ -4,7 +4,7 @@
 #define BROOD_HTTP_API_NAME_FILTER_H
 
 #include "http/request.h"
-#include "raft_fsm/store/selection.h"
+#include "raft_fsm/views/selection.h"
 
 enum about_need {
     ABOUT_HISTORY,  /* the parameter is optional, and may name something that has been removed */

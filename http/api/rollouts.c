@@ -15,8 +15,8 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/rollout/canary.h"
-#include "raft_fsm/store/release_views.h"
-#include "raft_fsm/store/step_records.h"
+#include "raft_fsm/views/release_views.h"
+#include "raft_fsm/views/step_records.h"
 
 #define WORKLOADS_NAMED 10
 #define RELEASES_NAMED 10

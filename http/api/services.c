@@ -17,6 +17,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/workloads.h"
+#include "raft_fsm/views/application_views.h"
 
 #include <string.h>
 

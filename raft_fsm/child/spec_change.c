@@ -9,9 +9,9 @@
 #include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
-#include "raft_fsm/store/placement_warnings.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/views/placement_warnings.h"
 #include <string.h>
 
 /* The most node checks in one command: a few milliseconds of the loop thread. Children beyond the

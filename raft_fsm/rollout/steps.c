@@ -9,7 +9,6 @@
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/serving.h"
-#include "raft_fsm/store/step_records.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/workloads_internal.h"
 #include <string.h>

@@ -336,6 +336,25 @@ GPtrArray *rollout_releases(const struct state *state, uint64_t rollout)
     return releases;
 }
 
+char *release_name(const Brood__ReleaseRecord *release)
+{
+    return g_strdup_printf("%s@%" G_GUINT64_FORMAT, release->application, release->number);
+}
+
+char *rollout_releases_text(const struct state *state, uint64_t rollout)
+{
+    g_autoptr(GPtrArray) releases = rollout_releases(state, rollout);
+    if (releases->len == 0) return NULL;
+    const Brood__ReleaseRecord *first = releases->pdata[0];
+    GString *text = g_string_new(NULL);
+    g_string_printf(text, "release %" G_GUINT64_FORMAT " of %s", first->number, first->application);
+    if (first->git_sha != NULL) g_string_append_printf(text, " (commit %s)", first->git_sha);
+    if (releases->len > 1) g_string_append_printf(text, " and %u more", releases->len - 1);
+    if (first->message != NULL)
+        g_string_append_printf(text, ": %.*s", (int)strcspn(first->message, "\n"), first->message);
+    return g_string_free(text, FALSE);
+}
+
 /* A workload that a release only lists keeps its earlier number until that release succeeds. */
 static bool has_taken_effect(const struct application *application,
                              const struct release_entry *entry)

@@ -80,6 +80,12 @@ const Brood__ReleaseRecord *application_rollback_target(const struct application
 /* The releases (Brood__ReleaseRecord *) that a rollout carries out, by application. The caller
  * unrefs the array, which borrows them. */
 GPtrArray *rollout_releases(const struct state *state, uint64_t rollout);
+/* Such as "shop@9", for g_free. */
+char *release_name(const Brood__ReleaseRecord *release);
+/* Returns a text such as "release 3 of shop (commit 9fceb02): Fix the cart" for g_free, or NULL if
+ * the rollout carries out no release. */
+char *rollout_releases_text(const struct state *state, uint64_t rollout);
+
 /* ---- Entries. The caller unrefs each array, which borrows its struct release_entry. */
 
 /* The workload's entry in the content of a kept release, or of RELEASE_NOW. NULL if it had none. */

@@ -97,7 +97,5 @@ struct service_counts {
 /* Visits the replicas, unless they are workers, and the nodes for a per-node service. */
 struct service_counts state_service_counts(const struct state *state,
                                            const struct workload *service);
-/* What the API shows of a workload, with all defaults of its spec. Free with message_free. */
-Brood__Service *workload_describe(const struct state *state, const struct workload *service);
 
 #endif

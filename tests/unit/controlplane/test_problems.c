@@ -8,6 +8,7 @@
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/views/application_views.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

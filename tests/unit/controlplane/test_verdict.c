@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/views/application_views.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 #include <stdlib.h>
 

@@ -3,6 +3,7 @@
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/secret_store.h"
+#include "raft_fsm/views/application_views.h"
 
 static void collect_name(const struct child_record *child, void *names)
 {

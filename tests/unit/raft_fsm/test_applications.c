@@ -4,8 +4,8 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/blobs.h"
-#include "raft_fsm/store/release_views.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/views/release_views.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 #define SHOP state_application(state, "shop")

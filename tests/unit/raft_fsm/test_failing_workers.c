@@ -3,8 +3,8 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/planned_stop.h"
-#include "raft_fsm/store/step_records.h"
 #include "raft_fsm/store/workloads.h"
+#include "raft_fsm/views/step_records.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 #define ON_DEMAND "'count':'on_demand'"

@@ -1,7 +1,7 @@
 /* The rules for releases, as a table. Each row holds for a single child and for a service. */
 #include "lib/base/message.h"
 #include "raft_fsm/store/records.h"
-#include "raft_fsm/store/release_views.h"
+#include "raft_fsm/views/release_views.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 /* The application "shop" has the workloads "a" and "b", in which release 1 runs the program 1. The

@@ -1,8 +1,8 @@
 /* Releases: several manifests and policies in one rollout, and their rollback. */
 #include "lib/base/message.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/step_records.h"
 #include "raft_fsm/store/workloads.h"
+#include "raft_fsm/views/step_records.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 /* "a" and "b" run these programs, in two supervisors whose settings follow the programs. */

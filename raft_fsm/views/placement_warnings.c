@@ -1,4 +1,4 @@
-#include "raft_fsm/store/placement_warnings.h"
+#include "raft_fsm/views/placement_warnings.h"
 #include "lib/base/message.h"
 #include "lib/base/size_text.h"
 #include "lib/model/spec/constraint.h"

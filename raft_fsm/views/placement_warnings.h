@@ -1,7 +1,7 @@
 /* placement_warnings.h — warns when a spec requires something that the cluster does not have, which
  * is usually a typo. Pure. A cluster without nodes gives no warnings about nodes. */
-#ifndef BROOD_RAFT_FSM_STORE_PLACEMENT_WARNINGS_H
-#define BROOD_RAFT_FSM_STORE_PLACEMENT_WARNINGS_H
+#ifndef BROOD_RAFT_FSM_VIEWS_PLACEMENT_WARNINGS_H
+#define BROOD_RAFT_FSM_VIEWS_PLACEMENT_WARNINGS_H
 
 #include "raft_fsm/store/state.h"
 

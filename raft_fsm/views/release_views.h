@@ -2,8 +2,8 @@
  *
  * A token sees only the entries whose specs are in its scope, and only the releases that have such
  * an entry. A NULL token sees everything. Free all returned messages with message_free. */
-#ifndef BROOD_RAFT_FSM_STORE_RELEASE_VIEWS_H
-#define BROOD_RAFT_FSM_STORE_RELEASE_VIEWS_H
+#ifndef BROOD_RAFT_FSM_VIEWS_RELEASE_VIEWS_H
+#define BROOD_RAFT_FSM_VIEWS_RELEASE_VIEWS_H
 
 #include "raft_fsm/store/applications.h"
 
@@ -13,18 +13,12 @@ bool entry_is_readable(const struct application *application, const struct relea
 bool release_is_readable(const struct application *application, const Brood__ReleaseRecord *release,
                          const Brood__Token *token);
 
-/* Such as "shop@9", for g_free. */
-char *release_name(const Brood__ReleaseRecord *release);
 Brood__ReleaseLabel *label_of_release(const Brood__ReleaseRecord *release);
 /* These describe workload_release and child_release_label. They return NULL if there is no release.
  */
 Brood__ReleaseLabel *label_of_spec(const struct state *state, const char *workload,
                                    const struct spec *spec);
 Brood__ReleaseLabel *label_of_child(const struct state *state, const struct child_record *child);
-
-/* Returns a text such as "release 3 of shop (commit 9fceb02): Fix the cart" for g_free, or NULL if
- * the rollout carries out no release. */
-char *rollout_releases_text(const struct state *state, uint64_t rollout);
 
 /* The entry that `entry` has replaced. Borrowed; NULL if there was none, or it is not kept. */
 const struct release_entry *entry_predecessor(const struct application *application,

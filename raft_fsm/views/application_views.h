@@ -1,10 +1,14 @@
 /* application_views.h — finds applications, including those without a record, and describes them as
  * the API shows them to a token. Pure; the caller holds the state's lock. */
-#ifndef BROOD_RAFT_FSM_STORE_APPLICATION_VIEWS_H
-#define BROOD_RAFT_FSM_STORE_APPLICATION_VIEWS_H
+#ifndef BROOD_RAFT_FSM_VIEWS_APPLICATION_VIEWS_H
+#define BROOD_RAFT_FSM_VIEWS_APPLICATION_VIEWS_H
 
 #include "lib/model/fault.h"
-#include "raft_fsm/store/release_views.h"
+#include "raft_fsm/store/workloads.h"
+#include "raft_fsm/views/release_views.h"
+
+/* What the API shows of a workload, with all defaults of its spec. Free with message_free. */
+Brood__Service *workload_describe(const struct state *state, const struct workload *workload);
 
 /* How many changes and jobs a release shows unless it is read by itself. */
 #define RELEASE_CHANGES_LISTED 100

@@ -1,4 +1,4 @@
-#include "raft_fsm/store/release_views.h"
+#include "raft_fsm/views/release_views.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/access.h"
@@ -58,11 +58,6 @@ static Brood__ReleaseLabel *label_new(const char *application, struct release_la
     return label;
 }
 
-char *release_name(const Brood__ReleaseRecord *release)
-{
-    return g_strdup_printf("%s@%" G_GUINT64_FORMAT, release->application, release->number);
-}
-
 Brood__ReleaseLabel *label_of_release(const Brood__ReleaseRecord *release)
 {
     struct release_label found = {release->number, release->git_sha};
@@ -88,20 +83,6 @@ Brood__ReleaseLabel *label_of_child(const struct state *state, const struct chil
 {
     g_autofree char *application = child_application_name(child);
     return look_up(state, application, child_release_label(state, child));
-}
-
-char *rollout_releases_text(const struct state *state, uint64_t rollout)
-{
-    g_autoptr(GPtrArray) releases = rollout_releases(state, rollout);
-    if (releases->len == 0) return NULL;
-    const Brood__ReleaseRecord *first = releases->pdata[0];
-    GString *text = g_string_new(NULL);
-    g_string_printf(text, "release %" G_GUINT64_FORMAT " of %s", first->number, first->application);
-    if (first->git_sha != NULL) g_string_append_printf(text, " (commit %s)", first->git_sha);
-    if (releases->len > 1) g_string_append_printf(text, " and %u more", releases->len - 1);
-    if (first->message != NULL)
-        g_string_append_printf(text, ": %.*s", (int)strcspn(first->message, "\n"), first->message);
-    return g_string_free(text, FALSE);
 }
 
 /* ------------------------------------------------------------------ one release */

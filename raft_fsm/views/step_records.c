@@ -1,4 +1,4 @@
-#include "raft_fsm/store/step_records.h"
+#include "raft_fsm/views/step_records.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/rollouts_internal.h"
 

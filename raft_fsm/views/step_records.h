@@ -1,6 +1,6 @@
 /* step_records.h — the steps of a rollout as the API shows them. Pure. */
-#ifndef BROOD_RAFT_FSM_STORE_STEP_RECORDS_H
-#define BROOD_RAFT_FSM_STORE_STEP_RECORDS_H
+#ifndef BROOD_RAFT_FSM_VIEWS_STEP_RECORDS_H
+#define BROOD_RAFT_FSM_VIEWS_STEP_RECORDS_H
 
 #include "raft_fsm/store/rollouts.h"
 

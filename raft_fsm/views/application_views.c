@@ -1,12 +1,82 @@
-#include "raft_fsm/store/application_views.h"
+#include "raft_fsm/views/application_views.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
+#include "raft_fsm/store/stranded_keys.h"
+#include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/workloads.h"
 #include <string.h>
+
+/* ------------------------------------------------------------------ workloads */
+
+#define SERVICE_STATE(name) BROOD__SERVICE__STATE__##name
+
+/* `change` is that of its active rollout, or NULL. */
+static Brood__Service__State summarise(const Brood__Service *shown, const struct change *change,
+                                       bool is_stopped, bool is_job, bool may_run)
+{
+    bool is_down =
+        shown->ready == 0 && (shown->count > 0 || shown->per_node) && !is_stopped && !is_job;
+    if (change != NULL && (!is_down || change->rollout->head->state == ROLLOUT(RUNNING)))
+        return SERVICE_STATE(UPDATING);
+    if (is_down) return may_run ? SERVICE_STATE(UNKNOWN) : SERVICE_STATE(DOWN);
+    if (shown->mixed) return SERVICE_STATE(MIXED);
+    if (is_stopped) return SERVICE_STATE(STOPPED);
+    if (is_job) return SERVICE_STATE(JOB);
+    return shown->ready < shown->count ? SERVICE_STATE(DEGRADED) : SERVICE_STATE(READY);
+}
+
+/* The counts of an on-demand service cover only the workers that are awake. */
+static Brood__Service__State consider_sleepers(const struct state *state,
+                                               const struct workload *service,
+                                               Brood__Service__State of_awake)
+{
+    if (of_awake != SERVICE_STATE(READY)) return of_awake;
+    if (service_total_failure(state, service->name, state_steady_ms(state)) != NULL)
+        return SERVICE_STATE(DOWN);
+    g_autoptr(GPtrArray) stranded = service_stranded_keys(state, service);
+    return stranded->len > 0 ? SERVICE_STATE(DEGRADED) : of_awake;
+}
+
+Brood__Service *workload_describe(const struct state *state, const struct workload *workload)
+{
+    const struct revision *wanted = workload->wanted;
+    struct service_counts counts = state_service_counts(state, workload);
+    const struct change *change = state_change(state, workload->name);
+    Brood__Service *shown = message_new(&brood__service__descriptor);
+    shown->name = g_strdup(workload->name);
+    shown->spec = spec_unpack(wanted->spec);
+    spec_fill_defaults(shown->spec);
+    if (wanted->rule->update != NULL) shown->update = message_copy(&wanted->rule->update->base);
+    shown->desired = g_strdup(workload->stopped ? "stopped" : "running");
+    if (change != NULL) shown->rollout = g_strdup(change->rollout->head->id);
+    MESSAGE_SET(shown, count, counts.count);
+    shown->release = label_of_spec(state, workload->name, wanted->spec);
+    MESSAGE_SET(shown, per_node, wanted->count == COUNT_PER_NODE);
+    MESSAGE_SET(shown, on_demand, wanted->count == COUNT_ON_DEMAND);
+    MESSAGE_SET(shown, sleeping, counts.sleeping);
+    MESSAGE_SET(shown, state_bytes, counts.state_bytes);
+    MESSAGE_SET(shown, single, wanted->count == COUNT_SINGLE);
+    MESSAGE_SET(shown, deployed, workload->deployed);
+    MESSAGE_SET(shown, replicas, counts.replicas);
+    MESSAGE_SET(shown, ready, counts.ready);
+    MESSAGE_SET(shown, outdated, counts.outdated);
+    MESSAGE_SET(shown, surplus, counts.surplus);
+    MESSAGE_SET(shown, mixed, change == NULL && counts.outdated + counts.surplus > 0);
+    MESSAGE_SET(shown, ran_well, workload->ran_well);
+    MESSAGE_SET(shown, create_index, workload->create_index);
+    MESSAGE_SET(shown, modify_index, workload->modify_index);
+    MESSAGE_SET(
+        shown, state,
+        summarise(shown, change, workload->stopped, spec_is_job(wanted->spec), counts.unknown > 0));
+    if (shown->on_demand) shown->state = consider_sleepers(state, workload, shown->state);
+    return shown;
+}
 
 #define READ BROOD__RULE__RIGHT__READ
 #define WORKLOADS_LISTED 500

@@ -3,8 +3,8 @@
  * A name means the first of these that exists: a service, a child, a rollout, a supervisor, a node.
  * KIND/NAME, such as "node/db", selects one kind. A selection does not refer to the state, so it
  * remains valid when the lock is released. */
-#ifndef BROOD_RAFT_FSM_STORE_SELECTION_H
-#define BROOD_RAFT_FSM_STORE_SELECTION_H
+#ifndef BROOD_RAFT_FSM_VIEWS_SELECTION_H
+#define BROOD_RAFT_FSM_VIEWS_SELECTION_H
 
 #include "raft_fsm/store/access.h"
 

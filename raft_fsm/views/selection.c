@@ -1,4 +1,4 @@
-#include "raft_fsm/store/selection.h"
+#include "raft_fsm/views/selection.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/keys.h"
 #include <string.h>
