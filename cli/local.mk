@@ -73,7 +73,9 @@ cli_libcli_a_SOURCES = \
 	cli/output/table.c cli/output/table.h \
 	cli/output/usage_text.c cli/output/usage_text.h \
 	cli/wait/job.c cli/wait/job.h \
+	cli/wait/job_output.c cli/wait/job_output.h \
 	cli/wait/log_tail.c cli/wait/log_tail.h \
+	cli/wait/rollout_log.c cli/wait/rollout_log.h \
 	cli/wait/rollout_wait.c cli/wait/rollout_wait.h \
 	cli/wait/wait.c cli/wait/wait.h
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(IMPORT_LIBS)

@@ -94,7 +94,8 @@ static void print_state(const char *id, struct api_response *response)
 }
 
 /* Waits for each of the NULL-terminated `ids`. */
-static int follow(struct api *api, char **ids, enum goal goal, const char *service)
+static int follow(struct api *api, char **ids, enum goal goal, const char *service,
+                  uint64_t shown_index)
 {
     int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
     g_autofree char *all = g_strjoinv(" ", ids);
@@ -102,8 +103,11 @@ static int follow(struct api *api, char **ids, enum goal goal, const char *servi
     api_learn_servers(api);
     int worst = EXIT_DONE;
     for (char **id = ids; *id != NULL && worst != EXIT_NO_SERVER; id++) {
-        struct wait wait = {
-            .goal = goal, .name = service, .rollout = *id, .deadline_ms = deadline_ms};
+        struct wait wait = {.goal = goal,
+                            .name = service,
+                            .rollout = *id,
+                            .shown_index = shown_index,
+                            .deadline_ms = deadline_ms};
         g_autoptr(cJSON) report = cJSON_CreateObject();
         worst = exit_code_worse(worst, rollout_await(api, wait, report));
         rollout_print_for_scripts(*id, json_member(report, "result"));
@@ -113,20 +117,22 @@ static int follow(struct api *api, char **ids, enum goal goal, const char *servi
 
 int rollout_watch(struct api *api, char **ids)
 {
-    return follow(api, ids, GOAL_DEPLOYED, NULL);
+    return follow(api, ids, GOAL_DEPLOYED, NULL, 0);
 }
 
 int rollout_steer(struct api *api, char **ids, const char *action, bool waits)
 {
+    uint64_t first_index = 0;
     for (char **id = ids; *id != NULL; id++) {
         g_autofree char *path = api_path("/v1/rollouts/", *id, action);
         g_auto(api_response) response = {0};
         struct api_request request = {.method = "POST", .path = path};
         if (!api_send(api, &request, &response)) return api_fail(&response);
+        if (id == ids) first_index = response.index;
         if (!waits) print_state(*id, &response);
     }
     if (!waits) return EXIT_DONE;
-    return rollout_watch(api, ids);
+    return follow(api, ids, GOAL_DEPLOYED, NULL, first_index);
 }
 
 /* ---------------------------------------------------------------- services */
@@ -134,7 +140,7 @@ int rollout_steer(struct api *api, char **ids, const char *action, bool waits)
 static int follow_id(struct api *api, const char *id, enum goal goal, const char *service)
 {
     char *ids[] = {(char *)id, NULL};
-    if (!wait_options.no_wait) return follow(api, ids, goal, service);
+    if (!wait_options.no_wait) return follow(api, ids, goal, service, 0);
     g_auto(api_response) response = {0};
     api_read(api, "/v1/rollouts/{}", id, &response);
     print_state(id, &response);

@@ -19,7 +19,7 @@ int rollout_body_new(cJSON **body);
 
 /* Sends a request that changes a service or child through a rollout, and waits for that unless
  * --no-wait was given. EXIT_DONE then means that each replica that is not stopped runs the
- * service's newest revision. `suffix` follows the name in the path. */
+ * service's newest release. `suffix` follows the name in the path. */
 int rollout_change(struct api *api, struct resource *resource, const char *method,
                    const char *suffix, const cJSON *body);
 

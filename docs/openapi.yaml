@@ -271,7 +271,7 @@ paths:
             example: {"session": 17, "children": [{"name": "web", "epoch": 812, "incarnation": 1, "state": "running", "pid": 4711, "ready": true, "ports": {"http": 31001}, "started_at": "2026-01-31T12:00:00.000Z"}], "leaving": false}
       responses:
         "200":
-          description: "Accepted; `index` is the revision"
+          description: "Accepted; `index` is that of the change"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/ReportResponse"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -656,7 +656,7 @@ paths:
       operationId: putChild
       tags: ["children"]
       summary: "Create or change a child"
-      description: "A running child is restarted if the change requires a new process: a different command, artifacts, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. A job finishes its run first. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. If a child of this name is still being removed, the new one is created at once, continues its revision numbers, and starts when the old process has ended. `?dry_run` shows what would happen."
+      description: "A running child is restarted if the change requires a new process: a different command, artifacts, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. A job finishes its run first. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. If a child of this name is still being removed, the new one is created at once, and starts when the old process has ended. `?dry_run` shows what would happen."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"name": "replace", "in": "query", "description": "If false, respond with 409 `exists` when the child has a different spec", "schema": {"type": "boolean", "default": true}}
@@ -679,7 +679,7 @@ paths:
             example: {"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent"}
       responses:
         "200":
-          description: "Updated or unchanged; compare the revision. With `dry_run`: a PlanStep"
+          description: "Updated or unchanged; compare `release`. With `dry_run`: a PlanStep"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/PlanStep"}}}}
         "201":
           description: "Created"
@@ -2468,7 +2468,7 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/stable_ms"}
-        - {"name": "release", "in": "query", "description": "The release that the write gave the child; any other supersedes it", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
+        - {"name": "same_spec", "in": "query", "description": "The outcome is `superseded` if the child has been given another spec after `since`", "schema": {"type": "boolean"}}
         - {"name": "run", "in": "query", "description": "With `completed`: the number of the run", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
         - {"name": "after_epoch", "in": "query", "description": "With `run`: also respond once the run has an attempt with a later epoch", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
       responses:
@@ -2856,7 +2856,7 @@ paths:
       operationId: promoteRollout
       tags: ["apply"]
       summary: "Promote the canaries of a rollout"
-      description: "The remaining replicas get the new revision."
+      description: "The remaining replicas get the new release."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -3061,7 +3061,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "A retained revision uses the blob"
+          description: "A retained release uses the blob"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -4224,7 +4224,7 @@ paths:
       operationId: resealSecrets
       tags: ["cluster"]
       summary: "Seal all stored secrets with the servers’ first key"
-      description: "Covers the specs of children and services, their earlier revisions, and rollouts. No revision changes, and no child is restarted. One request re-seals about 512 KiB; repeat it while `complete` is false and the counts fall. A secret that the leader cannot decrypt is left unchanged. Returns 409 `conflict` unless all servers have the same first key. `dry_run` only reports which keys are in use."
+      description: "Covers the specs of children and services, their earlier releases, and rollouts. No release is made, and no child is restarted. One request re-seals about 512 KiB; repeat it while `complete` is false and the counts fall. A secret that the leader cannot decrypt is left unchanged. Returns 409 `conflict` unless all servers have the same first key. `dry_run` only reports which keys are in use."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -5105,6 +5105,7 @@ components:
       properties:
         spec: {"$ref": "#/components/schemas/ChildSpec"}
         release: {"type": "integer", "format": "int64"}
+        git_sha: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "format": "int64"}
         want: {"type": "string", "enum": ["up", "down"]}
         index: {"type": "integer", "format": "int64"}
@@ -5223,12 +5224,10 @@ components:
         csr: {"type": "string", "description": "A PKCS #10 request in PEM format. Only its public key is used."}
     Child:
       type: "object"
-      required: ["spec", "spec_release", "desired", "running_release", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
+      required: ["spec", "desired", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        spec_release: {"type": "integer", "format": "int64", "description": "The number of the release that introduced `spec`."}
         desired: {"type": "string", "enum": ["running", "stopped"]}
-        running_release: {"type": "integer", "format": "int64", "nullable": true, "description": "The same for an older spec that keeps running until its node has the new artifacts, or until the job has finished."}
         schedule:
           type: "object"
           description: "The progress of its schedule; null if it has none."
@@ -5315,7 +5314,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
-        release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
+        release: {"$ref": "#/components/schemas/ReleaseLabel"}
     ChildList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -5821,7 +5820,7 @@ components:
         number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
         saved_at: {"type": "string", "format": "date-time"}
         size_bytes: {"type": "integer", "format": "int64", "description": "The total size of its files."}
-        release: {"type": "integer", "format": "int64", "description": "The release that introduced the spec that wrote it."}
+        release: {"type": "integer", "format": "int64", "description": "The release that wrote it."}
         origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"], "x-default": "save"}
         retained: {"type": "boolean", "x-default": false, "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
         base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}
@@ -6027,12 +6026,10 @@ components:
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
     ListedChild:
       type: "object"
-      required: ["spec", "spec_release", "desired", "running_release", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
+      required: ["spec", "desired", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/ListedSpec"}
-        spec_release: {"type": "integer", "format": "int64", "description": "The number of the release that introduced `spec`."}
         desired: {"type": "string", "enum": ["running", "stopped"]}
-        running_release: {"type": "integer", "format": "int64", "nullable": true, "description": "The same for an older spec that keeps running until its node has the new artifacts, or until the job has finished."}
         schedule:
           type: "object"
           description: "The progress of its schedule; null if it has none."
@@ -6119,7 +6116,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
-        release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
+        release: {"$ref": "#/components/schemas/ReleaseLabel"}
     ListedService:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
@@ -6773,7 +6770,7 @@ components:
           type: "array"
           items:
             type: "object"
-            required: ["name", "action", "state", "reason", "unplaced", "service", "surge", "canary"]
+            required: ["name", "action", "state", "reason", "unplaced", "service", "surge", "canary", "modify_index", "job_epoch", "job_state"]
             properties:
               name: {"type": "string"}
               action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart", "reload"]}
@@ -6783,6 +6780,9 @@ components:
               service: {"type": "string", "nullable": true, "description": "For a replica."}
               surge: {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it."}
               canary: {"type": "boolean", "description": "The child was given the new spec ahead of the promotion."}
+              modify_index: {"type": "integer", "format": "int64", "description": "When the step entered its state."}
+              job_epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "For a one-off job that the rollout has started: the epoch of its latest attempt, which selects its output."}
+              job_state: {"type": "string", "enum": ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown", "scheduled", null], "nullable": true, "description": "With `job_epoch`: the state of that job."}
           description: "A step for each child that the rollout changes or watches."
         supersedes: {"type": "string", "nullable": true}
         kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove", "reload"], "description": "What caused the rollout."}
@@ -6867,7 +6867,7 @@ components:
         last_due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The last of those due times."}
         create_index: {"type": "integer", "format": "int64"}
         attempts: {"type": "integer", "format": "int64", "description": "How many times the run was assigned to a node."}
-        release: {"type": "integer", "format": "int64", "nullable": true, "description": "The release that introduced the spec of the last attempt. node, epoch and exit also refer to the last attempt."}
+        release: {"type": "integer", "format": "int64", "nullable": true, "description": "The release that the last attempt ran. node, epoch and exit also refer to the last attempt."}
         node: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child's logs."}
         exit:
@@ -6904,7 +6904,7 @@ components:
         last_due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The last of those due times."}
         create_index: {"type": "integer", "format": "int64"}
         attempts: {"type": "integer", "format": "int64", "description": "How many times the run was assigned to a node."}
-        release: {"type": "integer", "format": "int64", "nullable": true, "description": "The release that introduced the spec of the last attempt. node, epoch and exit also refer to the last attempt."}
+        release: {"type": "integer", "format": "int64", "nullable": true, "description": "The release that the last attempt ran. node, epoch and exit also refer to the last attempt."}
         node: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child's logs."}
         exit:
@@ -7275,7 +7275,7 @@ components:
         number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
         saved_at: {"type": "string", "format": "date-time"}
         size_bytes: {"type": "integer", "format": "int64", "description": "The total size of its files."}
-        release: {"type": "integer", "format": "int64", "description": "The release that introduced the spec that wrote it."}
+        release: {"type": "integer", "format": "int64", "description": "The release that wrote it."}
         origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"]}
         retained: {"type": "boolean", "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
         base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}

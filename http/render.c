@@ -32,13 +32,19 @@ struct child_view child_view_acquire(const struct state *state, const struct chi
                                .node = node == NULL ? NULL : node_ref(node)};
 }
 
-struct child_view child_view_acquire_listed(const struct state *state,
-                                            const struct child_record *child)
+struct child_view child_view_acquire_whole(const struct state *state,
+                                           const struct child_record *child)
 {
     struct child_view view = child_view_acquire(state, child);
+    if (child == NULL) return view;
     view.release = label_of_child(state, child);
-    if (view.release != NULL) g_clear_pointer(&view.release->message, g_free);
+    g_clear_pointer(&view.release->message, g_free);
     return view;
+}
+
+bool child_view_outruns_record(const struct child_view *view)
+{
+    return view->release != NULL && view->release->number != child_assigned_release(view->child);
 }
 
 void child_view_clear(struct child_view *view)
@@ -71,17 +77,18 @@ static uint64_t node_stamp(const struct node_record *node)
            1;
 }
 
-typedef char *(*renderer)(const struct child_record *child, const struct node_record *node);
+typedef char *(*renderer)(const struct child_view *view);
 
-static const char *render_cached(char *const *slot, const struct child_record *child,
-                                 const struct node_record *node, renderer render, bool *cached)
+static const char *render_cached(char *const *slot, const struct child_view *view, renderer render,
+                                 bool *cached)
 {
+    const struct node_record *node = view->node;
     char **place = (char **)slot; /* the record is immutable except for this cache */
     const struct cached *known = (const void *)g_atomic_pointer_get(place);
 
     *cached = true;
     if (known != NULL && known->stamp == node_stamp(node)) return known->text;
-    char *text = render(child, node);
+    char *text = render(view);
     *cached = false;
     if (known != NULL) return text; /* others may be reading what is kept */
     size_t size = strlen(text) + 1;
@@ -268,7 +275,6 @@ static char *encode_child(const struct child_record *child, const struct node_re
     message.release = release;
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
-    MESSAGE_SET(&message, spec_release, child->release);
     message.desired =
         (char *)(child->desired == BROOD__DESIRED__DESIRED_RUNNING ? "running" : "stopped");
     MESSAGE_SET(&message, state, child->state);
@@ -290,7 +296,6 @@ static char *encode_child(const struct child_record *child, const struct node_re
     message.n_limits_in_force = child->assigned->n_limits_in_force;
     message.has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
     message.failure = child->failure;
-    if (child->prefetch != NULL) MESSAGE_SET(&message, running_release, child->prefetch->release);
     if (child->prefetch != NULL && child->prefetch->error != NULL)
         MESSAGE_SET(&message, failure, BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT);
     message.has_unkillable = child->unkillable;
@@ -314,9 +319,9 @@ static char *encode_child(const struct child_record *child, const struct node_re
     return text;
 }
 
-char *render_child_text(const struct child_record *child, const struct node_record *node)
+char *render_child_text(const struct child_view *view)
 {
-    return encode_child(child, node, NULL, SAVED_FILES_MAX, json_encode_text);
+    return encode_child(view->child, view->node, view->release, SAVED_FILES_MAX, json_encode_text);
 }
 
 char *render_listed_child(const struct child_view *view, bool with_spec)
@@ -402,16 +407,21 @@ char *render_external_name(const struct name_record *record)
     return json_encode_text(&message.base, NULL);
 }
 
-const char *render_child(const struct child_record *child, const struct node_record *node,
-                         bool *cached)
+const char *render_child(const struct child_view *view, bool *cached)
 {
-    return render_cached(&child->rendered_child, child, node, render_child_text, cached);
+    *cached = false;
+    if (child_view_outruns_record(view)) return render_child_text(view);
+    return render_cached(&view->child->rendered_child, view, render_child_text, cached);
 }
 
-const char *render_name(const struct child_record *child, const struct node_record *node,
-                        bool *cached)
+static char *render_name_of_view(const struct child_view *view)
 {
-    return render_cached(&child->rendered_name, child, node, render_name_text, cached);
+    return render_name_text(view->child, view->node);
+}
+
+const char *render_name(const struct child_view *view, bool *cached)
+{
+    return render_cached(&view->child->rendered_name, view, render_name_of_view, cached);
 }
 
 /* ------------------------------------------------------------------ the others */

@@ -13,21 +13,23 @@ struct child_view {
 };
 /* With the read lock held. A NULL child gives an empty view. */
 struct child_view child_view_acquire(const struct state *state, const struct child_record *child);
-/* The same with the child's release, for render_listed_child. */
-struct child_view child_view_acquire_listed(const struct state *state,
-                                            const struct child_record *child);
+/* The same with the child's release, which is needed to render it as a Child. */
+struct child_view child_view_acquire_whole(const struct state *state,
+                                           const struct child_record *child);
+/* Whether its release has changed since the child got its spec, which does not change the record.
+ */
+bool child_view_outruns_record(const struct child_view *view);
 void child_view_clear(struct child_view *view);
 /* An empty array of views, which clears them when they are removed. */
 GArray *child_views_new(void);
 
 /* With `*cached` the text is cached in the record and lives as long as that; otherwise the caller
- * frees it with g_free. `node` is the child's, or NULL. */
-typedef const char *child_renderer(const struct child_record *child, const struct node_record *node,
-                                   bool *cached);
+ * frees it with g_free. */
+typedef const char *child_renderer(const struct child_view *view, bool *cached);
 child_renderer render_child, render_name;
 /* New text, for g_free. For lists, which would otherwise leave a kilobyte cached in every record.
  */
-char *render_child_text(const struct child_record *child, const struct node_record *node);
+char *render_child_text(const struct child_view *view);
 char *render_name_text(const struct child_record *child, const struct node_record *node);
 /* An item of a list, for g_free. Without `with_spec`, it has only a summary of its spec. */
 char *render_listed_child(const struct child_view *view, bool with_spec);

@@ -160,9 +160,10 @@ void response_child(struct request *request, unsigned status, struct child_view 
 {
     g_assert(view.child != NULL);
     bool cached;
-    char *text = (char *)render(view.child, view.node, &cached);
+    char *text = (char *)render(&view, &cached);
     request->response.etag = view.child->modify_index;
-    request->response.outruns_etag = view.child->files != NULL; /* a save must not fail If-Match */
+    /* A save, or a release that keeps the spec, must not fail If-Match. */
+    request->response.outruns_etag = view.child->files != NULL || child_view_outruns_record(&view);
     if (cached && !request->pretty &&
         !is_known(request)) { /* sent from the record, without a copy */
         request->response.text = text;
@@ -282,9 +283,10 @@ void response_refusal(struct request *request, const struct apply_result *result
     sender_record_refusal(request, &result->fault);
     if (result->fault.code == FAULT_THROTTLED) count_throttled(request);
     if (result->child != NULL) {
-        struct child_view view = child_view_acquire(request_read_lock(request), result->child);
+        struct child_view view =
+            child_view_acquire_whole(request_read_lock(request), result->child);
         request_read_unlock(request);
-        text = render_child_text(view.child, view.node);
+        text = render_child_text(&view);
         child_view_clear(&view);
         problem.child = &object;
         request->response.etag = result->child->modify_index;

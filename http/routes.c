@@ -60,7 +60,7 @@ const struct route routes[] = {
     ROUTE(GET, NAME "/members", READ, CHILD, names_members, .interest = name_members_interest,
           .parameters = {PAGES}),
     ROUTE(GET, NAME "/outcome", READ, CHILD, outcome_of_name, .goal = GOAL_RUNNING,
-          .parameters = {WAIT, "stable_ms", "since", "release", "run", "after_epoch"}),
+          .parameters = {WAIT, "stable_ms", "since", "same_spec", "run", "after_epoch"}),
     ROUTE(POST, NAME "/check", READ, CHILD, names_check),
     ROUTE_AT(HERE, POST, NAME "/messages", CALL, CHILD, names_send, DELIVERS,
              .parameters = {"timeout_ms"}),

@@ -157,7 +157,10 @@ static struct awaited render_awaited(struct request *request, const struct state
         return (struct awaited){0}; /* that right does not reveal a spec */
     request->response.etag = child->modify_index;
     if (is_name) return (struct awaited){"child", .json = render_name_text(child, node)};
-    return (struct awaited){"child", .json = render_child_text(child, node)};
+    struct child_view view = child_view_acquire_whole(state, child);
+    struct awaited awaited = {"child", .json = render_child_text(&view)};
+    child_view_clear(&view);
+    return awaited;
 }
 
 /* `curl --retry` repeats a 504, which must not begin another rollout or run. */
@@ -404,7 +407,7 @@ static void expect_child(const struct route *route, const struct child_record *w
     if (run != NULL &&
         (route->goal == GOAL_COMPLETED || (run_is_open(run) && written->prefetch == NULL)))
         expected->run = run->number;
-    if (route->right == RIGHT_DEPLOY) expected->release = written->release;
+    expected->same_spec = route->right == RIGHT_DEPLOY;
 }
 
 bool wait_begin(struct request *request, const struct apply_result *result, unsigned status,
@@ -485,7 +488,7 @@ static void query(struct request *request, uint64_t rollout)
     expected->since = rollout != 0 ? 0 : request_state_index(request);
     if (request_parameter(request, "wait") == NULL) wait.timeout_ms = 0;
     if (!request_number(request, "since", 0, UINT64_MAX, &expected->since)) return;
-    if (!request_number(request, "release", 0, UINT64_MAX, &expected->release)) return;
+    if (!request_flag(request, "same_spec", &expected->same_spec)) return;
     if (!request_number(request, "run", 0, UINT64_MAX, &expected->run)) return;
     if (!request_number(request, "after_epoch", 0, UINT64_MAX, &wait.after_epoch)) return;
     if (reading_refuses_lost(request, expected->since, "/since")) return;

@@ -58,6 +58,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "EPOCH=%" G_GUINT64_FORMAT, facts->epoch);
     add(variables, PREFIX "INCARNATION=%u", facts->incarnation);
     add(variables, PREFIX "RELEASE=%" G_GUINT64_FORMAT, facts->release);
+    if (facts->git_sha != NULL) add(variables, PREFIX "GIT_SHA=%s", facts->git_sha);
     add(variables, PREFIX "NODE=%s", facts->node);
     if (facts->address != NULL) add(variables, PREFIX "ADDRESS=%s", facts->address);
     add(variables, PREFIX "APPLICATION=%s", spec->application);

@@ -17,6 +17,7 @@ struct environment_facts {
     const char *channel_socket;   /* its path; NULL: the child has no channel */
     const char *artifacts;        /* their directory; NULL: no artifacts */
     char *const *api_variables;   /* "NAME=path", NULL-terminated; NULL: the spec has no `api` */
+    const char *git_sha;          /* the commit of the release, or NULL */
     uint64_t release, epoch;
     uint32_t incarnation;
     bool gets_state;                /* its channel begins with end_handoff */

@@ -106,6 +106,7 @@ static int await_release(struct api *api, const Brood__ApplyResponse *report, cJ
     struct wait wait = {.goal = options.wait == UNTIL_COMPLETED ? GOAL_COMPLETED : GOAL_DEPLOYED,
                         .rollout = text_or(report->rollout, ""),
                         .since = report->index,
+                        .shown_index = report->index,
                         .deadline_ms = deadline_ms};
     return rollout_await(api, wait, json);
 }

@@ -65,12 +65,12 @@ static void cell_status(struct table *table, const Brood__ApplicationRelease *re
     table_add_format(table, "%s%s", release->status, release->current ? ",current" : "");
 }
 
-/* Such as "back to 2: web +worker -mailer". */
+/* Such as "rollback to 2: web +worker -mailer". */
 static void cell_changes(struct table *table, const Brood__ApplicationRelease *release)
 {
     g_autoptr(GString) text = g_string_new(NULL);
     if (release->returns_to > 0)
-        g_string_printf(text, "%sback to %" PRIu64 ":", release->partial ? "partly " : "",
+        g_string_printf(text, "%srollback to %" PRIu64 ":", release->partial ? "partial " : "",
                         release->returns_to);
     EACH_REPEATED (const Brood__ReleaseChange, change, release, changes) {
         if (text->len > 0) g_string_append_c(text, ' ');

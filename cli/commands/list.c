@@ -489,19 +489,6 @@ static void show_application_of(struct api *api, const char *workload)
     show_application(application);
 }
 
-/* Only a list of children reports their releases. */
-static void add_release(struct api *api, Brood__Child *child)
-{
-    g_auto(api_response) response = {0};
-    api_read(api, "/v1/children?limit=1&prefix={}", child->name, &response);
-    g_autoptr(GPtrArray) children = page_decode(&response, &brood__child__descriptor);
-    if (children == NULL || children->len == 0) return;
-    Brood__Child *listed = children->pdata[0];
-    if (strcmp(listed->name, child->name) != 0) return;
-    message_free(child->release);
-    child->release = g_steal_pointer(&listed->release);
-}
-
 /* Returns the record of the child's key, for message_free; or NULL if it has none. */
 static Brood__Worker *fetch_key(struct api *api, const Brood__Child *child)
 {
@@ -516,7 +503,6 @@ static void print_child(struct api *api, Brood__Child *child)
 {
     message_autofree Brood__Worker *worker = fetch_key(api, child);
     struct usage_lookup usage = {.api = api, .query.name = child->name};
-    add_release(api, child);
     show_child(child, worker, usage_lookup_find(&usage, child));
     usage_lookup_finish(&usage);
     show_events(api, child->name);

@@ -105,13 +105,14 @@ static bool confirm_stream_end(struct api *api, const char *name, bool merged)
 /* Follows until the resource has finished or is removed, and reconnects when a server fails. */
 static int follow(struct api *api, const char *name, bool merged, const char *path)
 {
+    g_autofree char *endless = g_strconcat(path, "&follow", NULL);
     log_tail_autoclear struct log_tail tail = {0};
     int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
     uint64_t index = 0;                 /* the highest index seen from any server */
     api_learn_servers(api);
     for (;;) {
         bool resumes = log_tail_has_begun(&tail) || (merged && index > 0);
-        g_autofree char *query = log_tail_path(&tail, path);
+        g_autofree char *query = log_tail_path(&tail, endless);
         struct api_request request = {.method = "GET", .path = query, .headers = log_tail_headers};
         g_auto(api_response) response = {0};
         api_stream(api, &request, log_tail_feed, &tail, &response);

@@ -4,6 +4,7 @@
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/rollout_request.h"
+#include "cli/wait/rollout_log.h"
 #include "cli/wait/rollout_wait.h"
 #include "cli/wait/wait.h"
 #include <stdio.h>

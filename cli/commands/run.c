@@ -160,13 +160,11 @@ static bool begin(struct api *api, const cJSON *spec, bool begins_run,
 
 static int await_start(struct api *api, const char *name, struct api_response *written)
 {
-    message_autofree Brood__Child *child = api_decode(written, &brood__child__descriptor);
-    if (child == NULL) return api_fail(written);
     api_learn_servers(api);
     return wait_await(api, &(struct wait){.goal = GOAL_RUNNING,
                                           .name = name,
                                           .since = written->index,
-                                          .release = child->spec_release,
+                                          .same_spec = true,
                                           .deadline_ms = wait_deadline(options.timeout_ms)});
 }
 

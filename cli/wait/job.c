@@ -39,8 +39,8 @@ static void show_output(struct api *api, const struct wait *wait, uint64_t epoch
 {
     int64_t deadline_ms = wait->deadline_ms;
     g_autofree char *path = api_path("/v1/children/", wait->name, "");
-    g_autofree char *logs =
-        g_strdup_printf("%s/logs?tail=%d&epoch=%" G_GUINT64_FORMAT, path, LOG_TAIL_ALL, epoch);
+    g_autofree char *logs = g_strdup_printf("%s/logs?follow&tail=%d&epoch=%" G_GUINT64_FORMAT, path,
+                                            LOG_TAIL_ALL, epoch);
     log_tail_autoclear struct log_tail tail = {0};
     int64_t contact_ms = monotonic_ms(), now_ms = contact_ms;
     uint64_t end_index = 0;

@@ -27,7 +27,7 @@ bool log_tail_has_begun(const struct log_tail *tail)
 
 char *log_tail_path(const struct log_tail *tail, const char *path)
 {
-    GString *text = g_string_append(g_string_new(path), "&follow&positions");
+    GString *text = g_string_append(g_string_new(path), "&positions");
     for (GList *at = tail->cursors.head; at != NULL && text->len < PATH_BYTES; at = at->next) {
         g_string_append(text, at->prev == NULL ? "&from=" : ",");
         g_string_append(text, ((struct cursor *)at->data)->position);
@@ -65,6 +65,12 @@ static void begin_line(struct log_tail *tail)
     g_strlcpy(cursor->position, tail->mark, sizeof cursor->position);
 }
 
+static void show(struct log_tail *tail, const char *bytes, size_t size)
+{
+    if (tail->collected != NULL) g_string_append_len(tail->collected, bytes, (gssize)size);
+    else fwrite(bytes, 1, size, stdout);
+}
+
 void log_tail_feed(const char *bytes, size_t size, void *data)
 {
     struct log_tail *tail = data;
@@ -78,7 +84,7 @@ void log_tail_feed(const char *bytes, size_t size, void *data)
         }
         const char *newline = memchr(at, '\n', (size_t)(end - at));
         const char *next = newline != NULL ? newline + 1 : end;
-        if (!tail->hidden) fwrite(at, 1, (size_t)(next - at), stdout);
+        if (!tail->hidden) show(tail, at, (size_t)(next - at));
         tail->in_line = newline == NULL;
         at = next;
     }
@@ -88,7 +94,7 @@ void log_tail_feed(const char *bytes, size_t size, void *data)
 void log_tail_begin_again(struct log_tail *tail)
 {
     if (tail->in_line && !tail->hidden) {
-        putchar('\n');
+        show(tail, "\n", 1);
         ((struct cursor *)tail->cursors.head->data)->lines -= 1;
     }
     EACH_LINKED (struct cursor, cursor, tail->cursors.head) {

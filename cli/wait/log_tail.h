@@ -18,6 +18,7 @@ struct log_tail {
     char mark[LOG_POSITION_SIZE]; /* the part of a position received so far */
     size_t mark_size;
     bool in_line, hidden;
+    GString *collected; /* borrowed; unless it is NULL, it gets the output instead of stdout */
 };
 void log_tail_clear(struct log_tail *tail);
 #define log_tail_autoclear __attribute__((cleanup(log_tail_clear)))

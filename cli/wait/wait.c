@@ -42,7 +42,7 @@ static Brood__Verdict *query(struct api *api, const struct wait *wait, uint64_t 
     g_string_append_printf(path, "/outcome?wait=%s", goal_name(wait->goal));
     add_number(path, "timeout_ms", timeout_ms);
     if (wait->since != 0) add_number(path, "since", wait->since);
-    if (wait->release != 0) add_number(path, "release", wait->release);
+    if (wait->same_spec) g_string_append(path, "&same_spec");
     if (wait->run != 0) add_number(path, "run", wait->run);
     if (wait->on_attempt != NULL) add_number(path, "after_epoch", epoch);
     struct api_request request = {.method = "GET",

@@ -21,10 +21,12 @@ extern struct wait_options wait_options;
 /* The strings are borrowed. */
 struct wait {
     enum goal goal;
-    const char *name;             /* of a child, service, node or server … */
-    const char *rollout;          /* … or else this id; neither for a rebalance */
-    uint64_t since, release, run; /* the query parameters of these names; 0: omitted */
-    int64_t deadline_ms;          /* from wait_deadline */
+    const char *name;     /* of a child, service, node or server … */
+    const char *rollout;  /* … or else this id; neither for a rebalance */
+    uint64_t since, run;  /* the query parameters of these names; 0: omitted */
+    bool same_spec;       /* likewise */
+    uint64_t shown_index; /* a rollout's steps that ended before this index are not shown again */
+    int64_t deadline_ms;  /* from wait_deadline */
     /* Optional: called for each attempt of the run, once it has a node. */
     void (*on_attempt)(struct api *api, const struct wait *wait, uint64_t epoch);
 };

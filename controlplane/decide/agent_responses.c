@@ -16,6 +16,7 @@
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/stop_settings.h"
+#include "raft_fsm/views/release_views.h"
 #include <string.h>
 
 #define STATES_BYTES (4u * 1024 * 1024) /* in one response */
@@ -66,6 +67,9 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->create_indexes = g_new(uint64_t, collected->children->len);
     for (guint i = 0; i < collected->children->len; i++)
         collected->create_indexes[i] = find_create_index(state, collected->children->pdata[i]);
+    collected->releases = g_ptr_array_new_full(collected->children->len, message_free);
+    EACH_POINTER (const struct child_record, child, collected->children)
+        g_ptr_array_add(collected->releases, label_of_child(state, child));
     collected->secrets = secret_set_new();
     EACH_POINTER (const struct child_record, child, collected->children)
         collect_secrets(state, child, collected->secrets);
@@ -75,6 +79,7 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
 void agent_assignments_clear(struct agent_assignments *collected)
 {
     g_clear_pointer(&collected->create_indexes, g_free);
+    g_clear_pointer(&collected->releases, g_ptr_array_unref);
     g_clear_pointer(&collected->route_key, g_free);
     g_clear_pointer(&collected->route_secrets_key, g_free);
     g_clear_pointer(&collected->children, g_ptr_array_unref);
@@ -186,7 +191,6 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     if (child->is_worker) MESSAGE_SET(assignment->spec, restart, BROOD__RESTART_POLICY__TRANSIENT);
     /* A stopping child may have the spec of its next process, which may run on another node. */
     if (!child->want_down) add_secrets(assignment->spec, child, collected->secrets);
-    MESSAGE_SET(assignment, release, child_assigned_release(child));
     MESSAGE_SET(assignment, epoch, child->epoch);
     MESSAGE_SET(assignment, want,
                 child->want_down ? BROOD__ASSIGNMENT__WANT__DOWN : BROOD__ASSIGNMENT__WANT__UP);
@@ -238,6 +242,9 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     for (guint i = 0; i < collected->children->len; i++) {
         Brood__Assignment *assignment = assignment_of(collected->children->pdata[i], collected);
         MESSAGE_SET(assignment, create_index, collected->create_indexes[i]);
+        const Brood__ReleaseLabel *release = collected->releases->pdata[i];
+        MESSAGE_SET(assignment, release, release->number);
+        assignment->git_sha = g_strdup(release->git_sha);
         g_ptr_array_add(all, assignment);
     }
     EACH_POINTER (const Brood__Stray, stray, collected->strays)

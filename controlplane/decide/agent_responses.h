@@ -13,6 +13,7 @@ struct agent_assignments {
     uint64_t session, index, after;
     uint64_t sweep_index;
     uint64_t *create_indexes; /* for each child: see Assignment */
+    GPtrArray *releases;      /* for each child: Brood__ReleaseLabel * */
     char *route_key;          /* see state_route_key */
     char *route_secrets_key;  /* see state_route_secrets_key */
     GPtrArray *children;      /* struct child_record * */

@@ -34,7 +34,7 @@ static void respond_current(struct request *request)
 {
     const struct state *state = request_read_lock(request);
     g_autoptr(child_scope) child = state_child_or_sleeper(state, request->arguments[0]);
-    struct child_view view = child_view_acquire(state, child);
+    struct child_view view = child_view_acquire_whole(state, child);
     request_read_unlock(request);
     if (view.child == NULL) children_respond_not_found(request, request->arguments[0]);
     else response_child(request, MHD_HTTP_OK, view, render_child);
@@ -189,7 +189,7 @@ static void find_next_batch(struct request *request, struct listing *listing)
             (!listing->failed_run || child->rare->failed_run != 0) &&
             (!listing->only_sleepers || child_is_asleep(child)) &&
             access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) {
-            struct child_view view = child_view_acquire_listed(state, child);
+            struct child_view view = child_view_acquire_whole(state, child);
             g_array_append_val(listing->found, view);
         }
     }
@@ -272,12 +272,13 @@ void children_respond_written(struct request *request, unsigned status,
         response_problem(request, FAULT_NOT_FOUND, "", "child '%s' no longer exists",
                          request->arguments[0]);
     } else {
-        struct child_view view = child_view_acquire(request_read_lock(request), result->child);
+        struct child_view view =
+            child_view_acquire_whole(request_read_lock(request), result->child);
         request_read_unlock(request);
         request->response.shown_index = result->index;
         request->response.etag = view.child->modify_index;
         /* Not cached in the record, which a placement or a report is about to replace. */
-        response_json(request, status, render_child_text(view.child, view.node));
+        response_json(request, status, render_child_text(&view));
         child_view_clear(&view);
     }
 }

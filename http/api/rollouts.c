@@ -15,6 +15,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/rollout/canary.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/views/release_views.h"
 #include "raft_fsm/views/step_records.h"
 
@@ -60,10 +61,30 @@ static Brood__Rollout *summary_of(const struct state *state, const struct rollou
     return message;
 }
 
+/* Lets a client follow the output of a job that the step has started. */
+static void add_job(const struct state *state, const struct step *step, Brood__RolloutStep *shown)
+{
+    const struct rollout *rollout = step->change->rollout;
+    const struct spec *spec = revision_spec(step->change->to);
+    if (spec == NULL || !spec_is_job(spec) || spec->scheduled) return;
+    if (step->state == STEP(WAITING)) return;
+    const struct child_record *job = state_child(state, step->name);
+    const Brood__Run *run = job != NULL ? child_newest_run(job) : NULL;
+    if (run == NULL || run->epoch < rollout->head->create_index) return;
+    if (rollout->end_index != 0 && run->create_index > rollout->end_index) return;
+    MESSAGE_SET(shown, job_epoch, run->epoch);
+    MESSAGE_SET(shown, job_state, job->state);
+}
+
 static Brood__Rollout *message_of(const struct state *state, const struct rollout *rollout)
 {
     Brood__Rollout *message = summary_of(state, rollout);
     GPtrArray *steps = rollout_describe_steps(state, rollout);
+    for (guint i = 0; i < steps->len; i++) {
+        Brood__RolloutStep *shown = steps->pdata[i];
+        MESSAGE_SET(shown, modify_index, rollout->steps[i].since_index);
+        add_job(state, &rollout->steps[i], shown);
+    }
     message->n_children = steps->len;
     message->children = (Brood__RolloutStep **)g_ptr_array_free(steps, FALSE);
     return message;

@@ -196,7 +196,7 @@ static bool write_next_item(struct request *request)
         g_sequence_get_iter_at_pos(search->kept, (int)(search->offset + search->written));
     if (g_sequence_iter_is_end(next) || search->text->len >= LIST_PAGE_BYTES) return false;
     struct child_view view =
-        child_view_acquire_listed(request_read_lock_again(request), g_sequence_get(next));
+        child_view_acquire_whole(request_read_lock_again(request), g_sequence_get(next));
     request_read_unlock(request);
     g_autofree char *item = render_listed_child(&view, search->with_specs);
     child_view_clear(&view);

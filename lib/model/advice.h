@@ -32,7 +32,7 @@ char *advice_append(const char *reason, enum advice_code code, const char *first
 bool fault_advise(struct fault *fault, enum advice_code code, const char *first,
                   const char *second);
 
-/* For a service that is left on mixed revisions or with surplus replicas: what is wrong, and the
+/* For a service that is left on mixed releases or with surplus replicas: what is wrong, and the
  * commands that repair it. */
 char *advice_describe_mixed_service(const Brood__Service *service);
 char *advice_for_mixed_service(const Brood__Service *service);

@@ -3,6 +3,7 @@
 #include "lib/model/advice.h"
 #include "lib/model/human.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -52,13 +53,13 @@ static void set_copy(struct child_record *next, uint64_t copy_epoch)
     string_set(&next->rare->copy_on, copy_epoch != 0 ? next->node : NULL);
 }
 
-static void assign_copy(struct child_record *next)
+static void assign_copy(const struct state *state, struct child_record *next)
 {
     Brood__FilesAssignment *files = message_new(&brood__files_assignment__descriptor);
     files->files_id = child_files_id(next);
     files->copy_epoch = next->copy_epoch;
     next->assigned->files = files;
-    next->assigned->saves_release = next->spec->saved ? next->release : 0;
+    next->assigned->saves_release = next->spec->saved ? child_release_label(state, next).number : 0;
 }
 
 static bool has_valid_copy(const struct state *state, const struct child_record *next)
@@ -69,10 +70,11 @@ static bool has_valid_copy(const struct state *state, const struct child_record 
 }
 
 /* A release may damage the files, so the version that it starts from is kept. */
-static void retain_before_release(struct child_record *next)
+static void retain_before_release(const struct state *state, struct child_record *next)
 {
     Brood__FilesVersion newest = saved_files_newest(next->files);
-    if (newest.number == 0 || newest.retained || newest.release == next->release) return;
+    if (newest.number == 0 || newest.retained || release_has_spec_of(state, newest.release, next))
+        return;
     saved_files_set(&next->files, saved_files_retain_newest(next->files));
 }
 
@@ -91,11 +93,11 @@ void copy_begin_assignment(struct state *state, struct child_record *next)
     }
     if (has_files_here && !keeps_unsaved) string_set(&rare->files_on, NULL);
     if (next->copy_epoch == 0) set_copy(next, state->index);
-    assign_copy(next);
+    assign_copy(state, next);
     /* The directory was last written without saves, or an operator has chosen it. */
     if ((keeps_unsaved && rare->save_error == NULL) || (is_rebind && spec->bound))
         MESSAGE_SET(next->assigned->files, adopts_directory, true);
-    retain_before_release(next);
+    retain_before_release(state, next);
 }
 
 void copy_adopt_assignment(struct state *state, struct child_record *next,
@@ -115,7 +117,7 @@ void copy_adopt_assignment(struct state *state, struct child_record *next,
                   files->copy_epoch != 0 && files->copy_epoch <= live->epoch;
     set_copy(next, is_own ? files->copy_epoch : 0);
     if (!is_own) return;
-    assign_copy(next);
+    assign_copy(state, next);
     if (next->spec->saved) child_forget_unsaved_files(next); /* its agent saves the copy again */
 }
 

@@ -5,6 +5,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/spec_change.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -321,7 +322,8 @@ void run_record_status(struct child_record *next, const Brood__ChildStatus *stat
         run->exit->at = at_ms;
 }
 
-static void begin_attempt(const struct child_record *next, Brood__Run *run)
+static void begin_attempt(const struct state *state, const struct child_record *next,
+                          Brood__Run *run)
 {
     count_due_time(next, run, RUN(RUNNING));
     run->state = RUN(RUNNING);
@@ -329,7 +331,7 @@ static void begin_attempt(const struct child_record *next, Brood__Run *run)
     set_reason(run, "");
     string_set(&run->node, next->node);
     MESSAGE_SET(run, epoch, next->epoch);
-    MESSAGE_SET(run, release, child_assigned_release(next));
+    MESSAGE_SET(run, release, child_release_label(state, next).number);
     g_clear_pointer(&run->exit, message_free);
     run->has_failure = false;
 }
@@ -432,7 +434,7 @@ void runs_follow_child(const struct state *state, struct child_record *next)
         run = child_open_run(next, 0);
         if (run == NULL) run = add_run(state, next, 0);
         if (run->state == RUN(PENDING) && next->node != NULL && !next->want_down)
-            begin_attempt(next, run);
+            begin_attempt(state, next, run);
     } else if (next->node == NULL) {
         while ((run = child_open_run(next, 0)) != NULL)
             end_run(state, next, run,

@@ -9,6 +9,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -94,8 +95,8 @@ static bool covers_unsaved_files(const struct files_owner *owner, const Brood__C
 }
 
 /* The child may already have the spec of its next process. */
-static uint64_t writing_revision(const struct state *state, const struct files_owner *owner,
-                                 const Brood__CommitSave *save)
+static uint64_t writing_release(const struct state *state, const struct files_owner *owner,
+                                const Brood__CommitSave *save)
 {
     const struct child_record *process = state_child(state, save->name);
     if (process != NULL && process->assigned->saves_release != 0 &&
@@ -117,7 +118,7 @@ void apply_commit_save(struct state *state, const Brood__CommitSave *command,
     state_find_files(state, command->name, command->files_id, &owner);
     Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
     version.size_bytes = command->size_bytes;
-    version.release = writing_revision(state, &owner, command);
+    version.release = writing_release(state, &owner, command);
     MESSAGE_SET(&version, base_id, command->base_id);
     if (command->has_difference_id) MESSAGE_SET(&version, difference_id, command->difference_id);
     message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
@@ -246,7 +247,7 @@ static void replace_versions(struct state *state, struct child_record *next,
 {
     Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
     version.size_bytes = command->size_bytes;
-    version.release = next->release;
+    version.release = child_release_label(state, next).number;
     MESSAGE_SET(&version, base_id, command->base_id);
     version.origin = command->origin;
     if (saved_files_has_versions(next->files))

@@ -460,9 +460,12 @@ static bool covers(const struct state *state, const struct rollout *earlier,
     /* A rollout without changes may be visible only to its creator. */
     if (earlier->change_count == 0 && g_strcmp0(head->caller, wanted->head->caller) != 0)
         return false;
+    if (wanted->head->git_sha != NULL && g_strcmp0(head->git_sha, wanted->head->git_sha) != 0)
+        return false;
     if (!rollout_is_active(earlier)) {
+        EACH_IN (const struct change, change, wanted->changes, wanted->change_count)
+            if (change_has_new_commit(state, change)) return false;
         return head->state == ROLLOUT(SUCCEEDED) && wanted->step_count == 0 && !plan->has_changes &&
-               g_strcmp0(head->git_sha, wanted->head->git_sha) == 0 &&
                g_strcmp0(head->message, wanted->head->message) == 0;
     }
     if (head->n_failing > 0) return false;

@@ -4,6 +4,7 @@
 #include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/applications_internal.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/workloads.h"
 #include <string.h>
@@ -100,16 +101,9 @@ const char *application_name(const char *workload, const struct spec *spec)
     return strcmp(spec->application, "default") != 0 ? spec->application : workload;
 }
 
-/* For g_free. */
-static char *workload_name_of(const struct child_record *child, const struct spec *spec)
-{
-    if (spec->service != NULL) return g_strdup(spec->service);
-    return child->rare->surge ? surge_original_name(child->name) : g_strdup(child->name);
-}
-
 char *child_application_name(const struct child_record *child)
 {
-    g_autofree char *workload = workload_name_of(child, child->spec);
+    g_autofree char *workload = child_workload_name(child);
     return g_strdup(application_name(workload, child->spec));
 }
 
@@ -341,28 +335,30 @@ char *release_name(const Brood__ReleaseRecord *release)
     return g_strdup_printf("%s@%" G_GUINT64_FORMAT, release->application, release->number);
 }
 
-char *rollout_releases_text(const struct state *state, uint64_t rollout)
+/* A workload that a release only lists keeps its earlier number until that release succeeds, or
+ * starts a process for it. `epoch` is that of the process, or 0. */
+static bool has_taken_effect(const struct application *application,
+                             const struct release_entry *entry, uint64_t epoch)
 {
-    g_autoptr(GPtrArray) releases = rollout_releases(state, rollout);
-    if (releases->len == 0) return NULL;
-    const Brood__ReleaseRecord *first = releases->pdata[0];
-    GString *text = g_string_new(NULL);
-    g_string_printf(text, "release %" G_GUINT64_FORMAT " of %s", first->number, first->application);
-    if (first->git_sha != NULL) g_string_append_printf(text, " (commit %s)", first->git_sha);
-    if (releases->len > 1) g_string_append_printf(text, " and %u more", releases->len - 1);
-    if (first->message != NULL)
-        g_string_append_printf(text, ": %.*s", (int)strcspn(first->message, "\n"), first->message);
-    return g_string_free(text, FALSE);
+    const Brood__ReleaseRecord *release = application_release(application, entry->release);
+    if (entry->changed || release == NULL) return true;
+    if (release->status == RELEASE_STATUS(RUNNING)) return epoch >= release->create_index;
+    return release->status == RELEASE_STATUS(SUCCEEDED) && release->rolled_back_by == 0;
 }
 
-/* A workload that a release only lists keeps its earlier number until that release succeeds. */
-static bool has_taken_effect(const struct application *application,
-                             const struct release_entry *entry)
+static struct release_label find_label(const struct application *application, const char *workload,
+                                       const struct spec *spec, uint64_t epoch)
 {
-    if (entry->changed) return true;
-    const Brood__ReleaseRecord *release = application_release(application, entry->release);
-    return release == NULL ||
-           (release->status == RELEASE_STATUS(SUCCEEDED) && release->rolled_back_by == 0);
+    struct release_label fallback = {0};
+    for (GTreeNode *at = find_last_node(application, workload, RELEASE_NOW);
+         is_node_of(at, workload); at = g_tree_node_previous(at)) {
+        const struct release_entry *entry = g_tree_node_key(at);
+        if (entry->revision == NULL || !spec_equal(entry_spec(entry), spec)) continue;
+        struct release_label label = {entry->release, entry->git_sha};
+        if (has_taken_effect(application, entry, epoch)) return label;
+        if (fallback.number == 0) fallback = label;
+    }
+    return fallback;
 }
 
 struct release_label workload_release(const struct state *state, const char *workload,
@@ -371,24 +367,27 @@ struct release_label workload_release(const struct state *state, const char *wor
     const struct application *application =
         state_application(state, application_name(workload, spec));
     if (application == NULL) return (struct release_label){.number = 1};
-    struct release_label fallback = {0};
-    for (GTreeNode *at = find_last_node(application, workload, RELEASE_NOW);
-         is_node_of(at, workload); at = g_tree_node_previous(at)) {
-        const struct release_entry *entry = g_tree_node_key(at);
-        if (entry->revision == NULL || !spec_equal(entry_spec(entry), spec)) continue;
-        struct release_label label = {entry->release, entry->git_sha};
-        if (has_taken_effect(application, entry)) return label;
-        if (fallback.number == 0) fallback = label;
-    }
-    return fallback;
+    return find_label(application, workload, spec, 0);
 }
 
 struct release_label child_release_label(const struct state *state,
                                          const struct child_record *child)
 {
     const struct spec *spec = child_assigned_spec(child);
-    g_autofree char *workload = workload_name_of(child, spec);
-    return workload_release(state, workload, spec);
+    g_autofree char *name = child_workload_name(child);
+    struct release_label label = find_label(state_application(state, application_name(name, spec)),
+                                            name, spec, child->epoch);
+    if (label.number == 0) label.number = child_assigned_release(child);
+    return label;
+}
+
+bool release_has_spec_of(const struct state *state, uint64_t number,
+                         const struct child_record *child)
+{
+    g_autofree char *name = child_workload_name(child);
+    const struct release_entry *entry = application_entry(
+        state_application(state, application_name(name, child->spec)), name, number);
+    return number == child->release || spec_equal(entry_spec(entry), child->spec);
 }
 
 /* ------------------------------------------------------------------ editing */

@@ -82,9 +82,6 @@ const Brood__ReleaseRecord *application_rollback_target(const struct application
 GPtrArray *rollout_releases(const struct state *state, uint64_t rollout);
 /* Such as "shop@9", for g_free. */
 char *release_name(const Brood__ReleaseRecord *release);
-/* Returns a text such as "release 3 of shop (commit 9fceb02): Fix the cart" for g_free, or NULL if
- * the rollout carries out no release. */
-char *rollout_releases_text(const struct state *state, uint64_t rollout);
 
 /* ---- Entries. The caller unrefs each array, which borrows its struct release_entry. */
 
@@ -118,9 +115,12 @@ struct release_label {
 /* The last release that has given this spec to the workload, or has listed it and succeeded. */
 struct release_label workload_release(const struct state *state, const char *workload,
                                       const struct spec *spec);
-/* The same for the spec that the child's node is to run. */
+/* The same for what the child's node is to run; never 0. It is the only number that users see. */
 struct release_label child_release_label(const struct state *state,
                                          const struct child_record *child);
+/* Whether a number from child_release_label stands for the child's present spec. */
+bool release_has_spec_of(const struct state *state, uint64_t number,
+                         const struct child_record *child);
 
 /* ---- Inside raft_fsm/. These invalidate pointers into the applications that they change. */
 

@@ -246,6 +246,14 @@ static bool alters_workload(const struct state *state, const struct change *chan
     return release != NULL && release->status != RELEASE_STATUS(SUCCEEDED);
 }
 
+bool change_has_new_commit(const struct state *state, const struct change *change)
+{
+    const char *commit = change->rollout->head->git_sha;
+    if (change->to == NULL || (commit == NULL && !rollout_is_rollback(change->rollout)))
+        return false;
+    return g_strcmp0(workload_release(state, change->name, change->to->spec).git_sha, commit) != 0;
+}
+
 /* A rollback of a release in progress is always recorded, even if that had changed nothing yet. */
 static void parts_add_targets(const struct state *state, GTree *parts, const GPtrArray *targets)
 {
@@ -286,6 +294,9 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
                                       .changed = alters_workload(state, change),
                                       .was_stopped = change->to == NULL && change->was_stopped};
         parts_add_workload(state, parts, entry);
+        if (!entry.changed && change_has_new_commit(state, change))
+            part_named(parts, application_name(entry.name, change->to->spec), false)->is_release =
+                true;
     }
     EACH_POINTER (const Brood__SupervisorSpec, settings, draft->supervisors_before) {
         if (strcmp(settings->name, "default") != 0)

@@ -11,6 +11,8 @@
  * that have none. Call before any workload is changed. `targets` has the Brood__RollbackTarget * of
  * a rollback, and is otherwise NULL. Cost: O(changes). */
 void releases_begin(struct state *state, const struct rollout *draft, const GPtrArray *targets);
+/* Whether the change names another commit than its spec has, which alone makes a release. */
+bool change_has_new_commit(const struct state *state, const struct change *change);
 /* Call once that rollout is stored: deletes what exceeds the limits of its applications. */
 void releases_trim(struct state *state, uint64_t rollout);
 /* Adds a release for a PUT, before it gives a workload a different spec, and numbers the revision

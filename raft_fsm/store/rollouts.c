@@ -662,13 +662,13 @@ void step_touch(struct step *step)
 void rollout_announce(struct state *state, struct rollout *rollout, const char *type)
 {
     Brood__Rollout *head = rollout->head;
-    g_autofree char *releases =
-        strcmp(type, "created") == 0 ? rollout_releases_text(state, head->create_index) : NULL;
+    bool names_commit = strcmp(type, "created") == 0 && head->git_sha != NULL;
+    g_autofree char *commit = names_commit ? g_strconcat("commit ", head->git_sha, NULL) : NULL;
     struct event event = {.topic = BROOD__EVENT__TOPIC__ROLLOUT,
                           .type = type,
                           .name = head->id,
                           .application = head->application,
-                          .reason = head->reason[0] != '\0' ? head->reason : releases,
+                          .reason = head->reason[0] != '\0' ? head->reason : commit,
                           .state = (int)head->state,
                           .previous_state = -1,
                           .frees_place = head->n_lost_nodes > 0 && head->halt == HALT(NONE)};

@@ -116,12 +116,13 @@ bool child_ran_well(const struct state *state, const struct child_record *child)
 
 /* Whether the spec of a scheduled job has run well, evaluating by its runs; `presumed` if they are
  * inconclusive. */
-static bool evaluate_by_runs(const struct child_record *job, bool presumed)
+static bool evaluate_by_runs(const struct state *state, const struct child_record *job,
+                             bool presumed)
 {
     /* Unless the kept runs say otherwise, a success after the change was one of this spec. */
     bool has_succeeded = job->rare->succeeded_steady_ms > job->spec_ms, has_failed = false;
     EACH_REPEATED (const Brood__Run, run, job->rare, runs) {
-        bool is_own = run->release == job->release;
+        bool is_own = run->has_release && release_has_spec_of(state, run->release, job);
         if (run->state == RUN(SUCCEEDED) && is_own) return true;
         if (run->state == RUN(SUCCEEDED)) has_succeeded = false;
         if (run->state == RUN(FAILED) && is_own) has_failed = true;
@@ -136,7 +137,7 @@ static void set_ran_well(struct state *state, const struct workload *workload,
 {
     const struct spec *spec = workload->wanted->spec;
     if (spec->scheduled && child != NULL && spec_equal(child->spec, spec))
-        ran_well = evaluate_by_runs(child, ran_well);
+        ran_well = evaluate_by_runs(state, child, ran_well);
     if (workload->ran_well == ran_well) return;
     struct workload *next = workload_copy(workload);
     next->ran_well = ran_well;

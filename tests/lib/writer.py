@@ -100,7 +100,7 @@ class Writer(threading.Thread):
             assert (
                 there[name]["spec"]["env"]["NUMBER"] == name.rpartition("-")[2]
             ), f"what {name} holds"
-            assert there[name]["spec_release"] == 1, f"generation of {name}"
+            assert there[name]["release"]["number"] == 1, f"generation of {name}"
 
 
 class Load:

@@ -134,6 +134,7 @@ static void keep_own_spec(const struct manager *manager, Brood__Assignment *assi
     if (own->has_key_index) MESSAGE_SET(assignment, key_index, own->key_index);
     MESSAGE_SET(assignment, spec_digest, own->spec_digest);
     MESSAGE_SET(assignment, release, own->release);
+    assignment->git_sha = own->git_sha;
 }
 
 /* A process stays exposed until it has ended, although the servers omit its route after a recovery,

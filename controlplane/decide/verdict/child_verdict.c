@@ -378,10 +378,12 @@ static void evaluate_service(struct evaluation *evaluation, const struct workloa
 }
 
 /* A newer spec does not affect the run of a job that has begun. */
-static bool is_superseded(const struct expectation *expected, const struct child_record *child)
+static bool is_superseded(const struct evaluation *evaluation, const struct child_record *child)
 {
-    if (expected->release == 0 || expected->goal == GOAL_STOPPED) return false;
-    return child->release != expected->release &&
+    const struct expectation *expected = evaluation->expected;
+    if (!expected->same_spec || expected->goal == GOAL_STOPPED) return false;
+    const struct workload *workload = state_workload(evaluation->state, child->name);
+    return workload != NULL && workload->spec_index > expected->since &&
            !(expected->goal == GOAL_COMPLETED && expected->run != 0 && spec_is_job(child->spec));
 }
 
@@ -398,7 +400,7 @@ void evaluate_name(struct evaluation *evaluation)
              (child->create_index > expected->since && !goal_is_of_rollout(expected->goal)))
         evaluation_find(evaluation, OUTCOME(NOT_FOUND), 0, "'%s' was removed, or does not exist",
                         expected->name);
-    else if (is_superseded(expected, child))
+    else if (is_superseded(evaluation, child))
         evaluation_find(evaluation, OUTCOME(SUPERSEDED), 0,
                         "another request changed %s while this one was waiting", child->name);
     else evaluate_child(evaluation, child, expected->goal);

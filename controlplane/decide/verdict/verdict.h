@@ -16,7 +16,7 @@ struct expectation {
     GPtrArray *removed;    /* char *: instead of `name`, for a removal of several; or NULL */
     uint64_t rollout;      /* that must succeed first; 0: none */
     uint64_t since;        /* the index of the write */
-    uint64_t release;      /* that the write gave the child; 0: any */
+    bool same_spec;        /* a spec that is stored after the write supersedes it */
     uint64_t run;          /* that the write began or joined; 0: the newest */
     uint64_t stable_ms;    /* how long a process without a readiness check must have run */
     uint64_t server;       /* the id of the server that joins or leaves */

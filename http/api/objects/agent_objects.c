@@ -13,6 +13,7 @@
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/files.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 
@@ -107,7 +108,7 @@ static Brood__FilesCopy *describe_copy(const struct state *state, const Brood__C
     copy.version = &version;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, commit->name);
     if (child != NULL) {
-        version.release = child->node != NULL ? child_assigned_release(child) : child->release;
+        version.release = child_release_label(state, child).number;
         MESSAGE_BORROW(&copy, parameters, child->rare);
         if (child->rare->key_number != 0) MESSAGE_SET(&copy, key_number, child->rare->key_number);
         if (child->is_worker) MESSAGE_SET(&copy, key_index, child->create_index);

@@ -24,6 +24,7 @@
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/object_settings.h"
 #include <inttypes.h>
@@ -236,7 +237,7 @@ static Brood__FilesCopy *header_new(const struct state *state, const Brood__Repl
     MESSAGE_BORROW(&copy, parameters, command);
     g_autoptr(child_scope) child = find_target(state, command->name);
     if (child != NULL) {
-        version.release = child->release;
+        version.release = child_release_label(state, child).number;
         MESSAGE_BORROW(&copy, parameters, child->rare);
         if (child->rare->key_number != 0) MESSAGE_SET(&copy, key_number, child->rare->key_number);
     }

@@ -98,13 +98,13 @@ static bool is_defined(const struct checking *checking, const char *name, enum e
     const Brood__ChildSpec *spec = checking->spec;
     bool all = expansion != EXPANDS_NAMES;
     const struct {
-        const char *const names[9];
+        const char *const names[10];
         bool are_defined;
     } groups[] = {
         {{"BROOD_NAME"}, true},
         {{"BROOD_SERVICE", "BROOD_REPLICA"}, spec->service != NULL},
         {{"BROOD_NODE", "BROOD_ADDRESS", "BROOD_APPLICATION", "BROOD_DATA_DIR", "BROOD_FENCE",
-          "BROOD_EPOCH", "BROOD_INCARNATION", "BROOD_RELEASE"},
+          "BROOD_EPOCH", "BROOD_INCARNATION", "BROOD_RELEASE", "BROOD_GIT_SHA"},
          all},
         {{"BROOD_KEY"}, all && checking->has_key},
         {{"BROOD_DUE_AT"}, all && spec->schedule != NULL},

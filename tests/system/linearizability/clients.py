@@ -77,7 +77,7 @@ class History:
                 index,
                 child["modify_index"],
                 child["spec"]["env"]["VALUE"],
-                child["spec_release"],
+                child["release"]["number"],
                 child["desired"],
             )
             if child
@@ -108,7 +108,7 @@ def spec_of(name, value):
 
 def shown_of(child):
     return (
-        f" value={child['spec']['env']['VALUE']} generation={child['spec_release']} "
+        f" value={child['spec']['env']['VALUE']} generation={child['release']['number']} "
         f"desired={child['desired']}"
         f" modify={child['modify_index']} fence={child['fence'] or 0}"
     )

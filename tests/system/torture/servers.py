@@ -180,7 +180,7 @@ class RestartingServers(Cluster):
             for item in json.loads(page)["items"]:
                 there[item["spec"]["name"]] = (
                     item["spec"]["env"].get("VALUE"),
-                    item["spec_release"],
+                    item["release"]["number"],
                     item["modify_index"],
                 )
         return there

@@ -21,7 +21,7 @@ import socket
 import threading
 import time
 
-GENERATION = re.compile(rb'"spec_release":(\d+)')
+GENERATION = re.compile(rb'"release":\{[^}]*"number":(\d+)')
 MODIFY_INDEX = re.compile(rb'"modify_index":(\d+)')
 VALUE = re.compile(rb'"VALUE":"([^"]*)"')
 CONTENT_LENGTH = re.compile(rb"content-length: *(\d+)", re.I)

@@ -1,5 +1,6 @@
 /* A release from the command line: variables, the plan as text, and what a rollout's end means. */
 #include "cli/manifest/plan_text.h"
+#include "cli/wait/rollout_log.h"
 #include "cli/wait/rollout_wait.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest_reader.h"

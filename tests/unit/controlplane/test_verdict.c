@@ -56,7 +56,7 @@ START_TEST(a_start_succeeds_once_one_process_has_been_stable)
     AFTER(1000, PENDING);
     AFTER(999, PENDING);
     AFTER(1, SUCCEEDED);
-    expected.release = 1;
+    expected.same_spec = true;
     DO(put_child("db", "2"));
     AFTER(0, SUPERSEDED);
 }

@@ -16,10 +16,10 @@ START_TEST(a_child_is_created_changed_and_removed)
     ck_assert_str_eq(header(response, "X-Brood-Last-Contact-Ms"), "0");
     ck_assert_uint_eq(index_of(response), (uint64_t)number_of(response->json, "modify_index"));
     response = expect(200, "PUT", "/v1/children/web", SPEC);
-    ck_assert_double_eq(number_of(response->json, "spec_release"), 1);
+    ck_assert_double_eq(number_of(response->json, "release/number"), 1);
     response = expect(200, "PUT", "/v1/children/web",
                       "{\"command\":[\"/bin/sleep\",\"1000\"],\"description\":\"d\"}");
-    ck_assert_double_eq(number_of(response->json, "spec_release"), 2);
+    ck_assert_double_eq(number_of(response->json, "release/number"), 2);
     ck_assert_str_ne(header(response, "ETag"), etag);
     expect(202, "DELETE", "/v1/children/web", NULL);
     expect_problem("not_found", NULL, "GET", "/v1/children/web", NULL);

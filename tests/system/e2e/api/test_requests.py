@@ -118,7 +118,7 @@ def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
         assert (
             cluster.put(
                 {"name": "watched", "command": SLEEP, "description": f"{server}{mode}"}, wait=None
-            )["spec_release"]
+            )["release"]["number"]
             > 1
         ) is True, "changed"
         got = answer()

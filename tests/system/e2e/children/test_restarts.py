@@ -170,7 +170,7 @@ def test_restart_policies_follow_otp_semantics(cluster):
 def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(cluster):
     """stop, start, restart, update, move, signal and delete, with ?wait."""
     first = cluster.put(cluster.witness_spec("web", "beat=50"))
-    assert (first["state"], first["spec_release"], first["desired"]) == (
+    assert (first["state"], first["release"]["number"], first["desired"]) == (
         "running",
         1,
         "running",
@@ -178,7 +178,7 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     assert process_alive(first["pid"]), "PUT ?wait=running answered before it ran"
 
     again = cluster.put(cluster.witness_spec("web", "beat=50"), status=200)
-    assert (again["spec_release"], again["pid"]) == (
+    assert (again["release"]["number"], again["pid"]) == (
         1,
         first["pid"],
     ), "an equal PUT changes nothing"
@@ -186,13 +186,13 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     described = cluster.put(
         cluster.witness_spec("web", "beat=50", description="a page"), status=200
     )
-    assert (described["spec_release"], described["pid"]) == (
+    assert (described["release"]["number"], described["pid"]) == (
         2,
         first["pid"],
     ), "a description needs no restart"
 
     updated = cluster.put(cluster.witness_spec("web", "beat=60"), status=200)
-    assert updated["spec_release"] == 3, "generation after another command"
+    assert updated["release"]["number"] == 3, "generation after another command"
     assert (
         updated["pid"] != first["pid"] and updated["epoch"] > first["epoch"]
     ), "another command needs another process"
@@ -204,7 +204,7 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     cluster.api("POST", "/v1/children/web/stop?wait=stopped")
 
     started = cluster.api("POST", "/v1/children/web/start?wait=running")
-    assert (started["state"], started["spec_release"]) == ("running", 3), "after start"
+    assert (started["state"], started["release"]["number"]) == ("running", 3), "after start"
     assert started["fence"] > updated["fence"], "the fence did not grow"
 
     restarted = cluster.api("POST", "/v1/children/web/restart?wait=running")

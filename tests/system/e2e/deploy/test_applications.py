@@ -42,7 +42,7 @@ def rows(cluster, *command):
 def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluster):
     cluster.put({"name": "tool", "command": SLEEP})
     release(cluster, DONE, "aaa")
-    assert "shop: release 2 (commit bbb, Change bbb)\n" in release(cluster, DONE, "bbb")
+    assert "shop@2: apply (commit bbb, Change bbb)\n" in release(cluster, DONE, "bbb")
     release(cluster, ROLLED_BACK, "ccc", command=["/no/such/program"])
 
     for name in ("shop", "web"):
@@ -51,7 +51,7 @@ def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluste
         assert "job migrate: ran in release 3 (commit ccc" in shown
         assert "previous release 1 (commit aaa" in shown
     assert "4 (commit bbb)" in check(cluster, DONE, "show", "web-0")
-    assert "release 3 of shop (commit ccc" in check(cluster, DONE, "events", "shop")
+    assert re.search("shop@3 .*commit ccc", check(cluster, DONE, "events", "shop"))
     assert [row[:2] + row[5:7] for row in rows(cluster, "ls") if row[2] != "job"] == [
         ["shop", "db", "4", "bbb"],
         ["shop", "web", "4", "bbb"],

@@ -193,7 +193,7 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         assert (
             words in child["reason"] and "hidden" not in child["reason"]
         ), f"'{words}' in the reason: {child['reason']}"
-        assert [child[field] for field in ("state", "pid", "running_release", "failure")] == [
+        assert [child["state"], child["pid"], child["release"]["number"], child["failure"]] == [
             "running",
             first["pid"],
             1,
@@ -207,9 +207,8 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         and "twin" not in status.stdout
     ), f"brood status: {status}"
     back = cluster.put(good)
-    assert [back[field] for field in ("pid", "running_release", "failure", "reason")] == [
+    assert [back[field] for field in ("pid", "failure", "reason")] == [
         first["pid"],
-        None,
         None,
         "",
     ], "after the return"
@@ -288,9 +287,9 @@ def test_artifacts_are_prefetched_cached_and_requested_without_credentials(clust
     cluster.kill("agent-n1")
     wait_until("the next agent fetches", lambda: len(origin.asked("held")) == 2)
     waiting = cluster.child("web")
-    assert (waiting["pid"], waiting["spec_release"], waiting["running_release"]) == (
+    assert (waiting["pid"], waiting["waiting_for"], waiting["release"]["number"]) == (
         first["pid"],
-        2,
+        "artifacts",
         1,
     ), "during the download"
     os.kill(first["pid"], 9)

@@ -226,7 +226,7 @@ def test_under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(c
 
     release(1, DONE, "succeeded")
     with under_wrk(cluster, ports) as load:
-        release(2, DONE, "[3/3] web-2: done")
+        release(2, DONE, "s  web-2: updated\n")
         good, untouched = running(), pids(cluster)["web-2"]
         fault.touch()
         said = release(
@@ -314,7 +314,7 @@ def test_apply_wait_handles_supersession_sigint_and_server_loss(cluster):
     )
     apply, leader = ("apply", "-f", path, "--var"), cluster.leader()
     with begun(cluster, *apply, "v=a", "--wait") as first:
-        read_until(first, "web: starting")
+        read_until(first, r"shop@\d+: apply")
         with begun(cluster, *apply, "v=b", "--wait") as second:
             read_until(second, r"supersedes \S+@\d+")
             newer = read_until(first, r"superseded by (\S+@\d+)")[1]
@@ -487,7 +487,7 @@ def check_jobs(cluster):
     says(
         cluster,
         ROLLOUT_FAILED,
-        "  | too late",
+        "late | too late",
         "apply",
         "--wait=completed",
         "--stable",

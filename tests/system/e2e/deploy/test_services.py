@@ -230,7 +230,7 @@ def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(c
 
     check(cluster, DONE, "rollback", "web", "--to", "3", "--force")
     assert running() == ([3] * size, 3), "after returning to a numbered revision"
-    says(cluster, DONE, "back to 3", "history", "web")
+    says(cluster, DONE, "rollback to 3", "history", "web")
     check(cluster, NOT_FOUND, "rollback", "web", "--to", "99")
     check(cluster, DONE, "rollback", "shop", "--to", "1")
     assert running() == ([1] * size, 1), "after returning to the first release"

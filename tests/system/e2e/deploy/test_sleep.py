@@ -190,7 +190,7 @@ def test_a_release_and_a_drain_wait_for_a_session_up_to_the_deadline(cluster):
     worker = cluster.api("PUT", path("a"))
     with session(worker):
         assert outcome(cluster, deploy(cluster, "2", wait_for_sleep_ms=300)) == "succeeded"
-        assert cluster.child(worker["name"])["spec_release"] == 2
+        assert cluster.child(worker["name"])["release"]["number"] == 2
     worker = cluster.api("PUT", path("a"))
     with session(worker):
         release = deploy(cluster, "3", wait_for_sleep_ms=600000)

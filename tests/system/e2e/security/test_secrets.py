@@ -316,7 +316,7 @@ def test_a_write_keeps_the_values_of_the_secrets_that_it_names(cluster):
         dict(bare, secrets=["A", "B"]),
         dict(bare, secrets={"A": {}, "B": "from a file"}),
     ):
-        assert cluster.put(spec)["spec_release"] == 1, f"the generation after {spec}"
+        assert cluster.put(spec)["release"]["number"] == 1, f"the generation after {spec}"
         assert cluster.apply([spec])["plan"][0]["action"] == "none"
     assert (
         cluster.put(dict(child["spec"], name="copy"), status=400)["field"] == "/secrets/A"

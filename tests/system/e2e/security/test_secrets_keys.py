@@ -96,7 +96,7 @@ def test_the_secrets_key_is_replaced_and_no_child_restarts(cluster, by_hand):
 
     def processes():
         return [
-            (child["name"], child["spec_release"], child["fence"], child["pid"])
+            (child["name"], child["release"]["number"], child["fence"], child["pid"])
             for child in cluster.wait_all_running(3)
         ]
 
@@ -211,7 +211,7 @@ def test_a_sealed_backup_is_restored_and_needs_its_key(cluster):
         assert resealed()["complete"], "the right key opens the secret"
         again = SLEEP | {"secrets": {"A": "sealed-value"}}
         assert (
-            server.api("PUT", "/v1/children/db", again)[1]["spec_release"] == 1
+            server.api("PUT", "/v1/children/db", again)[1]["release"]["number"] == 1
         ), "with the same value"
         assert server.api("PATCH", "/v1/cluster", {"confirm_nodes": True})[0] == 200
         agent.start()

@@ -41,7 +41,7 @@ def check_token_ends_during_a_rollout(cluster):
         f'"user": "{USER}", "command": ["/bin/sleep", "600"]}}]}}'
     )
     waiter = start(cluster, "apply", "apply", "-f", manifest, "--wait", "--token-file", file)
-    wait_until("it watches", lambda: "[0/1]" in waiter.log_text())
+    wait_until("it watches", lambda: ": apply" in waiter.log_text())
     output(cluster, "token", "revoke", "ci")
     assert waiter.process.wait(20 * cluster.slow) == 7, waiter.log_text()
     assert re.search(r"accepted as \S+@\d+", waiter.log_text()), waiter.log_text()

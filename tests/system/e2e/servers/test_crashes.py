@@ -62,7 +62,7 @@ def test_writes_continue_exactly_once_when_the_leader_is_killed(cluster):
     }
     for name, _ in writer.acknowledged:
         assert name in there, f"{name} was acknowledged and is not there"
-        assert there[name]["spec_release"] == 1, f"generation of {name}"
+        assert there[name]["release"]["number"] == 1, f"generation of {name}"
     counts = {}
     for event in cluster.events(query="topic=child", server=cluster_of_survivor):
         if event["type"] == "created":
@@ -351,7 +351,7 @@ def test_killing_all_servers_briefly_loses_no_write_and_restarts_no_child(cluste
             "incarnation",
             "epoch",
             "state",
-            "spec_release",
+            "release",
             "desired",
             "restarts",
             "node",
@@ -403,7 +403,7 @@ def test_killing_any_process_under_load_loses_no_write_or_child(cluster):
         found = cluster.children(query, server=server, timeout=DEADLINE_S)
         indexes.append(
             {
-                child["spec"]["name"]: (child["create_index"], child["spec_release"])
+                child["spec"]["name"]: (child["create_index"], child["release"]["number"])
                 for child in found
             }
         )
@@ -574,8 +574,8 @@ def test_a_write_response_shows_that_write_despite_concurrent_changes(cluster):
                 faults.append(
                     f"the PUT of {value} was answered with {child['spec']['env']['VALUE']}"
                 )
-            if answer.status == 201 and child["spec_release"] != 1:
-                faults.append(f"a new child has generation {child['spec_release']}")
+            if answer.status == 201 and child["release"]["number"] != 1:
+                faults.append(f"a new child has generation {child['release']['number']}")
             if not answer.headers["ETag"] == f'"{child["modify_index"]}"' == f'"{answer.index}"':
                 faults.append(
                     f"ETag {answer.headers['ETag']}, modify index {child['modify_index']}, "

@@ -82,7 +82,7 @@ def expect_one_state(cluster):
                     "state",
                     "pid",
                     "epoch",
-                    "spec_release",
+                    "release",
                     "create_index",
                     "modify_index",
                 )
@@ -181,7 +181,7 @@ def test_a_rolling_upgrade_and_downgrade_lose_no_write_and_restart_no_child(clus
         found["acknowledged"] and not found["failed"] and not found["unanswered"]
     ), f"the writes: {found}"
     written = sorted(
-        (int(child["spec"]["env"]["COUNT"]), child["spec_release"])
+        (int(child["spec"]["env"]["COUNT"]), child["release"]["number"])
         for child in cluster.children("prefix=p")
     )
     assert written == [(number, 1) for number in range(int(found["acknowledged"]))], (

@@ -27,7 +27,7 @@ START_TEST(every_kind_of_field_is_read)
         &brood__child__descriptor,
         "{'spec':{'name':'web','command':['/bin/sh','-c'],'env':{'B':'2','A':'1'},"
         "'success_exit_codes':[0,3],'backoff':{'factor':1.5},'ports':{'http':8080}},"
-        "'spec_release':9007199254740992,'state':'backoff','pid':-7,'restarts':4294967295,"
+        "'create_index':9007199254740992,'state':'backoff','pid':-7,'restarts':4294967295,"
         "'ready':true,'last_exit':{'code':1,'at':'2026-01-31T12:00:00.250Z'},"
         "'started_at':'1970-01-01T00:00:00Z','reason':''}",
         &fault);
@@ -42,7 +42,7 @@ START_TEST(every_kind_of_field_is_read)
     ck_assert(!child->spec->backoff->has_max_ms);
     ck_assert_int_eq(child->spec->backoff->max_ms, 30000);
     ck_assert_uint_eq(child->spec->ports[0]->value, 8080);
-    ck_assert_uint_eq(child->spec_release, UINT64_C(9007199254740992));
+    ck_assert_uint_eq(child->create_index, UINT64_C(9007199254740992));
     ck_assert_int_eq(child->state, BROOD__CHILD_STATE__BACKOFF);
     ck_assert_int_eq(child->pid, -7);
     ck_assert_uint_eq(child->restarts, UINT32_MAX);
