@@ -5,6 +5,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/log/trace.h"
+#include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include <inttypes.h>
 
@@ -41,6 +42,8 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
             data_watch_has_files(agent->data_watch, status);
     }
     if (saves.complete) states_on_final_save(agent->states, status->name, status->epoch);
+    if (status->ended && !states_has_served(agent->states, status->name, status->epoch))
+        MESSAGE_SET(&reported, served, manager_served(agent->manager, status->name));
     reported.replaced_file = (char *)process_watch_replaced_file(agent->process_watch, status);
     const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
     g_autoptr(GPtrArray) texts = g_ptr_array_new_with_free_func(g_free);

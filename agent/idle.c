@@ -31,6 +31,7 @@ void agent_record_use(struct agent *agent, const char *name)
 {
     struct other_use *use = other_use_of(agent, name);
     if (use != NULL) use->used_ms = clock_boot_ms();
+    manager_record_client(agent->manager, name);
 }
 
 void agent_await_proxy(const char *name, void *data)

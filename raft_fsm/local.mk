@@ -28,6 +28,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/surge.c raft_fsm/child/surge.h \
 	raft_fsm/child/transitions.c raft_fsm/child/transitions.h \
 	raft_fsm/child/sleep_wait.c raft_fsm/child/sleep_wait.h \
+	raft_fsm/child/trial_data.c raft_fsm/child/trial_data.h \
 	raft_fsm/child/worker_demand.c raft_fsm/child/worker_demand.h \
 	raft_fsm/child/worker_queue.c raft_fsm/child/worker_queue.h \
 	raft_fsm/child/workers.c raft_fsm/child/workers.h \

@@ -33,6 +33,7 @@ struct entry {
     GList unsent; /* its link in states->unsent, if `data` is set */
     bool is_in_flight;
     bool has_handled_alarm;
+    bool has_served;
     uint64_t retry_ms; /* when a refused request is repeated; UINT64_MAX: none waits */
     GQueue waits;      /* struct commit_wait, by position */
     struct deadline timer;
@@ -474,6 +475,18 @@ bool states_come_with_replies(const struct states *states, const char *name)
     return entry != NULL && state_writer_is_from_reply(entry->writer);
 }
 
+void states_record_message(struct states *states, const char *name, uint64_t epoch)
+{
+    struct entry *entry = find_entry(states, name, epoch);
+    if (entry != NULL) entry->has_served = true;
+}
+
+bool states_has_served(const struct states *states, const char *name, uint64_t epoch)
+{
+    const struct entry *entry = find_entry(states, name, epoch);
+    return entry != NULL && entry->has_served;
+}
+
 bool states_are_busy(const struct states *states)
 {
     EACH_HASH_VALUE (const struct entry, entry, states->entries)
@@ -521,6 +534,10 @@ static void on_line(const struct channel_origin *origin, const struct channel_li
 {
     struct entry *entry = find_entry(data, origin->name, origin->epoch);
     if (entry == NULL) return;
+    bool ends_alarm = entry->alarm != NULL && line->id == channel_call_id(entry->alarm);
+    if ((role == LINE_REPLY && !ends_alarm) ||
+        (role == LINE_OTHER && strcmp(line->type, "call") == 0))
+        entry->has_served = true;
     uint64_t position = state_writer_position(entry->writer);
     entry->line_outcome = state_writer_take_line(entry->writer, line, role, clock_boot_ms());
     if (entry->is_durable && state_writer_position(entry->writer) > position) {

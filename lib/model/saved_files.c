@@ -319,6 +319,17 @@ struct saved_files *saved_files_add(const struct saved_files *files,
     }
 }
 
+struct saved_files *saved_files_repeat(const struct saved_files *files,
+                                       const Brood__FilesVersion *earlier, uint64_t at_ms)
+{
+    Brood__FilesVersion version = *earlier;
+    version.number = saved_files_newest(files).number + 1;
+    version.saved_at = at_ms;
+    version.origin = ORIGIN(RESTORE);
+    version.retained = false;
+    return saved_files_add(files, &version, LIMIT_FILES_VERSIONS);
+}
+
 struct saved_files *saved_files_retain_newest(const struct saved_files *files)
 {
     Brood__FilesVersion versions[SAVED_FILES_MAX];

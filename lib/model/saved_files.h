@@ -56,6 +56,9 @@ bool saved_files_has_object(const struct saved_files *files, uint64_t object_id)
  * besides the retained ones: the newest, and older ones at intervals that grow with their age. */
 struct saved_files *saved_files_add(const struct saved_files *files,
                                     const Brood__FilesVersion *version, uint32_t keep);
+/* Adds a restored version, dated `at_ms`, that has the same objects as `earlier`. */
+struct saved_files *saved_files_repeat(const struct saved_files *files,
+                                       const Brood__FilesVersion *earlier, uint64_t at_ms);
 /* Marks the newest version, which must exist, as retained. Beyond LIMIT_FILES_RETAINED, the oldest
  * such version becomes an ordinary one. */
 struct saved_files *saved_files_retain_newest(const struct saved_files *files);

@@ -14,6 +14,7 @@
 #include "raft_fsm/child/sibling_restart.h"
 #include "raft_fsm/child/start_elsewhere.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/data_locations.h"
@@ -333,6 +334,7 @@ static struct child_record *without_node(struct state *state, const struct child
     handoff_apply_end(state, next, status);
     data_apply_end(next, status);
     copy_end_assignment(state, next, status);
+    trial_apply_end(next, status);
     if (why == UNASSIGN_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_clear_assignment(next);
@@ -572,6 +574,7 @@ bool child_try_assign(struct state *state, const struct child_record *child, con
     struct child_record *next = child_copy(child);
     adoption_end(state, next);
     child_begin_assignment(state, next, node, state->index);
+    trial_begin(state, next);
     child_store(state, next, "assigned");
     return true;
 }

@@ -13,6 +13,7 @@
 #include "raft_fsm/child/sibling_restart.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dynamic_users.h"
@@ -69,12 +70,13 @@ static struct child_record *successor_of(struct state *state, const struct child
     runs_clear(next);
     g_clear_pointer(&next->rare->schedule, message_free);
     child_set_stored(next, NULL);
+    trial_keep(next);
     worker_keep_awake(state, next);
     if (removed->is_worker) {
         g_clear_pointer(&next->rare->data, message_free);
         string_set(&next->rare->files_on, NULL);
         string_set(&next->rare->worker_failure, NULL);
-        next->rare->worked_release = next->rare->worker_retries = 0;
+        next->rare->worked_spec = next->rare->worker_retries = 0;
         next->rare->exits_at_once = next->rare->woken_for_trial = false;
     }
     if (next->rare->data != NULL) next->rare->data->rebind = false;

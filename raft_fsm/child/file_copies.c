@@ -3,6 +3,7 @@
 #include "lib/model/advice.h"
 #include "lib/model/human.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
@@ -69,12 +70,16 @@ static bool has_valid_copy(const struct state *state, const struct child_record 
     return files_copy_is_valid(state, &owner, next->node, next->copy_epoch);
 }
 
-/* A release may damage the files, so the version that it starts from is kept. */
+/* A release may damage the files, so the version that it starts from is kept. The numbers of
+ * releases repeat when a workload moves to another application. */
 static void retain_before_release(const struct state *state, struct child_record *next)
 {
     Brood__FilesVersion newest = saved_files_newest(next->files);
-    if (newest.number == 0 || newest.retained || release_has_spec_of(state, newest.release, next))
-        return;
+    const struct workload *workload = state_workload_of(state, next);
+    uint64_t index = MAX(newest.base_id, newest.difference_id) >> OBJECT_INDEX_SHIFT;
+    bool is_own = release_has_spec_of(state, newest.release, next) &&
+                  (workload == NULL || index >= workload->spec_index);
+    if (newest.number == 0 || newest.retained || is_own) return;
     saved_files_set(&next->files, saved_files_retain_newest(next->files));
 }
 
@@ -315,6 +320,7 @@ void owner_record_save(struct state *state, const struct files_owner *owner,
         struct child_record *next = child_copy(owner->child);
         if (files != NULL) saved_files_set(&next->files, files);
         if (settles) child_forget_unsaved_files(next);
+        trial_review(state, next);
         /* No decision depends on the versions, so a save neither wakes watchers nor fails a request
          * with If-Match. */
         if (settles) child_store(state, next, "state");

@@ -9,6 +9,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/surge.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
@@ -53,6 +54,7 @@ void child_store(struct state *state, struct child_record *next, const char *typ
     bool stays = next->node != NULL && !child_stop_has_begun(next);
     if (stays || !child_wants_to_run(next)) string_set(&next->rare->booked_node, NULL);
     if (next->is_worker) worker_update_record(state, next);
+    trial_review(state, next);
     const struct child_record *stored = state_child(state, next->name);
     g_autoptr(child_scope) old = stored != NULL ? child_ref(stored) : NULL;
     stop_plan_record_child(state, old, next);

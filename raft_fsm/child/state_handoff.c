@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/state_internal.h"
@@ -20,6 +21,7 @@ void handoff_skip(struct state *state, struct child_record *next)
 static void overwrite_state(struct state *state, struct child_record *next, const char *text)
 {
     handoff_skip(state, next);
+    trial_keep(next);
     next->assigned->state_replaced = next->want_down;
     child_set_stored(next, stored_state_with_text(next->stored, text, state->index));
     string_set(&next->rare->handoff_error, NULL);

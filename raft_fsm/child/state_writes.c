@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -86,13 +87,15 @@ static void record_limit(struct state *state, const struct child_record *child)
 }
 
 static void store(struct state *state, const struct child_record *child,
-                  const struct stored_state *stored, bool is_handoff)
+                  const struct stored_state *stored, const Brood__StateRequest *request)
 {
     bool is_first = stored_state_text(child->stored) == NULL && stored_state_text(stored) != NULL;
     struct child_record *next = child_copy(child);
     child_set_stored(next, stored_state_ref(stored));
+    if (request->change->from_reply) trial_keep(next);
+    trial_review(state, next);
     if (child->removing) removed_data_update_state(state, next);
-    if (is_handoff && child_owes_handoff(child)) {
+    if (request->handoff && child_owes_handoff(child)) {
         handoff_record_export(state, next);
         child_store(state, next, "state");
     } else if (is_first) {
@@ -119,7 +122,7 @@ static Brood__StateResponse__Refusal apply_change(struct state *state,
     bool is_last_chance = request->resend || (request->handoff && child->want_down);
     Brood__StateResponse__Refusal refusal =
         is_last_chance ? REFUSAL(NONE) : find_refusal(state, child, stored, disk_is_low);
-    if (refusal == REFUSAL(NONE)) store(state, child, stored, request->handoff);
+    if (refusal == REFUSAL(NONE)) store(state, child, stored, request);
     else if (refusal == REFUSAL(LIMIT)) record_limit(state, child);
     return refusal;
 }

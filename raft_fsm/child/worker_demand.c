@@ -104,6 +104,7 @@ void worker_record_request(struct state *state, struct child_record *next)
 {
     extend_demand(state, next);
     next->rare->woken_for_trial = false;
+    if (next->rare->trial != NULL) next->rare->trial->is_unrequested = false;
     if (next->rare->woken_for_alarm && next->rare->awaits_place)
         next->rare->woken_index = state->index; /* it joins the end of the other queue */
     next->rare->woken_for_alarm = false;
@@ -121,7 +122,7 @@ void worker_record_request(struct state *state, struct child_record *next)
 
 static void record_success(const struct child_record *old, struct child_record *next)
 {
-    next->rare->worked_release = (uint32_t)child_assigned_release(old);
+    next->rare->worked_spec = spec_fingerprint(child_assigned_spec(old));
     next->rare->worker_retries = 0;
     string_set(&next->rare->worker_failure, NULL);
 }
@@ -157,9 +158,10 @@ static bool is_assumed_wanted(const struct child_record *old, const struct child
 static bool is_rescued(const struct state *state, const struct child_record *worker)
 {
     const struct change *change = state_change(state, worker->spec->service);
-    uint32_t worked = worker->rare->worked_release;
+    uint32_t worked = worker->rare->worked_spec;
     return change != NULL && rollout_is_rollback(change->rollout) &&
-           worker->rare->worker_failure == NULL && worked != 0 && worked != worker->release;
+           worker->rare->worker_failure == NULL && worked != 0 &&
+           worked != spec_fingerprint(worker->spec);
 }
 
 /* Whether this change shows that waiting for the worker is futile. A crash or two may be bad luck,
@@ -184,7 +186,7 @@ void worker_track(const struct state *state, const struct child_record *old,
             !worker_has_served_for(old, WORKER_SETTLE_MS, state->steady_ms);
     }
     /* That the previous build has worked says nothing about the one in the new parameters. */
-    if (next->epoch < next->rare->parameters_index) next->rare->worked_release = 0;
+    if (next->epoch < next->rare->parameters_index) next->rare->worked_spec = 0;
     if (old != NULL && fails_to_start(old, next, state->steady_ms))
         next->rare->start_failed_index = state->index;
     /* A new spec clears the failures of a child, but the key is not known to work until it serves.
@@ -225,8 +227,7 @@ void worker_apply_exit(struct state *state, const struct child_record *old,
     bool is_early = was_never_ready || status->ran_ms < AT_ONCE_MS;
     const struct step *step = state_step(state, old->name);
     bool is_usual = usually_exits_at_once(state, old);
-    bool has_untried_parameters =
-        old->rare->parameters_index != 0 && old->rare->worked_release == 0;
+    bool has_untried_parameters = old->rare->parameters_index != 0 && old->rare->worked_spec == 0;
     bool is_tried = (is_watched(step) && step->disrupts) || has_untried_parameters;
     if (is_early && is_tried && !is_usual) {
         child_give_up(state, next, "it exited successfully, but is expected to keep running");

@@ -7,6 +7,7 @@
 #include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/applications.h"
@@ -279,6 +280,7 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
         child_create(state, command->name, state_workload(state, service)->wanted,
                      &(struct child_origin){.parameters = PARAMETERS_OF(command), .stopped = true});
     struct child_record *next = child_copy(sleeper_load(state, command->name));
+    trial_keep(next);
     replace_versions(state, next, command);
     record_replacement(state, next, command);
     next->copy_epoch = 0;

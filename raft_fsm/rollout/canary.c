@@ -266,7 +266,7 @@ void canary_inherit(const struct state *state, struct rollout *draft)
             continue;
         const Brood__Rollout *head = older->rollout->head;
         if (!head->promoted) change->canary_state = canary_state_copy(&older->canary_state);
-        change->canary_state.sleepers_tried = 0;
+        change->canary_state.sleepers_tried = change->canary_state.keys_failed = 0;
         if (head->n_lost_nodes > draft->head->n_lost_nodes)
             STRINGS_SET(draft->head, lost_nodes, head->lost_nodes, head->n_lost_nodes);
     }

@@ -21,6 +21,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/child/surge.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/rollout/rollback.h"
 #include "raft_fsm/rollout/rollout_pacer.h"
 #include "raft_fsm/rollout/secret_rotation.h"
@@ -90,8 +91,7 @@ static void step_fail(struct state *state, struct step *step, const struct child
                       const char *reason)
 {
     bool blames_worker = step_is_of_worker(step) && child != NULL;
-    if (blames_worker) worker_step_consider_as_trial(state, step);
-    if (blames_worker && (!step->counts || step->compares)) {
+    if (blames_worker && !step->counts) {
         worker_step_excuse(state, step);
         return;
     }
@@ -106,23 +106,22 @@ static void step_fail(struct state *state, struct step *step, const struct child
     if (child != NULL ? child_is_unplaced(child) && step->failures == 0
                       : step->state == STEP(WAITING) && head->unplaced != NULL)
         MESSAGE_SET(failing, unplaced, true);
+    if (blames_worker && !failing->unplaced && child->prefetch == NULL) {
+        worker_step_fail(state, step, failing);
+        return;
+    }
     if (head->n_failing == LIMIT_FAILING) message_free(head->failing[--head->n_failing]);
     MESSAGE_APPEND(head, failing, failing);
     if (step->surge == SURGE_STARTING) remove_surge_replica(state, step);
     step->was_stranded = false;
     step->change->rollout->progress_index = state->index;
     step_enter(state, step, STEP(FAILED));
-    if (blames_worker) worker_step_compare(state, step);
 }
 
 static void step_pass(struct state *state, struct step *step)
 {
     step->change->rollout->progress_index = state->index;
-    if (step->compares) { /* the previous revision works, so the recorded failure stands */
-        step->compares = false;
-        step_enter(state, step, STEP(FAILED));
-        return;
-    }
+    if (step_is_of_worker(step)) worker_trial_count_pass(step->change);
     if (step->surge == SURGE_STARTING) {
         step->surge = SURGE_SERVING;
         surge_touch(state, step->name);
@@ -198,7 +197,6 @@ static void evaluate(struct state *state, struct step *step)
         worker_step_excuse(state, step);
         return;
     }
-    if (step->excused) return; /* it only waits for a process to stop */
     if (child == NULL || step_target(step) == NULL) {
         if (child == NULL && step->state != STEP(DONE)) step_pass(state, step);
         return;
@@ -525,6 +523,7 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
         if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
     }
     rollout_enter(state, rollout, end, reason);
+    if (rollout->successor == 0) trials_review(state, rollout);
     remove_emptied_workloads(state, rollout);
     rollouts_touch_blocked(state); /* a rotation may be waiting for its names */
     releases_record_end(state, rollout);
@@ -660,7 +659,7 @@ static void pace(struct state *state, struct rollout *rollout)
     /* A review may derive the steps again, which replaces the rollout's array. */
     g_autoptr(GPtrArray) canary_changes = g_ptr_array_ref(rollout_canary_changes(rollout));
     EACH_POINTER (struct change, change, canary_changes)
-        worker_trial_review(state, change);
+        if (!worker_trial_review(state, change)) return;
     if (rollout->by_state[STEP(WAITING)] > 0 && !keeps_token(state, rollout, NULL)) return;
     if (!canary_review(state, rollout)) return;
     struct pacer_conclusion conclusion = carry_out_plan(state, rollout);

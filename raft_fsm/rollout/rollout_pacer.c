@@ -64,7 +64,7 @@ struct tally {
     bool is_replacing;          /* a creation or update is open */
     bool has_failed;            /* a replica that will remain has failed */
     bool has_had_slot;          /* one of its steps took a slot in an earlier plan */
-    bool tries_sleeper;         /* a step that wakes a sleeper is open */
+    bool tries_sleeper;         /* a sleeper's step is open, or worker_trial_is_in_doubt */
     enum canary_rank best_rank; /* see canary_best_rank */
 
     bool shares_slot;      /* its first slot has gone to a replica that is down */
@@ -185,6 +185,7 @@ static struct tally *tally_of(const struct pacer *pacer, const struct change *ch
     }
     EACH_STEP_OF_CHANGE (step, change, STEPS_WAKING)
         if (step_is_open(step) && !is_stranded(pacer, step)) tally->tries_sleeper = true;
+    if (worker_trial_is_in_doubt(change)) tally->tries_sleeper = true;
     if (canary_needs_promotion(change)) tally->best_rank = canary_best_rank(pacer->state, change);
     tally->order = decided(MAY_BEGIN);
     g_hash_table_insert(pacer->tallies, (void *)change, tally);

@@ -237,8 +237,9 @@ static void derive_canary_state(struct derivation *derivation)
 {
     struct change *change = derivation->change;
     if (revision_count(change->to) != COUNT_ON_DEMAND) return;
-    if (rollout_is_rollback(change->rollout) && derivation->former == NULL)
-        change->canary_state.has_passed = has_sound_worker(derivation->state, change);
+    if (rollout_is_rollback(change->rollout) && derivation->former == NULL &&
+        has_sound_worker(derivation->state, change))
+        worker_trial_count_pass(change);
     const struct key_record *key = worker_trial_choose(derivation->state, change);
     if (key == NULL) return;
     struct step step = {
@@ -329,7 +330,8 @@ static void replace_steps(struct replacement *replacement, struct change *change
         g_hash_table_insert(former, steps[i].name, (void *)&steps[i]);
     derive(&derivation);
     for (size_t i = 0; i < count; i++)
-        if (steps[i].action == STEP_ACTION(DELETE) && g_hash_table_contains(former, steps[i].name))
+        if ((steps[i].action == STEP_ACTION(DELETE) || steps[i].has_failed) &&
+            g_hash_table_contains(former, steps[i].name))
             append(&derivation, &steps[i]);
 }
 

@@ -1,5 +1,6 @@
 #include "raft_fsm/rollout/worker_trial.h"
 #include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -12,8 +13,9 @@
 #include "raft_fsm/store/step_index.h"
 #include <string.h>
 
-/* A release may damage the data of each key on which it is tried. */
 #define SLEEPERS_TRIED_MAX 3
+/* A release fails once the keys that have failed outnumber those that have passed by this many. */
+#define FAILURE_MARGIN 3
 
 static bool is_awake(const struct child_record *worker)
 {
@@ -39,9 +41,10 @@ bool worker_step_counts(const struct state *state, const struct step *step)
     const struct rollout *rollout = step->change->rollout;
     uint64_t begun_index = rollout->undoes ?: rollout->head->create_index;
     bool is_new = worker->create_index > begun_index ||
-                  (worker->rare->worked_release == 0 && worker->modify_index > begun_index);
+                  (worker->rare->worked_spec == 0 && worker->modify_index > begun_index);
     if (is_new && !worker_has_served_for(worker, WORKER_SETTLE_MS, state->steady_ms)) return false;
-    return worker_is_healthy(worker, state->steady_ms);
+    return !worker_is_failing(worker, state->steady_ms) &&
+           (child_serves(worker) || worker->rare->worked_spec != 0);
 }
 
 /* -------------------------------------------------------- waiting for sleep */
@@ -124,10 +127,11 @@ void worker_steps_stop_waiting(struct state *state, const struct rollout *rollou
 /* Whether the change could break workers, and none has passed with its target yet. */
 static bool awaits_proof(const struct change *change)
 {
-    if (revision_count(change->to) != COUNT_ON_DEMAND || change->to == NULL || change->from == NULL)
+    if (revision_count(change->to) != COUNT_ON_DEMAND || change->canary_state.has_passed)
         return false;
-    return !change->canary_state.has_passed &&
-           spec_change_disrupts(revision_spec(change->from), revision_spec(change->to));
+    return change->canary_state.keys_failed > 0 ||
+           (change->from != NULL &&
+            spec_change_disrupts(change->from->spec, revision_spec(change->to)));
 }
 
 static bool can_start(const struct state *state, const struct change *change,
@@ -151,19 +155,13 @@ static const struct key_record *find_sleeper(const struct state *state, const st
     EACH_KEY (key, sleepers) {
         bool was_tried =
             key_failure(key) != NULL && key->modify_index > change->rollout->head->create_index;
-        if (!was_tried && (key->worked_release != 0 || !must_have_worked) &&
+        if (!was_tried && (key->worked_spec != 0 || !must_have_worked) &&
             can_start(state, change, key))
             return key;
         examined += 1;
         if (examined == SLEEPERS_EXAMINED_MAX) break;
     }
     return NULL;
-}
-
-static const struct key_record *find_healthy_sleeper(const struct state *state,
-                                                     const struct change *change)
-{
-    return find_sleeper(state, change, walk_healthy_sleepers(state, change->name), true);
 }
 
 static bool may_wake(const struct state *state, const struct change *change)
@@ -180,11 +178,14 @@ const struct key_record *worker_trial_choose(const struct state *state, const st
         const struct step *step = change_step(change, i);
         if (step->state == STEP(FAILED) || (step->state == STEP(SKIPPED) && !step->excused))
             return NULL;
-        if (!step->wakes && worker_step_awaits_sleep(state, step)) continue;
+        /* After a failure, a sleeper is tried rather than another key that is in use. */
+        bool is_spared = step->state == STEP(WAITING) && change->canary_state.keys_failed > 0;
+        if (!step->wakes && (is_spared || worker_step_awaits_sleep(state, step))) continue;
         if (step_is_open(step) && (step->wakes || worker_step_counts(state, step))) return NULL;
     }
-    const struct key_record *key = find_healthy_sleeper(state, change);
-    if (key != NULL) return key;
+    const struct key_record *key =
+        find_sleeper(state, change, walk_healthy_sleepers(state, change->name), true);
+    if (key != NULL || change->canary_state.keys_failed > 0) return key;
     /* The release may be the repair for keys that have failed. */
     key = find_sleeper(state, change, walk_failing_sleepers(state, change->name), true);
     if (key != NULL || change->step_count > 0 || change->canary_state.sleepers_tried > 0)
@@ -200,20 +201,68 @@ static bool has_former_process(const struct state *state, const struct step *ste
     return worker->want_down || worker->assigned_generation != worker->generation;
 }
 
-void worker_trial_review(struct state *state, struct change *change)
+bool worker_trial_is_in_doubt(const struct change *change)
 {
-    if (revision_count(change->to) != COUNT_ON_DEMAND || change->to == NULL) return;
+    if (change->canary_state.keys_failed <= change->canary_state.keys_passed) return false;
+    EACH_STEP_OF_CHANGE (step, change, STEPS_IN_PROGRESS)
+        if (step->counts) return true;
+    return false;
+}
+
+static bool has_failed(const struct state *state, const struct change *change)
+{
+    uint32_t passed = change->canary_state.keys_passed, failed = change->canary_state.keys_failed;
+    if (failed <= passed || worker_trial_is_in_doubt(change)) return false;
+    if (failed >= passed + FAILURE_MARGIN) return true;
+    if (passed > 0 || worker_trial_choose(state, change) != NULL) return false;
+    EACH_STEP_OF_CHANGE (step, change, STEPS_WAITING) {
+        if (step->wakes ||
+            (worker_step_counts(state, step) && !worker_step_awaits_sleep(state, step)))
+            return false;
+    }
+    return true;
+}
+
+/* Withdraws the excuses of the keys that have failed. A resumed rollout counts from 0 again. */
+static void fail_keys(struct state *state, struct change *change)
+{
+    Brood__Rollout *head = change->rollout->head;
+    change->canary_state.keys_failed = change->canary_state.sleepers_tried = 0;
+    size_t kept = 0;
+    EACH_REPEATED (Brood__FailingChild, failure, head, failed_keys) {
+        struct step *step = (struct step *)state_step(state, failure->name);
+        if (step == NULL || step->change != change || !step->has_failed) {
+            head->failed_keys[kept++] = failure;
+            continue;
+        }
+        if (head->n_failing == LIMIT_FAILING) message_free(head->failing[--head->n_failing]);
+        MESSAGE_APPEND(head, failing, failure);
+        step->excused = step->has_failed = false;
+        step->counts = true;
+        step_enter(state, step, STEP(FAILED));
+    }
+    head->n_failed_keys = kept;
+}
+
+bool worker_trial_review(struct state *state, struct change *change)
+{
+    if (revision_count(change->to) != COUNT_ON_DEMAND || change->to == NULL) return true;
     bool is_unproven = awaits_proof(change);
     change->canary_state.lacks_proof =
         is_unproven && service_has_working_key(state, change->name, 0);
-    if (change->unchanged) return;
+    if (change->unchanged) return true;
+    if (has_failed(state, change)) {
+        fail_keys(state, change);
+        if (change_has_step(change, STEPS_FAILED)) return false;
+    }
     if (begin_sleep_waits(state, change)) change->canary_state.uses_sleeper = true;
     const struct key_record *key = worker_trial_choose(state, change);
     if (key != NULL) change_amend(state, change);
     if (change_has_step(change, STEPS_WAKING)) change->canary_state.uses_sleeper = true;
-    if (is_unproven) return;
+    if (is_unproven) return true;
     EACH_STEP_OF_CHANGE (step, change, STEPS_DOUBTFUL)
         if (!has_former_process(state, step)) worker_step_excuse(state, step);
+    return true;
 }
 
 /* -------------------------------------------------------------------- steps */
@@ -225,24 +274,17 @@ static void wake_sleeper(struct state *state, struct step *step)
     worker_start(state, step->name, change->to);
     struct child_record *next = child_copy(state_child(state, step->name));
     next->rare->woken_for_trial = true;
-    bool has_only_failed = next->rare->worked_release == 0 && next->rare->worker_failure != NULL;
-    /* A rollback is not to blame for a key that was failing before it began. */
-    bool was_failing = next->rare->worked_release == 0 || next->rare->worker_failure != NULL;
-    step->counts = rollout_is_rollback(change->rollout) ? !was_failing : !has_only_failed;
+    step->counts = next->rare->worker_failure == NULL;
     change->canary_state.sleepers_tried += 1;
     child_store(state, next, NULL);
 }
 
 bool worker_step_begin(struct state *state, struct step *step)
 {
-    step->excused = false;
-    step->compares = false;
+    step->excused = step->has_failed = false;
     const struct child_record *worker = state_child(state, step->name);
     if (is_awake(worker)) {
         step->wakes &= step->counts;
-        /* A target that cannot be placed never fails a step that does not count. */
-        bool is_recovering = child_serves(worker) && !worker_is_sound(worker, state->steady_ms);
-        if (is_recovering) worker_step_consider_as_trial(state, step);
         return true;
     }
     const struct key_record *key = step->wakes ? state_sleeper(state, step->name) : NULL;
@@ -259,96 +301,44 @@ bool worker_step_is_futile(const struct state *state, const struct step *step,
 {
     if (step->state == STEP(DONE)) return false;
     if (worker == NULL || worker->removing || is_stranded(state, worker)) return true;
-    if (step->excused) return !has_former_process(state, step);
-    if (child_is_asleep(worker)) { /* it passes if it has run and exited successfully */
-        uint32_t release = step->compares ? step->change->from->release : step->release;
-        return worker->rare->worker_failure != NULL || release == 0 ||
-               worker->rare->worked_release != release;
-    }
+    if (child_is_asleep(worker)) /* it passes if it has run and exited successfully */
+        return worker->rare->worker_failure != NULL || !worker->has_run ||
+               worker->rare->worked_spec != spec_fingerprint(step_target(step));
     if (worker->rare->awaits_place) return true;
-    bool can_fail = step->counts && !step->compares;
-    return !can_fail &&
+    return !step->counts &&
            (child_is_unplaced(worker) || !is_awake(worker) || worker_has_given_way(worker));
 }
 
-static void withdraw_failure(Brood__Rollout *head, const char *name)
+void worker_trial_count_pass(struct change *change)
 {
-    size_t kept = 0;
-    for (size_t i = 0; i < head->n_failing; i++)
-        if (strcmp(head->failing[i]->name, name) == 0) message_free(head->failing[i]);
-        else head->failing[kept++] = head->failing[i];
-    head->n_failing = kept;
-}
-
-/* The key has failed with both revisions. */
-static void end_comparison(struct state *state, struct step *step)
-{
-    const struct child_record *worker = state_child(state, step->name);
-    if (worker != NULL && !worker->removing && !child_is_asleep(worker))
-        child_change_spec(state, worker, step->change->to);
-    withdraw_failure(step->change->rollout->head, step->name);
+    change->canary_state.keys_passed += 1;
+    change->canary_state.has_passed = true;
 }
 
 void worker_step_excuse(struct state *state, struct step *step)
 {
-    struct change *change = step->change;
-    bool has_compared = step->compares;
-    if (has_compared) end_comparison(state, step);
-    /* Otherwise a stream of mistyped keys could postpone the deadline for ever. */
-    if (step->counts || step->wakes) change->rollout->progress_index = state->index;
-    step->counts = step->wakes = step->compares = false;
-    step->excused = true;
-    if (change->canary_state.canaries != NULL)
-        g_tree_remove(change->canary_state.canaries, step->name);
-    /* A node can still run the previous revision, so the rollout waits, up to its deadline. */
-    const struct child_record *worker = state_child(state, step->name);
-    bool awaits_stop = has_compared && !worker_step_is_futile(state, step, worker);
-    step_enter(state, step, awaits_stop ? STEP(STARTING) : STEP(SKIPPED));
-}
-
-/* Whether some worker has failed the release, or is still expected to pass or fail it. */
-static bool has_deciding_step(const struct state *state, const struct change *change)
-{
-    for (size_t i = 0; i < change->step_count; i++) {
-        const struct step *step = change_step(change, i);
-        if (step->state == STEP(FAILED)) return true;
-        if (step_is_open(step) && !step->compares && worker_step_counts(state, step)) return true;
+    struct canary_state *canary_state = &step->change->canary_state;
+    if (step->state == STEP(DONE) && canary_state->keys_passed > 0) {
+        canary_state->keys_passed -= 1;
+        canary_state->has_passed = canary_state->keys_passed > 0;
     }
-    return false;
+    /* Otherwise a stream of mistyped keys could postpone the deadline for ever. */
+    if (step->counts || step->wakes) step->change->rollout->progress_index = state->index;
+    step->counts = step->wakes = false;
+    step->excused = true;
+    if (canary_state->canaries != NULL) g_tree_remove(canary_state->canaries, step->name);
+    step_enter(state, step, STEP(SKIPPED));
 }
 
-void worker_step_consider_as_trial(const struct state *state, struct step *step)
+void worker_step_fail(struct state *state, struct step *step, Brood__FailingChild *failure)
 {
-    struct change *change = step->change;
-    if (step->counts || step->excused || !is_awake(state_child(state, step->name))) return;
-    if (change->rollout->head->kind != ROLLOUT_KIND(APPLY)) return;
-    if (!awaits_proof(change) || !may_wake(state, change)) return;
-    if (has_deciding_step(state, change) || find_healthy_sleeper(state, change) != NULL) return;
-
-    if (!step->wakes) change->canary_state.sleepers_tried += 1;
-    change->canary_state.uses_sleeper = true;
-    step->wakes = true;
-    step->counts = true;
-    step_index_update(state, step);
-}
-
-void worker_step_compare(struct state *state, struct step *step)
-{
-    const struct change *change = step->change;
-    const struct child_record *worker = state_child(state, step->name);
-    const struct workload *workload = state_workload(state, change->name);
-    if (!step->wakes || !is_awake(worker) || workload == NULL) return;
-    /* The release itself may have damaged the data, so the last healthy key is not excused. */
-    bool has_successor = may_wake(state, change) && find_healthy_sleeper(state, change) != NULL;
-    bool was_healthy = worker->rare->worked_release != 0 && worker->rare->worker_failure == NULL;
-    if (was_healthy && !has_successor) return;
-    const struct revision *previous = canary_accepted(state, workload);
-    if (spec_equal(previous->spec, change->to->spec)) return;
-    child_change_spec(state, worker, previous);
-    struct child_record *next = child_copy(state_child(state, step->name));
-    if (next->node == NULL) child_make_pending(state, next);
-    child_store(state, next, "state");
-    step->compares = true;
-    step->failures = 0;
-    step_enter(state, step, STEP(STARTING));
+    struct rollout *rollout = step->change->rollout;
+    Brood__Rollout *head = rollout->head;
+    if (head->n_failed_keys >= LIMIT_FAILING)
+        message_free(head->failed_keys[--head->n_failed_keys]);
+    MESSAGE_APPEND(head, failed_keys, failure);
+    step->change->canary_state.keys_failed += 1;
+    step->has_failed = true;
+    worker_step_excuse(state, step);
+    if (head->awaits_promotion) rollout_enter(state, rollout, ROLLOUT(RUNNING), "");
 }

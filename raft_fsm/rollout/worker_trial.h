@@ -1,9 +1,9 @@
 /* worker_trial.h — which workers decide whether a release to an on-demand service works
- * (docs/design/workers.md#failing-workers). Pure; private to raft_fsm/rollout/.
+ * (docs/design/workers.md#trials). Pure; private to raft_fsm/rollout/.
  *
- * A step *counts* if its worker was healthy when the step began. Any other step is *excused*
- * instead of failing, unless it becomes the trial. If no awake worker is healthy, an additional
- * step *wakes* a sleeper. Changes and steps that are not const come from rollout_edit. */
+ * A step *counts* unless its worker was failing when the step began. A step that fails is
+ * *excused* until too many that count have failed. If no awake worker counts, an additional step
+ * *wakes* a sleeper. Changes and steps that are not const come from rollout_edit. */
 #ifndef BROOD_RAFT_FSM_ROLLOUT_WORKER_TRIAL_H
 #define BROOD_RAFT_FSM_ROLLOUT_WORKER_TRIAL_H
 
@@ -22,8 +22,12 @@ void worker_steps_stop_waiting(struct state *state, const struct rollout *rollou
 const struct key_record *worker_trial_choose(const struct state *state,
                                              const struct change *change);
 /* Called before the steps of a rollout are paced. Excuses those that are no longer worth
- * watching, and adds a step if a sleeper has to be tried. Invalidates pointers to the steps. */
-void worker_trial_review(struct state *state, struct change *change);
+ * watching, and adds a step if a sleeper has to be tried. Invalidates pointers to the steps.
+ * Returns false if it has failed steps instead. */
+bool worker_trial_review(struct state *state, struct change *change);
+/* Whether more keys have failed than passed, and others are being tried. No further step begins. */
+bool worker_trial_is_in_doubt(const struct change *change);
+void worker_trial_count_pass(struct change *change);
 
 /* Called when a worker's step begins; wakes its sleeper if it has one. Returns whether the caller
  * still has to apply the step to a worker that was awake. */
@@ -32,15 +36,9 @@ bool worker_step_begin(struct state *state, struct step *step);
  * is gone or cannot reach its node. */
 bool worker_step_is_futile(const struct state *state, const struct step *step,
                            const struct child_record *worker);
-/* Ends a step without a verdict on the release. After a comparison, the step stays in progress
- * until the process of the previous revision has stopped, and is then futile. */
+/* Ends a step without a verdict on the release. */
 void worker_step_excuse(struct state *state, struct step *step);
-/* Called for a worker's step before any failure is recorded. If the step does not count, but no
- * healthy key is left to evaluate the release, it is treated from now on like the trial of a
- * sleeper. Otherwise a release could succeed although it has broken every worker. */
-void worker_step_consider_as_trial(const struct state *state, struct step *step);
-/* Called when a worker's step has failed. A key may have broken while it slept, so a sleeper is
- * started again with the previous revision, and its step fails only if that works. */
-void worker_step_compare(struct state *state, struct step *step);
+/* Counts the failure of a step, and leaves the verdict to the next review. Takes `failure`. */
+void worker_step_fail(struct state *state, struct step *step, Brood__FailingChild *failure);
 
 #endif

@@ -46,7 +46,7 @@ static void append_key(GByteArray *bytes, const struct kept_keys *kept,
     message.incarnation = key->incarnation;
     message.restarts = key->restarts;
     message.number = key->number;
-    message.worked_release = key->worked_release;
+    message.worked_spec = key->worked_spec;
     message.exits_at_once = key->exits_at_once;
     message.has_run = key->has_run;
     message.has_files = key->has_files;
@@ -134,7 +134,7 @@ const char *key_restore(struct state *state, Brood__SnapshotKey *message)
     key->incarnation = message->incarnation;
     key->restarts = message->restarts;
     key->number = message->number;
-    key->worked_release = message->worked_release;
+    key->worked_spec = message->worked_spec;
     key->exits_at_once = message->exits_at_once;
     key->has_run = message->has_run;
     key->has_files = message->has_files;

@@ -22,7 +22,7 @@ static void fill_step(Brood__SnapshotRollout__Step *message, const struct step *
     message->counts = step->counts;
     message->excused = step->excused;
     message->wakes = step->wakes;
-    message->compares = step->compares;
+    message->has_failed = step->has_failed;
 }
 
 /* The caller frees the array `canaries`, whose strings are borrowed. */
@@ -36,6 +36,8 @@ static void fill_canary_state(Brood__SnapshotRollout__Change *message,
     message->uses_sleeper = canary_state->uses_sleeper;
     message->lacks_proof = canary_state->lacks_proof;
     message->sleepers_tried = canary_state->sleepers_tried;
+    message->keys_passed = canary_state->keys_passed;
+    message->keys_failed = canary_state->keys_failed;
     if (canary_state->canaries == NULL) return;
     message->canaries = g_new(char *, (size_t)g_tree_nnodes(canary_state->canaries));
     for (GTreeNode *at = g_tree_node_first(canary_state->canaries); at != NULL;
@@ -123,7 +125,7 @@ static bool restore_step(struct change *change, const Brood__SnapshotRollout__St
                                 .counts = message->counts,
                                 .excused = message->excused,
                                 .wakes = message->wakes,
-                                .compares = message->compares,
+                                .has_failed = message->has_failed,
                             });
     return message->surge <= SURGE_SERVING &&
            (change->to != NULL || message->action == STEP_ACTION(DELETE) ||
@@ -155,7 +157,9 @@ static bool restore_change(const struct state *state, struct rollout *rollout,
                                                  .has_passed = message->passed,
                                                  .uses_sleeper = message->uses_sleeper,
                                                  .lacks_proof = message->lacks_proof,
-                                                 .sleepers_tried = message->sleepers_tried};
+                                                 .sleepers_tried = message->sleepers_tried,
+                                                 .keys_passed = message->keys_passed,
+                                                 .keys_failed = message->keys_failed};
     for (size_t i = 0; i < message->n_canaries; i++)
         canary_add(&change->canary_state, message->canaries[i]);
     for (size_t i = 0; i < message->n_steps; i++)

@@ -113,6 +113,7 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
     case KEYS_WITH_FILE_ERROR:
         return key->rare != NULL &&
                (key->rare->save_error != NULL || key->rare->restore_error != NULL);
+    case KEYS_ON_TRIAL: return key->rare != NULL && key->rare->trial != NULL;
     case KEYS_WITH_RECEIPTS: return key->stored != NULL && key->stored->receipt_count > 0;
     case KEYS_WITHOUT_ALARM: return key->wake_at_ms == 0;
     case KEYS_WITH_POSTPONED_ALARM:

@@ -21,6 +21,7 @@ enum key_index {
     KEYS_HEALTHY,         /* see walk_healthy_sleepers */
     KEYS_FAILING,         /* see walk_failing_sleepers */
     KEYS_WITH_FILE_ERROR, /* see walk_sleepers_with_file_errors */
+    KEYS_ON_TRIAL,
     KEYS_WITH_RECEIPTS,
     KEYS_WITHOUT_ALARM,
     KEYS_WITH_ALARM,           /* in the order of wake_at_ms */

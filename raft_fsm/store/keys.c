@@ -120,6 +120,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     Brood__ChildRare kept = BROOD__CHILD_RARE__INIT;
     kept.worker_failure = rare->worker_failure;
     kept.worker_retries = rare->worker_retries;
+    kept.trial = rare->trial;
     kept.stopped_by_supervisor = rare->stopped_by_supervisor;
     kept.move_to = rare->move_to;
     kept.recovery = rare->recovery;
@@ -145,7 +146,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
                      kept.stopped_by_supervisor || kept.move_to != NULL || kept.recovery != NULL ||
                      kept.conflict_state != NULL || kept.n_joined > 0 || kept.killed_index != 0 ||
                      kept.incident != NULL || kept.n_parameters > 0 || kept.save_error != NULL ||
-                     kept.restore_error != NULL;
+                     kept.restore_error != NULL || kept.trial != NULL;
     return is_needed ? message_copy(&kept.base) : NULL;
 }
 
@@ -169,7 +170,7 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     key->incarnation = worker->incarnation;
     key->restarts = worker->restarts;
     key->number = worker->rare->key_number;
-    key->worked_release = worker->rare->worked_release;
+    key->worked_spec = worker->rare->worked_spec;
     key->exits_at_once = worker->rare->exits_at_once;
     key->has_run = worker->has_run;
     key->stored = stored_state_ref(worker->stored);
@@ -239,12 +240,14 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     next->incarnation = key->incarnation;
     next->restarts = key->restarts;
     next->rare->key_number = key->number;
-    next->rare->worked_release = key->worked_release;
+    next->rare->worked_spec = key->worked_spec;
     next->rare->exits_at_once = key->exits_at_once;
     next->has_run = key->has_run && key->release == service->wanted->release;
     next->stored = stored_state_ref(key_table_stored(table, key));
-    if (key->modify_index < table->head->discarded_index)
+    if (key->modify_index < table->head->discarded_index) {
         g_clear_pointer(&next->rare->conflict_state, message_free);
+        g_clear_pointer(&next->rare->trial, message_free);
+    }
     next->previous_node = shared_string_ref(key->node);
     next->files = saved_files_ref(key->files);
     next->copy_epoch = key->copy_epoch;
@@ -363,6 +366,11 @@ struct record_walk walk_failing_sleepers(const struct state *state, const char *
 struct record_walk walk_sleepers_with_file_errors(const struct state *state, const char *service)
 {
     return walk_backwards(state_key_table(state, service), KEYS_WITH_FILE_ERROR);
+}
+
+struct record_walk walk_sleepers_on_trial(const struct state *state, const char *service)
+{
+    return walk_backwards(state_key_table(state, service), KEYS_ON_TRIAL);
 }
 
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,

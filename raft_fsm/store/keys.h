@@ -29,7 +29,7 @@ struct key_record {
     Brood__DataLocation *data; /* or NULL */
     Brood__ChildRare *rare;    /* only the fields that outlast a process; usually NULL */
     uint32_t incarnation, restarts;
-    uint32_t worked_release;
+    uint32_t worked_spec;
     uint32_t number; /* see dynamic_users.h */
     bool exits_at_once;
     bool has_run;
@@ -64,6 +64,8 @@ struct record_walk walk_healthy_sleepers(const struct state *state, const char *
 struct record_walk walk_failing_sleepers(const struct state *state, const char *service);
 /* Those whose files could not be saved or restored; the most recently used first. */
 struct record_walk walk_sleepers_with_file_errors(const struct state *state, const char *service);
+/* Those with ChildRare.trial. */
+struct record_walk walk_sleepers_on_trial(const struct state *state, const char *service);
 /* References to at most `limit` children of the service, with its sleepers as by key_as_child, in
  * the order of names from the first after `after` (NULL: all). The caller unrefs the array. */
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,

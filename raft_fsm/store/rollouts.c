@@ -468,7 +468,7 @@ void rollouts_free(struct rollouts *rollouts)
 /* The size of the parts that do not change after the rollout has ended. */
 static size_t ended_bytes(const struct rollout *rollout)
 {
-    size_t bytes = (1 + rollout->head->n_failing) * LIMIT_TEXT_BYTES;
+    size_t bytes = (1 + rollout->head->n_failing + rollout->head->n_failed_keys) * LIMIT_TEXT_BYTES;
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (change->initial != NULL) bytes += change->initial->n_initial * OVERHEAD_BYTES;
         if (change->to != NULL)
@@ -735,6 +735,8 @@ static void drop_failures(struct rollout *rollout, const char *workload)
         else head->failing[kept++] = head->failing[i];
     }
     head->n_failing = kept;
+    while (head->n_failed_keys > 0)
+        message_free(head->failed_keys[--head->n_failed_keys]);
 }
 
 /* Erases the changes for the set `names`. Returns the rollout, or the copy that has replaced it. */

@@ -43,10 +43,10 @@ struct step {
     bool touched : 1;      /* its child has changed in the command under way */
 
     /* Only for workers: see rollout/worker_trial.h. */
-    bool counts : 1;   /* its failure is a failure of the rollout */
-    bool excused : 1;  /* it was skipped because it says nothing about the target */
-    bool wakes : 1;    /* it tries the target on a sleeper */
-    bool compares : 1; /* that has failed, and the worker now runs the previous revision */
+    bool counts : 1;     /* its failure counts against the target */
+    bool excused : 1;    /* it was skipped because it says nothing about the target */
+    bool wakes : 1;      /* it tries the target on a sleeper */
+    bool has_failed : 1; /* it counted, but is excused unless other keys fail too */
 };
 
 /* What a change has done with its target so far. Unlike the steps, it is never derived again. */
@@ -60,7 +60,7 @@ struct canary_state {
     /* Only for on-demand services. */
     bool uses_sleeper; /* no awake worker was healthy, so the target is tried on a sleeper */
     bool lacks_proof;  /* some key has worked before, but none has passed with the target */
-    uint32_t sleepers_tried;
+    uint32_t sleepers_tried, keys_passed, keys_failed;
 };
 
 /* One workload of a rollout. The spec of `to` is its *target*. */

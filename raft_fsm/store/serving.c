@@ -102,7 +102,8 @@ bool workload_ran_well(const struct state *state, const struct workload *workloa
     if (state_change(state, workload->name) != NULL || spec_is_job(workload->wanted->spec))
         return false;
     if (can_be_proven_by_a_key(state, workload))
-        return service_has_working_key(state, workload->name, workload->wanted->release);
+        return service_has_working_key(state, workload->name,
+                                       spec_fingerprint(workload->wanted->spec));
     return !any_child(state, workload, is_unstable) && any_child(state, workload, should_run);
 }
 
@@ -165,9 +166,9 @@ void serving_record_child(struct state *state, const struct child_record *old,
                           const struct child_record *next)
 {
     if (old == NULL) return;
-    bool key_has_worked =
-        old->node != NULL && child_is_asleep(next) && next->rare->worker_failure == NULL &&
-        next->rare->worked_release == next->release && !child_ran_well(state, next);
+    bool key_has_worked = old->node != NULL && child_is_asleep(next) &&
+                          next->rare->worker_failure == NULL && !child_ran_well(state, next) &&
+                          next->rare->worked_spec == spec_fingerprint(next->spec);
     if (!key_has_worked && !next->spec->scheduled && !ends_evidence(state, old, next)) return;
     const struct workload *workload = state_workload_of(state, old);
     if (workload == NULL) return;

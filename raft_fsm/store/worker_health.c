@@ -1,6 +1,7 @@
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/worker_places.h"
 
@@ -8,6 +9,11 @@
 #define RECOVERY_MS 10000
 #define NEW_KEY_FAILURES_MIN 3
 #define CRASHED_KEYS_MIN 3
+
+uint32_t spec_fingerprint(const struct spec *spec)
+{
+    return (uint32_t)spec_digest(spec) | 1;
+}
 
 bool worker_has_served_for(const struct child_record *worker, uint64_t duration_ms, uint64_t now_ms)
 {
@@ -40,7 +46,7 @@ bool worker_is_failing(const struct child_record *worker, uint64_t now_ms)
 bool worker_is_healthy(const struct child_record *worker, uint64_t now_ms)
 {
     if (worker_is_sound(worker, now_ms)) return true;
-    return worker->rare->worked_release != 0 && !has_failed_before(worker) &&
+    return worker->rare->worked_spec != 0 && !has_failed_before(worker) &&
            !worker_is_failing(worker, now_ms);
 }
 
@@ -122,32 +128,32 @@ bool child_is_left_to_sleep(const struct child_record *child)
     return child->assigned->sleep_by_ms != 0 && !child->assigned->sleep_overdue;
 }
 
-static bool matches_revision(uint64_t worked, uint64_t wanted)
+static bool matches_spec(uint32_t worked, uint32_t wanted)
 {
     return worked != 0 && (wanted == 0 || worked == wanted);
 }
 
-static bool has_working_sleeper(struct record_walk sleepers, uint64_t revision)
+static bool has_working_sleeper(struct record_walk sleepers, uint32_t spec)
 {
     unsigned examined = 0;
     EACH_KEY (key, sleepers) {
-        if (matches_revision(key->worked_release, revision)) return true;
+        if (matches_spec(key->worked_spec, spec)) return true;
         examined += 1;
         if (examined == SLEEPERS_EXAMINED_MAX) break;
     }
     return false;
 }
 
-bool service_has_working_key(const struct state *state, const char *service, uint64_t revision)
+bool service_has_working_key(const struct state *state, const char *service, uint32_t spec)
 {
     EACH_CHILD (worker, walk_replicas(state, service, NULL)) {
-        uint64_t worked = worker_is_sound(worker, state_steady_ms(state))
-                              ? child_assigned_release(worker)
-                              : worker->rare->worked_release;
-        if (!worker->removing && matches_revision(worked, revision)) return true;
+        uint32_t worked = worker_is_sound(worker, state_steady_ms(state))
+                              ? spec_fingerprint(child_assigned_spec(worker))
+                              : worker->rare->worked_spec;
+        if (!worker->removing && matches_spec(worked, spec)) return true;
     }
-    return has_working_sleeper(walk_healthy_sleepers(state, service), revision) ||
-           has_working_sleeper(walk_failing_sleepers(state, service), revision);
+    return has_working_sleeper(walk_healthy_sleepers(state, service), spec) ||
+           has_working_sleeper(walk_failing_sleepers(state, service), spec);
 }
 
 static const struct key_record *first_key(struct record_walk sleepers)
@@ -175,7 +181,7 @@ const struct key_record *service_recent_failure(const struct state *state, const
         examined += 1;
         if (key_failure(key) == NULL) continue;
         failures += 1;
-        if (key->worked_release != 0 || failures == NEW_KEY_FAILURES_MIN) return key;
+        if (key->worked_spec != 0 || failures == NEW_KEY_FAILURES_MIN) return key;
     }
     return NULL;
 }

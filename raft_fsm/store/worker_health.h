@@ -14,6 +14,8 @@
 /* A search among the sleepers of a service gives up after this many keys. */
 #define SLEEPERS_EXAMINED_MAX 1000
 
+/* Identifies a spec, unlike the number of a release, which depends on the application. Never 0. */
+uint32_t spec_fingerprint(const struct spec *spec);
 /* Whether the worker serves, and its process has been running for at least `duration_ms`. */
 bool worker_has_served_for(const struct child_record *worker, uint64_t duration_ms,
                            uint64_t now_ms);
@@ -43,9 +45,9 @@ Brood__Verdict__Outcome key_start_outcome(const struct state *state, const char 
 /* Whether a release or a drain is waiting for the child to fall asleep (child/sleep_wait.h). */
 bool child_is_left_to_sleep(const struct child_record *child);
 
-/* Whether some key is known to have worked with this revision, or with any if `revision` is 0.
+/* Whether some key is known to have worked with the spec of this fingerprint, or any if it is 0.
  * Cost: O(awake workers) at worst. */
-bool service_has_working_key(const struct state *state, const char *service, uint64_t revision);
+bool service_has_working_key(const struct state *state, const char *service, uint32_t spec);
 /* If a sleeper has failed and no key of the service is free of failures, returns the sleeper that
  * failed last. Otherwise returns NULL. */
 const struct key_record *service_total_failure(const struct state *state, const char *service,

@@ -3,6 +3,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/error.h"
 #include "lib/model/spec/data_marks.h"
+#include "lib/model/stored_state.h"
 #include <string.h>
 
 static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)
@@ -228,6 +229,19 @@ const Brood__ChildStatus *manager_status(const struct manager *manager, const ch
 {
     const struct child *child = g_tree_lookup(manager->children, name);
     return child != NULL && child->state != CHILD_DISOWNED ? child->status : NULL;
+}
+
+void manager_record_client(struct manager *manager, const char *name)
+{
+    struct child *child = g_tree_lookup(manager->children, name);
+    if (child != NULL) child->served = SERVED(YES);
+}
+
+Brood__ChildStatus__Served manager_served(const struct manager *manager, const char *name)
+{
+    const struct child *child = g_tree_lookup(manager->children, name);
+    if (child == NULL || child->assignment == NULL) return SERVED(YES);
+    return child_served(child, manager->now_ms);
 }
 
 struct manager_watched manager_watched(const struct manager *manager, const char *name)

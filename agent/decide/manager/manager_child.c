@@ -9,10 +9,14 @@
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
+#include "lib/model/stored_state.h"
 #include <glib.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <string.h>
+
+/* A process that ends sooner is assumed not to have got beyond its start-up. */
+#define START_UP_MS 2000
 
 /* A replica in a crash loop must stay up for a while before it counts as ready. Otherwise each of
  * its attempts would free the availability budget, and let a healthy peer be stopped. */
@@ -291,6 +295,7 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     status->incarnation = incarnation;
     child->live_epoch = assignment->epoch;
     child->live_incarnation = incarnation;
+    child->served = incarnation == 0 ? SERVED(NO) : SERVED(YES);
     child->unrecorded = false;
     child->delay_began_ms = 0;
     child->stop_by_ms = NO_DEADLINE;
@@ -418,9 +423,31 @@ void child_record_limit(struct child *child)
                   times, limit->within_ms / (seconds ? 1000 : 1), seconds ? "s" : "ms", last);
 }
 
+/* Whether the latest process can have served clients of which the agent knows nothing. */
+static bool was_reachable(const struct child *child, uint64_t now_ms)
+{
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    if (!child->executed || (spec->channel && spec->n_ports == 0)) return false;
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (port->value != 0) return true; /* its clients do not wait for discovery */
+    if (child->was_running && (spec->n_ports > 0 || child_checks_readiness(child))) return true;
+    if (child->assignment->key != NULL && !child->was_running) return false;
+    /* It may work without a declared port, or although its readiness check is wrong. */
+    uint64_t ended_ms = child->ended_ms != 0 ? child->ended_ms : now_ms;
+    return child->state == CHILD_COMPLETED || ended_ms >= child->started_ms + START_UP_MS;
+}
+
+Brood__ChildStatus__Served child_served(const struct child *child, uint64_t now_ms)
+{
+    bool is_doubtful = child->served == SERVED(NO) && child->status->incarnation > 0 &&
+                       was_reachable(child, now_ms);
+    return is_doubtful ? SERVED(MAYBE) : child->served;
+}
+
 void child_begin(struct child *child, uint64_t now_ms)
 {
     g_assert(child->assignment != NULL && child->state == CHILD_STARTING);
+    child->served = child_served(child, now_ms);
     Brood__ChildStatus *status = child->status;
     status->has_incarnation = TRUE;
     status->incarnation += 1;
@@ -725,6 +752,7 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     child->state = state_of_record(status);
     child->failure = status->failure;
     child->conflict = status->conflict != NULL;
+    child->served = SERVED(YES); /* the previous agent has not recorded its callers */
     child->had_been_up = same_boot;
     child->had_ended = record->has_retry_ms;
     if (status->reason != NULL && (status->ended || status->restart_at != 0))

@@ -221,6 +221,10 @@ void evaluate_rollout(struct evaluation *evaluation)
         evaluation_warn(evaluation, "%s did not stop in time and was killed", head->killed);
     if (is_visible && head->stop_failure != NULL && !is_repeated)
         evaluation_warn(evaluation, "%s", head->stop_failure);
+    for (size_t i = 0; is_visible && outcome_is_reached(outcome) && i < last->head->n_failed_keys;
+         i++)
+        evaluation_warn(evaluation, "%s has failed, which did not stop the rollout: %s",
+                        last->head->failed_keys[i]->name, last->head->failed_keys[i]->reason);
     verdict->bounded = last->head->state == ROLLOUT(RUNNING); /* by its deadline_ms */
     if (outcome == OUTCOME(PENDING) && only_lacks_nodes(state, last))
         verdict->on_timeout = OUTCOME(UNPLACED);

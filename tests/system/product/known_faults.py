@@ -6,7 +6,7 @@ whoever fixes a fault must delete its function."""
 
 import typing
 
-from tests.system.product.model import BLOCKED, COUNTER, TIMER, WEB, Target
+from tests.system.product.model import BLOCKED, TIMER, WEB
 
 KNOWN_FAULTS = {}  # by name
 
@@ -14,8 +14,6 @@ STATUS = "every_visit_succeeds_if_the_status_reports_no_problem"
 SUCCESS = "a_successful_command_or_rollback_stops_nothing_else"
 VISITS = "every_visit_succeeds_unless_a_fault_excuses_it"
 REQUESTS = "no_request_fails_needlessly"
-LOSS = "nothing_acknowledged_is_lost"
-HAND_OFF = "a_planned_stop_keeps_a_count_that_is_handed_off"
 PROCESSES = "the_processes_are_those_requested"
 
 
@@ -89,14 +87,6 @@ def scaling_adds_nothing_beside_a_canary(violation, seen):
     running = sum(each.workload == "web" for each in seen.journal.alive)
     is_unchanged = seen.journal.alive == seen.journal.alive_before
     return "web" in seen.after.trials and is_unchanged and running == counts[0] < counts[1]
-
-
-@known_fault(LOSS, HAND_OFF, example="at_night>release_that_botches_the_states")
-def a_failed_release_destroys_states(violation, seen):
-    """brood tries a release on real keys, and rolls back only the code."""
-    starts = [each for each in seen.users.records if each.event == "start"]
-    tried = {Target(COUNTER, each.key) for each in starts if each.detail.startswith("botches")}
-    return violation.target in tried
 
 
 # ---------------------------------------------------------------- keys

@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/planned_stop.h"
+#include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/workloads.h"
 #include "raft_fsm/views/step_records.h"
 #include "tests/unit/raft_fsm/service_rig.h"
@@ -442,7 +443,7 @@ static void crash_only_key(int crashes)
 
 START_TEST(a_bad_release_is_rolled_back_although_its_only_key_has_just_crashed)
 {
-    crash_only_key(_i);
+    crash_only_key(1);
     DO(web_with(BAD, ON_DEMAND));
     FINISH(ROLLED_BACK);
     ck_assert_int_eq(program_of(worker('c')->spec), 1);
@@ -483,24 +484,60 @@ START_TEST(an_unplaceable_release_is_rolled_back_although_its_only_key_has_just_
 }
 END_TEST
 
-START_TEST(a_bad_release_is_rolled_back_although_its_only_key_is_about_to_restart)
+START_TEST(an_only_key_that_was_failing_does_not_fail_the_release)
 {
-    crash_only_key(1);
-    DO(report_spent(state, name_of('c')));
-    DO(web_with(BAD, ON_DEMAND));
-    FINISH(ROLLED_BACK);
-}
-END_TEST
-
-START_TEST(an_only_key_that_fails_with_both_revisions_does_not_fail_the_release)
-{
-    crash_only_key(1);
+    crash_only_key(3);
     broken = "c";
     DO(web_with(GOOD, ON_DEMAND));
     FINISH(SUCCEEDED);
     ck_assert_int_eq(program_of(worker('c')->spec), GOOD);
-    if (worker('c')->node != NULL)
-        ck_assert_int_eq(program_of(child_assigned_spec(worker('c'))), GOOD);
+}
+END_TEST
+
+static const struct {
+    const char *awake, *broken;
+    int max_parallel;
+    bool succeeds;
+} votes[] = {
+    {"a", "a", 1, true},     {"abcd", "a", 1, true},     {"abcd", "d", 1, true},
+    {"abcd", "ab", 1, true}, {"abcd", "abc", 9, true},   {"", "ab", 1, false},
+    {"a", "ab", 1, false},   {"abcd", "abcd", 1, false}, {"abcd", "abcd", 9, false},
+};
+
+START_TEST(healthy_keys_that_break_are_reported_and_fail_a_release_only_together)
+{
+    for (const char *key = votes[_i].awake; *key != '\0'; key++)
+        wake(*key);
+    wait_ms(WORKER_SETTLE_MS);
+    g_autofree char *fields = g_strdup_printf(
+        ON_DEMAND ",'update':{'max_parallel':%d,'on_failure':'pause'}", votes[_i].max_parallel);
+    DO(web_with(GOOD, fields));
+    broken = votes[_i].broken;
+    if (votes[_i].succeeds) FINISH(SUCCEEDED);
+    else FINISH(PAUSED);
+    const Brood__Rollout *head = state_rollout(state, current)->head;
+    ck_assert_uint_eq(head->n_failed_keys, votes[_i].succeeds ? strlen(broken) : 0);
+    ck_assert_int_eq(head->n_failing == 0, votes[_i].succeeds);
+}
+END_TEST
+
+START_TEST(a_canary_that_breaks_before_the_promotion_is_replaced_by_another_key)
+{
+    DO(web_with(GOOD, ON_DEMAND ",'update':{'canary':1}"));
+    FINISH(PAUSED);
+    broken = _i == 0 ? "b" : "ab";
+    run('b');
+    ck_assert_int_eq(finish(), _i == 0 ? ROLLOUT(PAUSED) : ROLLOUT(FAILED));
+}
+END_TEST
+
+START_TEST(a_rollback_that_breaks_every_key_fails)
+{
+    deploy(web_with(GOOD, ON_DEMAND));
+    use('b');
+    broken = "ab";
+    DO(rollback_request("web", 0));
+    FINISH(FAILED);
 }
 END_TEST
 
@@ -641,6 +678,107 @@ START_TEST(after_any_commands_the_rollout_ends_and_only_serving_workers_stay_awa
         if (is_stopping(*key)) advance(*key);
         ck_assert(worker(*key) == NULL || child_serves(worker(*key)));
     }
+}
+END_TEST
+
+/* ------------------------------------------------------- the data of trials */
+
+#define STATEFUL ON_DEMAND ",'channel':true"
+
+static void save(char key, const char *text)
+{
+    Brood__Command *command = report(state, name_of(key), STATE(RUNNING), false);
+    MESSAGE_SET(command->report->report->children[0], started_at, worker(key)->epoch);
+    g_autofree char *request =
+        g_strdup_printf("{'name':'%s','epoch':%" G_GUINT64_FORMAT ",'change':{'text':'%s'}}",
+                        name_of(key), worker(key)->epoch, text);
+    MESSAGE_APPEND(command->report->report, states,
+                   message_of(&brood__state_request__descriptor, request));
+    DO(command);
+}
+
+static void end_epoch(char key, Brood__ChildState end, Brood__ChildStatus__Served served)
+{
+    Brood__Command *command = report(state, name_of(key), end, true);
+    MESSAGE_SET(command->report->report->children[0], served, served);
+    DO(command);
+}
+
+static void expect_state(char key, const char *text)
+{
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name_of(key));
+    ck_assert_pstr_eq(stored_state_text(child->stored), text);
+}
+
+/* Both keys sleep with the state 1, and b was used last. */
+static void store_states(void)
+{
+    DO(web_with(1, STATEFUL));
+    FINISH(SUCCEEDED);
+    for (const char *key = "ab"; *key != '\0'; key++) {
+        wake(*key);
+        save(*key, "1");
+        use(*key);
+    }
+}
+
+/* The sleeper b is the canary, and has stored the state 2. Then, in the order of the letters:
+ *     r  it is requested    s  it sleeps        f  it fails         l  its node is lost
+ *     p  promotion          b  rollback         n  a new release    e  its stop ends */
+static const struct {
+    const char *script;
+    Brood__ChildStatus__Served served;
+    const char *state;
+} trials[] = {
+    {"f", SERVED(NO), "1"},   {"f", SERVED(YES), "2"},    {"f", SERVED(MAYBE), "1"},
+    {"rf", SERVED(NO), "1"},  {"rf", SERVED(MAYBE), "2"}, {"be", SERVED(NO), "1"},
+    {"be", SERVED(YES), "2"}, {"s", SERVED(NO), "2"},     {"sb", SERVED(NO), "1"},
+    {"sb", SERVED(YES), "2"}, {"spb", SERVED(NO), "2"},   {"pbe", SERVED(NO), "2"},
+    {"ne", SERVED(NO), "1"},  {"sn", SERVED(NO), "1"},    {"lb", SERVED(NO), "2"},
+};
+
+START_TEST(a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays)
+{
+    store_states();
+    DO(web_with(GOOD, STATEFUL ",'update':{'canary':1}"));
+    FINISH(PAUSED);
+    save('b', "2");
+    wait_ms(WORKER_SETTLE_MS);
+    for (const char *action = trials[_i].script; *action != '\0'; action++) {
+        if (*action == 'r') DO(request('b'));
+        if (*action == 's') report_idle('b');
+        if (*action == 's' || *action == 'e') end_epoch('b', STATE(STOPPED), trials[_i].served);
+        if (*action == 'f') end_epoch('b', STATE(FAILED), trials[_i].served);
+        if (*action == 'l') DO(CHANGE_NODE(LOST));
+        if (*action == 'p') DO(rollout_request(current, REQUEST(PROMOTE)));
+        if (*action == 'b') DO(rollback_request("web", 0));
+        if (*action == 'n') DO(web_with(1, STATEFUL ",'env':{'V':'3'}"));
+    }
+    expect_state('b', trials[_i].state);
+}
+END_TEST
+
+START_TEST(a_key_that_fails_after_its_release_keeps_its_state)
+{
+    store_states();
+    DO(web_with(GOOD, STATEFUL));
+    FINISH(SUCCEEDED);
+    wake('a');
+    save('a', "2");
+    end_epoch('a', STATE(FAILED), SERVED(NO));
+    expect_state('a', "1");
+}
+END_TEST
+
+START_TEST(a_key_does_not_prove_a_release_of_another_application_with_the_same_number)
+{
+    uint32_t release = state_service(state, "web")->wanted->release;
+    DO(WEB("'stop'"));
+    DO(apply_manifest("{'application':'shop','children':[{'name':'web','command':['3']," ON_DEMAND
+                      "}]}"));
+    const struct workload *moved = state_service(state, "web");
+    ck_assert_uint_eq(moved->wanted->release, release);
+    ck_assert(!workload_ran_well(state, moved));
 }
 END_TEST
 
@@ -810,13 +948,22 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, neither_resuming_nor_replacing_a_failed_release_excuses_its_worker);
     tcase_add_test(tests, a_key_that_broke_in_its_sleep_does_not_fail_a_good_release);
     tcase_add_test(tests, a_release_is_unproven_until_one_of_the_failed_keys_works_with_it);
-    tcase_add_loop_test(tests, a_bad_release_is_rolled_back_although_its_only_key_has_just_crashed,
-                        1, 4);
+    tcase_add_test(tests, a_bad_release_is_rolled_back_although_its_only_key_has_just_crashed);
     tcase_add_test(tests,
                    an_unplaceable_release_is_rolled_back_although_its_only_key_has_just_crashed);
-    tcase_add_test(tests, a_bad_release_is_rolled_back_although_its_only_key_is_about_to_restart);
+    tcase_add_loop_test(tests,
+                        healthy_keys_that_break_are_reported_and_fail_a_release_only_together, 0,
+                        G_N_ELEMENTS(votes));
+    tcase_add_loop_test(tests, a_canary_that_breaks_before_the_promotion_is_replaced_by_another_key,
+                        0, 2);
+    tcase_add_test(tests, a_rollback_that_breaks_every_key_fails);
+    tcase_add_loop_test(tests, a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays,
+                        0, G_N_ELEMENTS(trials));
+    tcase_add_test(tests, a_key_that_fails_after_its_release_keeps_its_state);
+    tcase_add_test(tests,
+                   a_key_does_not_prove_a_release_of_another_application_with_the_same_number);
     tcase_add_test(tests, a_reversal_records_the_workers_that_it_has_restored);
-    tcase_add_test(tests, an_only_key_that_fails_with_both_revisions_does_not_fail_the_release);
+    tcase_add_test(tests, an_only_key_that_was_failing_does_not_fail_the_release);
     tcase_add_test(tests, exiting_at_once_fails_a_release_only_if_workers_did_not_do_so_before);
     tcase_add_test(tests, a_key_whose_node_is_lost_before_or_during_its_trial_is_passed_over);
     tcase_add_loop_test(tests,

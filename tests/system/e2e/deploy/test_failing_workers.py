@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.lib.cluster import child_path
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_on_demand import COUNTER, call, deploy, path, wait_asleep
@@ -95,3 +96,77 @@ def test_a_release_to_sleepers_is_rolled_back_only_if_it_is_at_fault(cluster, tm
     cluster.api("POST", "/v1/services/room/stop?wait")
     untried = apply("4", counter)
     assert untried.returncode == 0 and "stopped" in untried.stderr
+
+
+# Counts its calls in its state and in a file. The version "botches" spoils both when it starts, and
+# then crashes. So does the version "picky", but only for the key "a".
+LEDGER = """
+import json, os, pathlib
+file, version = pathlib.Path(os.environ["BROOD_DATA_DIR"], "count"), os.environ["V"]
+botches = version == "botches" or (version, os.environ.get("BROOD_KEY")) == ("picky", "a")
+count = 0
+def say(**line):
+    os.write(3, json.dumps(line).encode() + b"\\n")
+for line in filter(str.strip, open(3)):
+    message = json.loads(line)
+    if message["type"] == "end_handoff" and botches:
+        file.write_text("botched")
+        say(type="save", id=1, state=-100)
+    elif message["type"] == "end_handoff":
+        count = message["state"]
+    elif message["type"] == "saved":
+        raise SystemExit(1)
+    elif message["type"] == "message":
+        count += 1
+        with file.open("a") as output:
+            output.write("x")
+        if version == "stateless":
+            say(type="reply", id=message["id"], body=[version, file.read_text()])
+        else:
+            say(type="reply", id=message["id"], body=[count, file.read_text()], state=count)
+"""
+
+
+def apply_ledger(cluster, directory, version, **fields):
+    command = ["/usr/bin/python3", "-Sc", LEDGER]
+    entry = {"name": "room", "command": command, "channel": True, "files": "saved"}
+    (directory / "room.json").write_text(json.dumps(entry | {"env": {"V": version}} | fields))
+    return cluster.run("apply", "-f", str(directory / "room.json"), timeout=120 * cluster.slow)
+
+
+@pytest.mark.cluster(kind=ManagedCluster, agents=1)
+def test_a_failed_trial_leaves_states_and_files_as_they_were(cluster, tmp_path):
+    assert apply_ledger(cluster, tmp_path, "1", count="on_demand").returncode == 0
+    for key in "ab":
+        assert call(cluster, key) == [1, "x"]
+    assert cluster.run("stop", "room/b").returncode == 0
+
+    broken = apply_ledger(cluster, tmp_path, "botches", count="on_demand")
+    assert broken.returncode == 10, broken.stderr
+    for key in "ab":
+        assert call(cluster, key) == [2, "xx"]
+
+    picky = apply_ledger(cluster, tmp_path, "picky", count="on_demand")
+    assert picky.returncode == 0 and "room/a has failed" in picky.stderr, picky.stderr
+    assert cluster.run("rollback", "room", timeout=120 * cluster.slow).returncode == 0
+    for key in "ab":
+        assert call(cluster, key) == [3, "xxx"]
+
+
+def test_a_rollback_discards_only_what_a_child_has_stored_before_it_served(cluster, tmp_path):
+    def count():
+        return cluster.api("POST", child_path("room") + "/call?timeout_ms=30000", b"1")
+
+    assert apply_ledger(cluster, tmp_path, "1", update={"stable_ms": 0}).returncode == 0
+    assert count() == [1, "x"]
+    assert apply_ledger(cluster, tmp_path, "botches").returncode == 10
+    assert count() == [2, "xx"]
+
+    # A call that stores no state has still changed the file.
+    entry = json.loads((tmp_path / "room.json").read_text())
+    entry |= {"env": {"V": "stateless"}, "update": {"stable_ms": 600000, "deadline_ms": 1200000}}
+    cluster.api("POST", "/v1/apply", {"children": [entry]}, status=(200, 202))
+    wait_until("the new process answers", lambda: count()[0] == "stateless")
+    written = count()[1]
+    assert cluster.run("rollback", "room", timeout=120 * cluster.slow).returncode == 0
+    assert count()[1] == written + "x"

@@ -1,0 +1,111 @@
+#include "raft_fsm/child/trial_data.h"
+#include "lib/base/message.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/store/child_files.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/worker_health.h"
+
+/* Whether a release or a rollback of the child's workload has yet to decide about this spec. */
+static bool is_undecided(const struct state *state, const struct child_record *child, uint32_t spec)
+{
+    const struct change *change = state_change(state, child->spec->service ?: child->name);
+    if (change == NULL || change->from == NULL) return false;
+    return rollout_is_rollback(change->rollout) || spec_fingerprint(change->from->spec) != spec;
+}
+
+void trial_begin(const struct state *state, struct child_record *next)
+{
+    Brood__ChildRare *rare = next->rare;
+    if (rare->trial != NULL || !(next->spec->channel || next->spec->saved)) return;
+    uint32_t spec = spec_fingerprint(next->spec);
+    /* Most keys first meet a spec long after its release has ended. */
+    bool is_new_to_key = rare->worked_spec != 0 && rare->worked_spec != spec;
+    if (spec_is_job(next->spec) || !(is_new_to_key || is_undecided(state, next, spec))) return;
+    rare->trial = message_new(&brood__trial__descriptor);
+    rare->trial->index = state->index;
+    rare->trial->spec = spec;
+    rare->trial->is_unrequested = rare->woken_for_trial;
+    Brood__StoredState stored = stored_state_message(next->stored);
+    if (next->stored != NULL) rare->trial->stored = message_copy(&stored.base);
+    Brood__FilesVersion newest = saved_files_newest(next->files);
+    if (!next->spec->saved || newest.number == 0 || child_has_unsaved_files(next)) return;
+    saved_files_set(&next->files, saved_files_retain_newest(next->files));
+    rare->trial->version = newest.number;
+}
+
+void trial_keep(struct child_record *next)
+{
+    g_clear_pointer(&next->rare->trial, message_free);
+}
+
+void trial_apply_end(struct child_record *next, const Brood__ChildStatus *status)
+{
+    if (next->rare->trial == NULL || (status != NULL && child_has_never_run(next, status))) return;
+    Brood__ChildStatus__Served served = status != NULL ? status->served : SERVED(YES);
+    if (served == SERVED(YES) || (served == SERVED(MAYBE) && !next->rare->trial->is_unrequested))
+        trial_keep(next);
+}
+
+/* The discarded version stays in the list, so that an operator can still inspect it. */
+static void restore_files(struct state *state, struct child_record *next, uint64_t number)
+{
+    Brood__FilesVersion version = saved_files_find(next->files, number);
+    uint64_t newest = saved_files_newest(next->files).number;
+    if (version.number == 0 || version.lost) return;
+    if (newest == number && !child_has_unsaved_files(next)) return;
+    struct saved_files *files = saved_files_repeat(next->files, &version, state->stamp_ms);
+    files_record_change(state, next->name, next->files, files);
+    saved_files_set(&next->files, files);
+    next->copy_epoch = 0;
+    string_set(&next->rare->copy_on, NULL);
+    child_forget_unsaved_files(next);
+}
+
+static void discard(struct state *state, struct child_record *next)
+{
+    const Brood__StoredState *stored = next->rare->trial->stored;
+    child_set_stored(next, stored != NULL ? stored_state_apply(NULL, stored) : NULL);
+    restore_files(state, next, next->rare->trial->version);
+    trial_keep(next);
+}
+
+void trial_review(struct state *state, struct child_record *next)
+{
+    Brood__Trial *trial = next->rare->trial;
+    if (trial == NULL) return;
+    const struct child_record *old = state_child(state, next->name) ?: next;
+    uint64_t now_ms = state->steady_ms;
+    bool has_worked = worker_is_sound(old, now_ms) &&
+                      (next->want_down || worker_has_served_for(old, WORKER_SETTLE_MS, now_ms));
+    bool is_decided = !is_undecided(state, next, trial->spec);
+    /* The history that a recovery has lost may have had callers. */
+    if (trial->index < state->era.index || (is_decided && has_worked)) {
+        trial_keep(next);
+    } else if (next->node != NULL) { /* the process may outlast a change of its spec */
+        if (next->assigned_generation == next->generation)
+            trial->spec = spec_fingerprint(next->spec);
+    } else if (trial->spec != spec_fingerprint(next->spec) || worker_is_failing(next, now_ms)) {
+        discard(state, next);
+    } else if (is_decided) {
+        trial_keep(next);
+    }
+}
+
+void trials_review(struct state *state, const struct rollout *rollout)
+{
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        if (change->unchanged || change->to == NULL) continue;
+        g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+        g_autoptr(GPtrArray) children = workload_children(state, change->name);
+        EACH_POINTER (const struct child_record, child, children)
+            if (child->rare->trial != NULL) g_ptr_array_add(names, g_strdup(child->name));
+        EACH_KEY (key, walk_sleepers_on_trial(state, change->name))
+            g_ptr_array_add(names, g_strdup(key->name));
+        EACH_POINTER (const char, name, names) {
+            const struct child_record *child = sleeper_load(state, name);
+            if (child != NULL) child_store(state, child_copy(child), NULL);
+        }
+    }
+}

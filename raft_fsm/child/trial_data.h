@@ -1,0 +1,22 @@
+/* trial_data.h — a process that fails with a new spec before it has served anyone leaves the state
+ * and the saved files as it found them (docs/design/workers.md#trials). Pure.
+ *
+ * ChildRare.trial has what it found. That is put back only between two assignments, so the agent
+ * needs to know nothing of it. `next` is an edited copy, which the caller stores. */
+#ifndef BROOD_RAFT_FSM_CHILD_TRIAL_DATA_H
+#define BROOD_RAFT_FSM_CHILD_TRIAL_DATA_H
+
+#include "raft_fsm/store/rollouts.h"
+
+/* The child has just been assigned. */
+void trial_begin(const struct state *state, struct child_record *next);
+/* Its assignment is about to end. `status` is the last one, or NULL if the node is gone. */
+void trial_apply_end(struct child_record *next, const Brood__ChildStatus *status);
+/* Ends the trial, if there is one, and keeps what has been stored since it began. */
+void trial_keep(struct child_record *next);
+/* Ends it either way if its result is known. Call this for every change of the record. */
+void trial_review(struct state *state, struct child_record *next);
+/* Reviews the children and sleepers of a rollout that has ended. */
+void trials_review(struct state *state, const struct rollout *rollout);
+
+#endif
