@@ -120,16 +120,21 @@ int rollout_watch(struct api *api, char **ids)
     return follow(api, ids, GOAL_DEPLOYED, NULL, 0);
 }
 
-int rollout_steer(struct api *api, char **ids, const char *action, bool waits)
+int rollout_steer(struct api *api, char **names, const char *action, bool waits)
 {
     uint64_t first_index = 0;
-    for (char **id = ids; *id != NULL; id++) {
-        g_autofree char *path = api_path("/v1/rollouts/", *id, action);
+    g_auto(GStrv) ids = g_new0(char *, g_strv_length(names) + 1);
+    for (size_t i = 0; names[i] != NULL; i++) {
+        g_autofree char *path = api_path("/v1/rollouts/", names[i], action);
         g_auto(api_response) response = {0};
         struct api_request request = {.method = "POST", .path = path};
-        if (!api_send(api, &request, &response)) return api_fail(&response);
-        if (id == ids) first_index = response.index;
-        if (!waits) print_state(*id, &response);
+        api_send(api, &request, &response);
+        message_autofree Brood__Rollout *rollout =
+            api_decode(&response, &brood__rollout__descriptor);
+        if (rollout == NULL) return api_fail(&response);
+        if (i == 0) first_index = response.index;
+        ids[i] = g_strdup(rollout->id);
+        if (!waits) print_state(ids[i], &response);
     }
     if (!waits) return EXIT_DONE;
     return follow(api, ids, GOAL_DEPLOYED, NULL, first_index);

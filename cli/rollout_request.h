@@ -26,9 +26,9 @@ int rollout_change(struct api *api, struct resource *resource, const char *metho
 /* Waits for the rollout with this id, unless --no-wait was given. */
 int rollout_follow(struct api *api, const char *id);
 
-/* POSTs `action`, such as "/pause", to each rollout of the NULL-terminated `ids`. With `waits`,
- * follows the rollouts in the responses to their ends. */
-int rollout_steer(struct api *api, char **ids, const char *action, bool waits);
+/* POSTs `action`, such as "/pause", for each of the NULL-terminated `names`, which the server
+ * resolves. With `waits`, follows the rollouts in the responses to their ends. */
+int rollout_steer(struct api *api, char **names, const char *action, bool waits);
 /* Waits for the rollout that carries out a rollback, unless --no-wait was given. */
 int rollout_follow_rollback(struct api *api, const char *id);
 /* Follows each rollout to its end. */

@@ -2787,7 +2787,7 @@ paths:
       summary: "Pause a rollout"
       description: "No further child is changed, and the deadline is suspended."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
+        - {"name": "id", "in": "path", "required": true, "description": "A rollout, or an application or workload, which means its release in progress.", "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2810,7 +2810,7 @@ paths:
       summary: "Resume a paused rollout"
       description: "Children that have failed are retried. A rollout that awaits promotion cannot be resumed."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
+        - {"name": "id", "in": "path", "required": true, "description": "A rollout, or an application or workload, which means its release in progress.", "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2835,7 +2835,7 @@ paths:
       summary: "Abort a rollout"
       description: "Every child keeps the spec that it has now."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
+        - {"name": "id", "in": "path", "required": true, "description": "A rollout, or an application or workload, which means its release in progress.", "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2858,7 +2858,7 @@ paths:
       summary: "Promote the canaries of a rollout"
       description: "The remaining replicas get the new release."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
+        - {"name": "id", "in": "path", "required": true, "description": "A rollout, or an application or workload, which means its release in progress.", "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}

@@ -116,7 +116,7 @@ function showRollout({subject}) {
 }
 
 function promote({subject}) {
-  return {action: {kind: 'promote', rollout: subject, label: 'Promote'}};
+  return {action: {kind: 'promote', rollout: subject, label: 'Promote…'}};
 }
 
 // The problem of a service names its replicas.

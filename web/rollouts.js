@@ -17,6 +17,8 @@ const refresh_ms = 1000;
 
 const pathOf = (id) => `v1/rollouts/${encodeURIComponent(id)}`;
 const isActive = (rollout) => ['running', 'paused'].includes(rollout.state);
+const describeProgress = ({done, total, workloads}) =>
+    sentenceList([`${workloads.join(', ')}: ${done} of ${total} steps are done.`]);
 
 const actions = {
   pause: {label: 'Pause', done: 'is paused', fits: (one) => one.state === 'running'},
@@ -25,13 +27,18 @@ const actions = {
     done: 'is resumed',
     fits: (one) => one.state === 'paused' && !one.awaits_promotion
   },
-  promote: {label: 'Promote', done: 'is promoted', fits: (one) => one.awaits_promotion},
+  promote: {
+    label: 'Promote…',
+    done: 'is promoted',
+    fits: (one) => one.awaits_promotion,
+    describe: describeProgress,
+    warning: 'All remaining replicas get the new release.'
+  },
   abort: {
     label: 'Abort…',
     done: 'is aborted',
     fits: isActive,
-    describe: ({done, total, workloads}) =>
-        sentenceList([`${workloads.join(', ')}: ${done} of ${total} steps are done.`]),
+    describe: describeProgress,
     warning: 'The rollout stops. Each child keeps its current spec, old or new.'
   },
   rollback: {
@@ -115,7 +122,8 @@ export class RolloutsView {
   // Draws the rollout `id`, or the newest of the workload `name`, into `list` and returns it, if it
   // is a recent one.
   drawLatest(list, {name, rollout: id}) {
-    const latest = this.#rollouts.find((one) => one.id === id || one.workloads.includes(name));
+    const latest = this.#rollouts.find((one) => one.id === id) ??
+        this.#rollouts.find((one) => one.workloads.includes(name));
     if (latest && !latest.detailed && isActive(latest) && !this.#opened.has(latest.id)) {
       this.#opened.add(latest.id);
       this.refresh(0);
@@ -182,8 +190,9 @@ export class RolloutsView {
     const {label, done, warning, describe} = actions[name];
     const confirm = label.replace('…', '');
     const dryRun = () => act(`${pathOf(id)}/${name}?dry_run`);
+    const danger = name === 'abort';
     const confirmation =
-        {title: `${confirm} ${id}?`, text: warning, confirm, danger: true, dryRun, describe};
+        {title: `${confirm} ${id}?`, text: warning, confirm, danger, dryRun, describe};
     if (warning && !(await confirmAction(confirmation))) return;
     await perform(() => act(`${pathOf(id)}/${name}`), `${id} ${done}.`);
   }

@@ -26,9 +26,9 @@ static const struct cli_option watch_options[] = {
 
 /* ---------------------------------------------------------------- reading */
 
-/* Appends the ids of the rollouts in progress that concern `name`. If there is none and `or_latest`
- * is set, appends the id of the latest one. Returns the exit code. */
-static int add_rollouts(struct api *api, const char *name, bool or_latest, GPtrArray *ids)
+/* Appends the ids of the rollouts in progress that concern `name`. If there is none, appends
+ * the id of the latest one. Returns the exit code. */
+static int add_rollouts(struct api *api, const char *name, GPtrArray *ids)
 {
     g_autofree char *path = api_path("/v1/rollouts?about=", name, "");
     g_auto(api_response) list = {0};
@@ -40,21 +40,20 @@ static int add_rollouts(struct api *api, const char *name, bool or_latest, GPtrA
         if (item->state == BROOD__ROLLOUT__STATE__RUNNING ||
             item->state == BROOD__ROLLOUT__STATE__PAUSED)
             g_ptr_array_add(ids, g_strdup(item->id));
-    if (ids->len == before && or_latest && latest != NULL)
-        g_ptr_array_add(ids, g_strdup(latest->id));
+    if (ids->len == before && latest != NULL) g_ptr_array_add(ids, g_strdup(latest->id));
     if (ids->len > before) return EXIT_DONE;
     if (!api_read(api, "/v1/resolve?about={}", name, &list)) return api_fail(&list);
     return command_fail(EXIT_CONFLICT, "'%s' has no rollout in progress", name);
 }
 
 /* Sets `*ids`, for g_strfreev, to the rollouts that the arguments mean. Returns the exit code. */
-static int find_rollouts(const struct invocation *call, bool or_latest, char ***ids)
+static int find_rollouts(const struct invocation *call, char ***ids)
 {
     GPtrArray *found = g_ptr_array_new();
     int exit_code = EXIT_DONE;
     for (char **name = call->arguments; *name != NULL && exit_code == EXIT_DONE; name++)
         if (is_rollout_id(*name)) g_ptr_array_add(found, g_strdup(*name));
-        else exit_code = add_rollouts(call->api, *name, or_latest, found);
+        else exit_code = add_rollouts(call->api, *name, found);
     g_ptr_array_add(found, NULL);
     *ids = (char **)g_ptr_array_free(found, FALSE);
     return exit_code;
@@ -136,7 +135,7 @@ static int run_rollouts(const struct invocation *call)
         return show_list(call->api, &(struct listing){.path = path, .columns = &rollout_columns});
     g_auto(api_response) response = {0};
     g_auto(GStrv) ids = NULL;
-    int exit_code = find_rollouts(call, true, &ids);
+    int exit_code = find_rollouts(call, &ids);
     if (exit_code != EXIT_DONE) return exit_code;
     message_autofree Brood__Rollout *rollout =
         api_fetch(call->api, "/v1/rollouts/{}", ids[0], &brood__rollout__descriptor, &response);
@@ -169,7 +168,7 @@ const struct command rollouts_show_command = {
 static int run_rollouts_watch(const struct invocation *call)
 {
     g_auto(GStrv) ids = NULL;
-    int exit_code = find_rollouts(call, true, &ids);
+    int exit_code = find_rollouts(call, &ids);
     if (exit_code == EXIT_DONE) return rollout_watch(call->api, ids);
     return exit_code;
 }
@@ -186,14 +185,14 @@ const struct command rollouts_watch_command = {
     .run = run_rollouts_watch,
 };
 
+#define NAME_TEXT "\n\nThe NAME of an application or workload means its release in progress."
+
 /* `data` is the end of the path. Only a rollout that continues can be waited for. */
 static int run_steer(const struct invocation *call)
 {
     bool continues = call->command->options[0] == rollout_wait_options;
-    g_auto(GStrv) ids = NULL;
-    int exit_code = find_rollouts(call, false, &ids);
-    if (exit_code != EXIT_DONE) return exit_code;
-    return rollout_steer(call->api, ids, call->command->data, continues && !wait_options.no_wait);
+    return rollout_steer(call->api, call->arguments, call->command->data,
+                         continues && !wait_options.no_wait);
 }
 
 const struct command rollouts_pause_command = {
@@ -201,7 +200,7 @@ const struct command rollouts_pause_command = {
     .summary = "Pause a rollout",
     .usage = "ROLLOUT|NAME... [OPTION...]",
     .description = "Pauses a rollout. No more children are replaced until the rollout is\n"
-                   "resumed.",
+                   "resumed." NAME_TEXT,
     .arguments = {1, UNLIMITED},
     .run = run_steer,
     .data = "/pause",
@@ -212,7 +211,7 @@ const struct command rollouts_resume_command = {
     .summary = "Resume a paused rollout",
     .usage = "ROLLOUT|NAME... [OPTION...]",
     .description = "Resumes a paused rollout and waits for it, with the same exit codes as\n"
-                   "'brood apply'.",
+                   "'brood apply'." NAME_TEXT,
     .arguments = {1, UNLIMITED},
     .options = {rollout_wait_options},
     .run = run_steer,
@@ -223,7 +222,8 @@ const struct command rollouts_abort_command = {
     .name = "rollout abort",
     .summary = "Abort a rollout without rolling it back",
     .usage = "ROLLOUT|NAME... [OPTION...]",
-    .description = "Aborts a rollout without rolling it back. Each child keeps its current spec.",
+    .description =
+        "Aborts a rollout without rolling it back. Each child keeps its current spec." NAME_TEXT,
     .arguments = {1, UNLIMITED},
     .run = run_steer,
     .data = "/abort",
@@ -232,11 +232,10 @@ const struct command rollouts_abort_command = {
 const struct command promote_command = {
     .name = "rollout promote",
     .summary = "Approve the canary replicas and continue the rollout",
-    .usage = "SERVICE|ROLLOUT [OPTION...]",
+    .usage = "ROLLOUT|NAME [OPTION...]",
     .description = "Rolls out the new release to the remaining replicas and waits, with the\n"
-                   "same exit codes as 'brood apply'. If you specify a service, the whole\n"
-                   "rollout that includes the service is promoted. To reject the canaries,\n"
-                   "use 'brood rollback'.\n\n"
+                   "same exit codes as 'brood apply'. To reject the canaries, use\n"
+                   "'brood rollback'." NAME_TEXT "\n\n"
                    "  brood apply -f deploy --canary 1   # exits with 12\n"
                    "  brood rollout promote web",
     .arguments = {1, 1},

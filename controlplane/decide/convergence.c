@@ -113,11 +113,23 @@ static const struct child_record *find_unspread(const struct state *state, const
     return last;
 }
 
-/* A rollout has its own deadline. Without one, nothing creates or replaces a replica later. */
+/* A paused rollout creates nothing. It may withhold only the replicas that it adds to the count. */
+static bool lacks_accepted_replica(const struct state *state, const struct workload *service,
+                                   const struct change *change)
+{
+    const struct change *operation = state_change_in(state, LAYER_OPERATION, service->name);
+    if ((operation ?: change)->rollout->head->state != ROLLOUT(PAUSED)) return false;
+    if (service->stopped || spec_is_job(service->wanted->spec)) return false;
+    int32_t accepted = MIN(revision_count(change->from), revision_count(change->to));
+    return accepted > 0 && state_service_counts(state, service).replicas < (uint32_t)accepted;
+}
+
+/* A running rollout has its own deadline. Without one, nothing creates or replaces a replica. */
 enum service_drift convergence_of_service(const struct state *state, const struct workload *service)
 {
-    if (g_atomic_int_get(&service->converged) || state_change(state, service->name) != NULL)
-        return SERVICE_CONVERGED;
+    const struct change *change = state_change(state, service->name);
+    if (change != NULL && lacks_accepted_replica(state, service, change)) return SERVICE_INCOMPLETE;
+    if (change != NULL || g_atomic_int_get(&service->converged)) return SERVICE_CONVERGED;
     struct service_counts counts = state_service_counts(state, service);
     if (counts.outdated + counts.surplus > 0) return SERVICE_MIXED;
     bool serves = !service->stopped && !spec_is_job(service->wanted->spec);

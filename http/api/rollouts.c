@@ -253,11 +253,69 @@ static void request_done(struct request *request, struct apply_result *result)
         rollout_show(request, result->rollout, respond);
 }
 
+/* How well a release fits a request by name; 0: not at all. Releases that have no workload in
+ * common can be in progress together, such as a canary's and the first one of a long job. */
+static int rank_of(const struct rollout *rollout, Brood__RolloutRequest__Kind kind)
+{
+    if (rollout_layer(rollout) != LAYER_RELEASE) return 0;
+    if (kind == BROOD__ROLLOUT_REQUEST__KIND__PROMOTE && rollout->head->awaits_promotion) return 3;
+    return rollout_only_watches(rollout) ? 1 : 2;
+}
+
+/* Sets `command->rollout` to the release in progress of the selected application or workload. */
+static bool find_release(const struct state *state, const Brood__Token *token,
+                         const struct selection *selection, Brood__RolloutRequest *command,
+                         struct fault *fault)
+{
+    const char *name = selection->name;
+    if (!selection_is_readable(selection, state, token, fault)) return false;
+    if (!selection_exists(selection, state))
+        return fault_set(fault, FAULT_NOT_FOUND, "",
+                         "no rollout, application or workload is named '%s'", name);
+    const struct rollout *best = NULL, *equal = NULL;
+    EACH_ACTIVE_ROLLOUT (rollout, state) {
+        if (!selection_has_rollout(selection, rollout) ||
+            !access_rollout(state, token, BROOD__RULE__RIGHT__READ, rollout->head->create_index,
+                            NULL))
+            continue;
+        int lead =
+            best != NULL ? rank_of(rollout, command->kind) - rank_of(best, command->kind) : 1;
+        if (lead >= 0) equal = lead == 0 ? rollout : NULL;
+        if (lead > 0) best = rollout;
+    }
+    if (best == NULL)
+        return fault_set(fault, FAULT_CONFLICT, "", "'%s' has no release in progress", name);
+    if (rank_of(best, command->kind) == 0)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "'%s' has no release in progress; if you mean %s, give that id", name,
+                         best->head->id);
+    if (equal != NULL)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "both %s and %s are in progress for '%s'; give the id of one",
+                         best->head->id, equal->head->id, name);
+    command->rollout = best->head->create_index;
+    return true;
+}
+
+/* The path has the id of a rollout, or the name of an application or workload. */
+static bool read_target(struct request *request, Brood__RolloutRequest *command)
+{
+    const struct state *state = request_read_lock_again(request);
+    struct fault fault;
+    command->rollout = rollout_number(state, request->arguments[0]);
+    struct selection *selection = selection_new(state, request->arguments[0]);
+    bool is_found = command->rollout != 0 ||
+                    find_release(state, request->caller.rules, selection, command, &fault);
+    selection_free(selection);
+    request_read_unlock(request);
+    return is_found || response_fault(request, &fault);
+}
+
 void rollouts_act(struct request *request)
 {
     Brood__RolloutRequest command = BROOD__ROLLOUT_REQUEST__INIT;
     if (!request_check_empty(request)) return;
-    if (!read_number(request, &command.rollout)) return;
     command.kind = request->route->action;
+    if (!read_target(request, &command)) return;
     request_write(request, COMMAND(ROLLOUT_REQUEST, .rollout_request = &command), request_done);
 }

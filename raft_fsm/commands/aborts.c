@@ -68,7 +68,7 @@ void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManife
     g_autoptr(GPtrArray) causes = g_ptr_array_new(); /* a step for each rival */
     EACH_POINTER (Brood__PlanStep, step, result->plan) {
         g_hash_table_add(names, step->name);
-        const struct rollout *holder = rollout_holding(state, step->name);
+        const struct rollout *holder = rollout_holding(state, LAYER_RELEASE, step->name);
         /* A manifest takes over the remaining work of a rotation. */
         if (holder != NULL && rollout_only_rotates(holder)) continue;
         if (!is_new_rival(holder, seen)) continue;
@@ -160,7 +160,7 @@ bool check_aborts_no_release(const struct state *state, const Brood__Command *co
     EACH_POINTER (char, name, names)
         g_hash_table_add(claimed, name);
     EACH_POINTER (const char, name, names) {
-        const struct rollout *holder = rollout_holding(state, name);
+        const struct rollout *holder = rollout_holding(state, LAYER_RELEASE, name);
         if (!is_new_rival(holder, seen)) continue;
         if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST &&
             rollout_only_rotates(holder))

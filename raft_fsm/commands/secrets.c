@@ -623,7 +623,8 @@ bool check_put_secrets(const struct state *state, const Brood__PutSecrets *comma
 static uint64_t find_rotation(const struct state *state, GTree *workloads)
 {
     EACH_TREE_KEY (const char, name, workloads) {
-        const struct change *change = state_change(state, name);
+        const struct change *change =
+            state_change_in(state, LAYER_OPERATION, name) ?: state_change(state, name);
         if (change != NULL && change->rotates) return change->rollout->head->create_index;
     }
     return 0;

@@ -101,8 +101,8 @@ static bool apply_to_replicas(struct state *state, const Brood__ServiceRequest *
 
 /* ------------------------------------------------ requests that deploy something */
 
-/* What a request does: it begins `draft`, or amends `change`. * If all are NULL, there is nothing
- * to do. */
+/* What a request does: it begins `draft`, and gives the count of `to` to the active rollouts if
+ * `change`, which is one of theirs, is set. If all are NULL, there is nothing to do. */
 struct intent {
     struct rollout *draft;
     const struct change *change;
@@ -187,6 +187,23 @@ static bool check_keeps_pace(const struct change *change, const Brood__Pace *pac
     return fault_advise(fault, ADVICE_OMIT_PACE, NULL, NULL);
 }
 
+/* The restart, reload or rotation of the workload, or else its release; or NULL. */
+static const struct change *change_to_amend(const struct state *state, const char *name)
+{
+    const struct change *change = state_change_in(state, LAYER_OPERATION, name);
+    if (change != NULL && rollout_keeps_specs(change->rollout)) return change;
+    return state_change_in(state, LAYER_RELEASE, name);
+}
+
+/* Whether scaling needs a rollout of its own, because the release would not carry it out now. */
+static bool scales_beside(const struct state *state, const struct change *change)
+{
+    if (rollout_layer(change->rollout) == LAYER_OPERATION) return false;
+    if (state_change_in(state, LAYER_OPERATION, change->name) != NULL) return true;
+    return change->from != NULL && change->from->count >= 0 && !spec_is_job(change->from->spec) &&
+           canary_holds(state, change);
+}
+
 static bool plan_scale(const struct state *state, const struct workload *workload,
                        const Brood__ServiceRequest *command, struct intent *intent,
                        struct fault *fault)
@@ -200,10 +217,9 @@ static bool plan_scale(const struct state *state, const struct workload *workloa
     if (!check_stays(workload, change, fault)) return false;
     if (!check_count(state, service, command, fault)) return false;
     intent->to = revision_with_count(service->wanted, (int32_t)command->count);
-    if (change != NULL && change->rollout->head->kind != ROLLOUT_KIND(SCALE)) {
-        intent->change = change;
-        return check_keeps_pace(change, command->pace, fault);
-    }
+    intent->change = change_to_amend(state, service->name);
+    if (intent->change != NULL && !scales_beside(state, intent->change))
+        return check_keeps_pace(intent->change, command->pace, fault);
     struct service_counts counts = state_service_counts(state, service);
     bool is_done = change == NULL && service->wanted->count == intent->to->count &&
                    counts.surplus == 0 && counts.replicas == counts.count &&
@@ -215,13 +231,7 @@ static bool plan_restart(const struct state *state, const struct workload *workl
                          const Brood__ServiceRequest *command, struct intent *intent,
                          struct fault *fault)
 {
-    const struct change *change = state_change(state, workload->name);
-    if (change != NULL && !rollout_keeps_specs(change->rollout) &&
-        !rollout_only_watches(change->rollout) &&
-        change->rollout->head->kind != ROLLOUT_KIND(SCALE))
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' is being deployed by %s: wait for that rollout, or abort it",
-                         workload->name, change->rollout->head->id);
+    if (!check_can_operate(state, workload->name, ROLLOUT_KIND(RESTART), fault)) return false;
     const struct child_record *child = state_single_child(state, workload->name);
     if (child != NULL && !check_schedule_request(child, BROOD__CHILD_REQUEST__KIND__RESTART, fault))
         return false;
@@ -230,28 +240,19 @@ static bool plan_restart(const struct state *state, const struct workload *workl
         return fault_advise(fault, ADVICE_START, workload->name, NULL);
     }
     intent->to = revision_ref(workload->wanted);
-    return check_stays(workload, change, fault) &&
-           plan_rollout(state, workload, command, ROLLOUT_KIND(RESTART), intent, fault);
+    return plan_rollout(state, workload, command, ROLLOUT_KIND(RESTART), intent, fault);
 }
 
-/* A reload does not supersede a restart, which would leave some of the old processes running. */
 static bool plan_reload(const struct state *state, const struct workload *workload,
                         const Brood__ServiceRequest *command, struct intent *intent,
                         struct fault *fault)
 {
-    const struct change *change = state_change(state, workload->name);
-    if (change != NULL && change->rollout->head->kind != ROLLOUT_KIND(RELOAD) &&
-        change->rollout->head->kind != ROLLOUT_KIND(SCALE) &&
-        !rollout_only_watches(change->rollout))
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' is being deployed by %s: wait for that rollout, or abort it",
-                         workload->name, change->rollout->head->id);
+    if (!check_can_operate(state, workload->name, ROLLOUT_KIND(RELOAD), fault)) return false;
     if (spec_is_job(workload->wanted->spec))
         return fault_set(
             fault, FAULT_CONFLICT, "",
             "'%s' is a job, so it has no rolling reload; reload its children individually",
             workload->name);
-    if (!check_stays(workload, change, fault)) return false;
     if (!check_reaches_any(state, command, fault)) return false;
     intent->to = revision_ref(workload->wanted);
     return plan_rollout(state, workload, command, ROLLOUT_KIND(RELOAD), intent, fault);
@@ -375,21 +376,25 @@ bool check_service_request(const struct state *state, const Brood__ServiceReques
     return is_valid;
 }
 
-/* Returns the number of the rollout. */
-static uint64_t change_rollout(struct state *state, const struct intent *intent)
+/* Gives the count to both sides of each change, so that it survives a promotion and a rollback.
+ * Returns the number of the rollout that carries it out. */
+static uint64_t amend_count(struct state *state, const char *name, struct intent *intent)
 {
-    struct change *change = change_edit(state, intent->change);
-    struct rollout *rollout = change->rollout;
-    int32_t count = intent->to->count;
-    if (count != change->to->count && change->from != NULL && change->from->count >= 0) {
-        g_autoptr(revision_scope) from = revision_with_count(change->from, count); /* it stays */
-        revision_set(&change->from, from);
+    uint64_t number = intent->change->rollout->head->create_index;
+    for (enum layer layer = 0; layer < LAYERS; layer++) {
+        const struct change *found = state_change_in(state, layer, name);
+        if (found == NULL || found->rollout->head->kind == ROLLOUT_KIND(SCALE)) continue;
+        struct change *change = change_edit(state, found);
+        if (change->from != NULL && change->from->count >= 0) {
+            g_autoptr(revision_scope) from = revision_with_count(change->from, intent->to->count);
+            revision_set(&change->from, from);
+        }
+        revision_set(&change->to, intent->to);
+        change->rollout->progress_index = state->index;
+        change_amend(state, change);
+        change_put_workload(state, change);
     }
-    revision_set(&change->to, intent->to);
-    rollout->progress_index = state->index;
-    change_amend(state, change);
-    change_put_workload(state, change);
-    return rollout->head->create_index;
+    return intent->draft != NULL ? rollout_begin(state, g_steal_pointer(&intent->draft)) : number;
 }
 
 /* Even values that are already stored finish an earlier rotation that was aborted. */
@@ -414,9 +419,10 @@ void apply_service_request(struct state *state, const Brood__ServiceRequest *com
         result->changed = true;
         if (intent.draft != NULL) intent.draft->head->by = g_strdup(command->by);
         if (intent.secrets != NULL) apply_secrets(state, command, &intent, result);
+        else if (intent.change != NULL)
+            result->rollout = amend_count(state, command->name, &intent);
         else if (intent.draft != NULL)
             result->rollout = rollout_begin(state, g_steal_pointer(&intent.draft));
-        else if (intent.change != NULL) result->rollout = change_rollout(state, &intent);
         else if (command->kind != REQUEST(REMOVE))
             result->changed = apply_to_replicas(state, command);
         else if (command->purge) workload_purge(state, command->name);

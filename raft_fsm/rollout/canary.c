@@ -58,6 +58,12 @@ bool canary_postpones(const struct state *state, const struct change *change)
     return g_hash_table_size(leading) > 0 && !g_hash_table_contains(leading, change);
 }
 
+bool canary_holds(const struct state *state, const struct change *change)
+{
+    return change->rollout->head->state == ROLLOUT(PAUSED) || needs_canaries(change) ||
+           canary_postpones(state, change);
+}
+
 static size_t canary_count(const struct change *change)
 {
     return change->canary_state.canaries != NULL
@@ -216,7 +222,7 @@ void rollouts_record_node_loss(struct state *state, const char *node)
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
     g_autoptr(GHashTable) noted = g_hash_table_new(NULL, NULL);
     EACH_POINTER (const struct child_record, child, children) {
-        const struct step *step = state_step(state, child->name);
+        const struct step *step = state_step_in(state, LAYER_RELEASE, child->name);
         if (step == NULL || child->assigned_generation != child->generation ||
             !step_is_testing(step, child->spec))
             continue;
@@ -259,7 +265,7 @@ const struct revision *canary_accepted(const struct state *state, const struct w
 void canary_inherit(const struct state *state, struct rollout *draft)
 {
     EACH_IN (struct change, change, draft->changes, draft->change_count) {
-        const struct change *older = state_change(state, change->name);
+        const struct change *older = state_change_in(state, rollout_layer(draft), change->name);
         if (older == NULL || change->unchanged || rollout_is_rollback(older->rollout) ||
             rollout_is_rollback(draft) ||
             !spec_equal(revision_spec(older->to), revision_spec(change->to)))
@@ -272,9 +278,12 @@ void canary_inherit(const struct state *state, struct rollout *draft)
     }
 }
 
-const struct revision *canary_proven(const struct state *state, const struct workload *workload)
+const struct revision *canary_proven(const struct state *state, const struct workload *workload,
+                                     const char *name)
 {
-    if (workload->ran_well) return workload->wanted;
+    const struct change *release = state_change_in(state, LAYER_RELEASE, workload->name);
+    if (release != NULL && !canary_includes(release, name)) return canary_accepted(state, workload);
+    if (release != NULL || workload->ran_well) return workload->wanted;
     const struct revision *serving = workload_serving(state, workload);
     if (g_strcmp0(serving->spec->service, workload->wanted->spec->service) != 0)
         return workload->wanted;

@@ -161,18 +161,38 @@ static void rollout_supersede(struct state *state, const struct rollout *older,
     rollout_end(state, own, has_failed ? ROLLOUT(FAILED) : ROLLOUT(ABORTED), reason);
 }
 
-const struct rollout *rollout_holding(const struct state *state, const char *name)
+const struct rollout *rollout_holding(const struct state *state, enum layer first, const char *name)
 {
-    const struct change *change = state_change(state, name);
-    const struct step *step = change == NULL ? state_step(state, name) : NULL;
-    if (change != NULL) return change->rollout;
-    return step != NULL ? step->change->rollout : NULL;
+    for (enum layer layer = first; layer < LAYERS; layer++) {
+        const struct change *change = state_change_in(state, layer, name);
+        if (change != NULL) return change->rollout;
+        const struct step *step = state_step_in(state, layer, name);
+        if (step != NULL) return step->change->rollout;
+    }
+    return NULL;
 }
 
 static void claim_name(struct state *state, const char *name, struct rollout *draft)
 {
-    for (const struct rollout *holder; (holder = rollout_holding(state, name)) != NULL;)
+    for (const struct rollout *holder;
+         (holder = rollout_holding(state, rollout_layer(draft), name)) != NULL;)
         rollout_supersede(state, holder, draft);
+}
+
+bool check_can_operate(const struct state *state, const char *name, Brood__Rollout__Kind kind,
+                       struct fault *fault)
+{
+    const struct change *busy = state_change_in(state, LAYER_RELEASE, name);
+    if (busy == NULL || canary_holds(state, busy) || rollout_only_watches(busy->rollout)) {
+        /* A reload must not supersede a restart, which would leave some old processes running. */
+        busy = kind == ROLLOUT_KIND(RELOAD) ? state_change_in(state, LAYER_OPERATION, name) : NULL;
+        if (busy == NULL || busy->rollout->head->kind == kind ||
+            !rollout_keeps_specs(busy->rollout))
+            return true;
+    }
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "'%s' is being deployed by %s: wait for that rollout, or abort it", name,
+                     busy->rollout->head->id);
 }
 
 /* While a child is being replaced, its surge replica may be all that serves. It stays until the
@@ -183,6 +203,7 @@ static void inherit_surge_replicas(struct state *state, struct rollout *draft)
         struct step *step = &draft->steps[i];
         const struct step *older = state_step(state, step->name);
         if (older == NULL || older->surge != SURGE_SERVING ||
+            rollout_layer(older->change->rollout) < rollout_layer(draft) ||
             (older->state == STEP(WAITING) && draft->undoes == 0) ||
             step->action == STEP_ACTION(DELETE))
             continue;
@@ -509,7 +530,8 @@ uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *co
     const struct rollout *same = newest_with_digest(state, draft->digest);
     /* Include the unchanged names too: another release may be about to change them. */
     for (size_t i = 0; i < command->n_children; i++) {
-        const struct rollout *holder = rollout_holding(state, command->children[i]->name);
+        const struct rollout *holder =
+            rollout_holding(state, LAYER_RELEASE, command->children[i]->name);
         if (holder != NULL && holder != same && !rollout_keeps_specs(holder))
             g_array_append_val(rivals, holder->head->create_index);
     }

@@ -28,8 +28,7 @@ static int64_t round_limit(const struct state *state)
 {
     const struct rollouts *store = state->rollouts;
     int64_t active = g_tree_nnodes(store->active);
-    int64_t objects = (int64_t)state_node_count(state) + g_hash_table_size(store->changes) +
-                      g_hash_table_size(store->steps);
+    int64_t objects = (int64_t)(state_node_count(state) + rollouts_count_names(store));
     return ROUNDS_MIN + ROUNDS_PER_OBJECT * objects + active * MIN(active, LIMIT_ACTIVE_ROLLOUTS);
 }
 

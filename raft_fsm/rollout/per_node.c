@@ -29,15 +29,13 @@ static void review_during_rollout(struct state *state, const struct workload *se
     const struct node_record *node = state_node(state, node_name);
     struct change *change = change_edit(state, state_change(state, service->name));
     const Brood__Rollout *head = change->rollout->head;
-    bool is_held =
-        head->state == ROLLOUT(PAUSED) || needs_canaries(change) || canary_postpones(state, change);
     bool has_previous = change->from != NULL && change->from->spec->service != NULL &&
                         !rollout_is_rollback(change->rollout);
     bool keeps = node_keeps_replica(state, service->name, node);
     state->rollouts->acting = head->create_index;
     if (replica != NULL && !keeps) {
         child_remove(state, replica);
-    } else if (replica == NULL && keeps && is_held && has_previous) {
+    } else if (replica == NULL && keeps && canary_holds(state, change) && has_previous) {
         create_replica(state, service, node_name, change->from);
         g_autofree char *name = replica_name_on_node(service->name, node_name);
         if (head->awaits_promotion && canary_includes(change, name)) /* it is a canary again */
@@ -60,7 +58,8 @@ static void review(struct state *state, const struct workload *service, const ch
     const struct step *step = state_step(state, name);
     bool is_planned = step != NULL && step->change == change && step->action != STEP_ACTION(DELETE);
     if (per_node_wants(state, spec, node) ? exists : !exists && !is_planned) return;
-    if (step != NULL && step->change != change) return; /* another rollout creates it */
+    if (step != NULL && !g_str_equal(step->change->name, service->name))
+        return; /* another rollout creates it */
     if (change != NULL) {
         review_during_rollout(state, service, node_name, exists ? child : NULL);
         g_ptr_array_add(amended, change_edit(state, state_change(state, service->name)));
@@ -68,7 +67,7 @@ static void review(struct state *state, const struct workload *service, const ch
         if (!child_serves(child) || budget_check_member(state, child, &(struct fault){0}))
             child_remove(state, child);
     } else {
-        create_replica(state, service, node_name, canary_proven(state, service));
+        create_replica(state, service, node_name, canary_proven(state, service, name));
     }
 }
 

@@ -80,7 +80,7 @@ static void remove_surge_replica(struct state *state, struct step *step)
     if (state_child(state, name) != NULL) child_remove(state, state_child(state, name));
 }
 
-static void step_skip(struct state *state, struct step *step)
+void step_skip(struct state *state, struct step *step)
 {
     remove_surge_replica(state, step);
     step_enter(state, step, STEP(SKIPPED));
@@ -190,6 +190,7 @@ static void evaluate_starting(struct state *state, struct step *step,
 /* A child that has passed can still fail, until the whole rollout has ended. */
 static void evaluate(struct state *state, struct step *step)
 {
+    if (step->state == STEP(WAITING)) step_follow_child(state, step);
     if (step->state != STEP(STARTING) && step->state != STEP(WATCHING) && step->state != STEP(DONE))
         return;
     const struct child_record *child = subject_of(state, step);
@@ -319,9 +320,9 @@ static void create_child(struct state *state, const struct step *step)
                                   .completed = initial == INITIALLY(COMPLETED)};
     if (change->to->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
-    Brood__Rollout__Kind kind = change->rollout->head->kind;
-    bool keeps_specs = kind == ROLLOUT_KIND(SCALE) || rollout_keeps_specs(change->rollout);
-    child_create(state, name, keeps_specs ? canary_proven(state, workload) : change->to, &origin);
+    bool keeps_specs = rollout_layer(change->rollout) == LAYER_OPERATION;
+    child_create(state, name, keeps_specs ? canary_proven(state, workload, name) : change->to,
+                 &origin);
 }
 
 /* A child that a failed release has left without a node does not count: the next release may have
@@ -484,9 +485,8 @@ static bool has_run_well(const struct state *state, const struct change *change)
 static void record_outcome(struct state *state, const struct rollout *rollout,
                            Brood__Rollout__State end)
 {
-    Brood__Rollout__Kind kind = rollout->head->kind;
-    if (end == ROLLOUT(ABORTED) || rollout->successor != 0 || kind == ROLLOUT_KIND(SCALE) ||
-        rollout_keeps_specs(rollout))
+    if (end == ROLLOUT(ABORTED) || rollout->successor != 0 ||
+        rollout_layer(rollout) == LAYER_OPERATION)
         return;
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (!change->unchanged && has_run_well(state, change) && !change_starts_no_run(change))
@@ -525,7 +525,6 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
     rollout_enter(state, rollout, end, reason);
     if (rollout->successor == 0) trials_review(state, rollout);
     remove_emptied_workloads(state, rollout);
-    rollouts_touch_blocked(state); /* a rotation may be waiting for its names */
     releases_record_end(state, rollout);
 }
 

@@ -52,8 +52,12 @@ struct rollout *workload_draft(const struct state *state, const struct workload 
                                Brood__Rollout__Kind kind, const Brood__Pace *pace);
 /* Adds such a change for another workload. The result is valid until the next one is added. */
 struct change *rollout_add_workload(struct rollout *draft, const struct workload *workload);
-/* The active rollout that has a change or a step of that name, or NULL. Borrowed. */
-const struct rollout *rollout_holding(const struct state *state, const char *name);
+/* The active rollout with a change or step of that name, from the layer `first` on; or NULL. */
+const struct rollout *rollout_holding(const struct state *state, enum layer first,
+                                      const char *name);
+/* Refuses a restart or reload (`kind`) of a workload that another rollout is busy with. */
+bool check_can_operate(const struct state *state, const char *name, Brood__Rollout__Kind kind,
+                       struct fault *fault);
 /* Overrides the policy of each change with the fields that `pace` has. Accepts NULL. */
 void rollout_set_pace(struct rollout *rollout, const Brood__Pace *pace);
 /* Makes the rollout act for the token of the current command, or for no token. */
@@ -80,6 +84,8 @@ void change_derive_steps(const struct state *state, struct change *change, bool 
 /* Derives the steps of an active rollout's change again, after its count or its children have
  * changed. Steps that are still needed keep their state. */
 void change_amend(struct state *state, struct change *change);
+/* Adjusts a waiting step whose child the rollout of the other layer has created or removed. */
+void step_follow_child(struct state *state, struct step *step);
 /* Adjusts the steps of per-node services after `node` has changed. `changes` holds at least one
  * struct change of one active rollout, in its order. Invalidates pointers to its steps. */
 void changes_follow_node(struct state *state, GPtrArray *changes, const char *node);
@@ -108,6 +114,7 @@ void rollout_discard_states(struct state *state, uint64_t number);
  * deadline. Returns whether anything has changed. */
 bool rollout_time_out(struct state *state, const Brood__RolloutTimeout *command);
 void step_enter(struct state *state, struct step *step, Brood__RolloutStep__State next);
+void step_skip(struct state *state, struct step *step);
 /* Applies a request to the child, unless the child is gone or the request would be refused. */
 void rollout_request_child(struct state *state, const char *name, Brood__ChildRequest__Kind kind);
 /* Whether its targets come from a manifest that was applied since the last recovery. */
@@ -137,6 +144,8 @@ bool canary_needs_promotion(const struct change *change);
 GHashTable *canary_leading_changes(const struct state *state, const struct rollout *rollout);
 /* Whether the whole change waits for the promotion of other changes' canaries. Same cost. */
 bool canary_postpones(const struct state *state, const struct change *change);
+/* Whether the change is paused, or may have to await a promotion. Nothing should wait for it. */
+bool canary_holds(const struct state *state, const struct change *change);
 /* The replica with the highest rank is the next canary. Those that an unfinished release has left
  * with an unproven revision go first, so that the canaries of successive releases do not add up. */
 enum canary_rank { RANK_CANNOT_RUN, RANK_CAN_RUN, RANK_UNPROVEN, RANK_UNPROVEN_DOWN };
@@ -155,9 +164,10 @@ bool canary_review(struct state *state, struct rollout *rollout);
 bool canary_is_open(const struct state *state, const char *name);
 /* Continues the canaries of the rollouts that a draft supersedes with the same release. */
 void canary_inherit(const struct state *state, struct rollout *draft);
-/* The revision for a new replica. If a release has ended unfinished, that is the last one that ran
- * well, provided that a replica still has it. Borrowed from the workload. */
-const struct revision *canary_proven(const struct state *state, const struct workload *workload);
+/* The revision for the new replica `name`: the accepted one, unless it replaces a canary. If a
+ * release has ended unfinished, the last one that ran well, if a replica still has it. Borrowed. */
+const struct revision *canary_proven(const struct state *state, const struct workload *workload,
+                                     const char *name);
 /* Called when a node is lost or has rebooted unannounced, before its children are released. */
 void rollouts_record_node_loss(struct state *state, const char *node);
 

@@ -122,7 +122,7 @@ static struct decision blocked(enum reason reason, const char *awaited)
 
 static const struct step *own_step(const struct pacer *pacer, const char *name)
 {
-    const struct step *step = state_step(pacer->state, name);
+    const struct step *step = state_step_in(pacer->state, rollout_layer(pacer->rollout), name);
     return step != NULL && step->change->rollout == pacer->rollout ? step : NULL;
 }
 

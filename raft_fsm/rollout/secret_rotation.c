@@ -102,14 +102,17 @@ uint64_t rotation_begin(struct state *state, struct rollout *draft, GTree *workl
 
 /* ---------------------------------------------------------------- advancing */
 
-/* Another active rollout that holds the workload or the child, or NULL. */
+/* Another active rollout that holds the workload or the child, and has to end first; or NULL. */
 static const struct rollout *other_holder(const struct state *state, const struct change *change,
                                           const struct child_record *child)
 {
-    const struct change *holder = state_change(state, change->name);
+    enum layer layer = rollout_layer(change->rollout);
+    const struct change *holder = state_change_in(state, layer, change->name);
     if (holder != NULL && holder != change) return holder->rollout;
-    const struct step *step = state_step(state, child->name);
-    return step != NULL && step->change != change ? step->change->rollout : NULL;
+    const struct step *step = state_step_in(state, layer, child->name);
+    if (step != NULL && step->change != change) return step->change->rollout;
+    holder = change->unchanged ? state_change(state, change->name) : NULL;
+    return holder != NULL && !canary_holds(state, holder) ? holder->rollout : NULL;
 }
 
 /* Why the change has to wait, for g_free; or NULL. */
@@ -136,7 +139,7 @@ static bool can_restart_any(const struct state *state, const struct change *chan
     EACH_POINTER (const struct child_record, child, children) {
         if (other_holder(state, change, child) != NULL) return false;
         /* A restart that had no effect, such as that of an excused worker, must not loop. */
-        const struct step *step = state_step(state, child->name);
+        const struct step *step = state_step_in(state, rollout_layer(change->rollout), child->name);
         bool was_tried = step != NULL && step->action == STEP_ACTION(RESTART) &&
                          step->since_index == state->index &&
                          (step->state == STEP(DONE) || step->excused);

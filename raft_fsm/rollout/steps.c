@@ -9,6 +9,7 @@
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/serving.h"
+#include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
@@ -182,11 +183,24 @@ static bool suits_wanted_child(const struct step *step, const struct child_recor
     return (child == NULL) == (step->action == STEP_ACTION(CREATE));
 }
 
+/* An operation creates and removes only the replicas on which both sides of a release agree. */
+static bool is_left_to_release(const struct derivation *derivation, const char *name)
+{
+    const struct change *release =
+        state_change_in(derivation->state, LAYER_RELEASE, derivation->change->name);
+    if (release == NULL || rollout_layer(derivation->change->rollout) == LAYER_RELEASE)
+        return false;
+    int64_t index = replica_index(release->name, name);
+    int32_t from = revision_count(release->from), to = revision_count(release->to);
+    return index < 0 || from < 0 || to < 0 || (index < from) != (index < to);
+}
+
 static void derive_wanted(struct derivation *derivation, const char *name,
                           const struct child_record *child)
 {
     if (child != NULL && child->removing) child = NULL;
-    if (is_foreign(derivation, name, child)) return;
+    if (is_left_to_release(derivation, name) ? child == NULL : is_foreign(derivation, name, child))
+        return;
     const struct step *former = take_former(derivation, name);
     struct step step = {.name = (char *)name};
     if (former != NULL && suits_wanted_child(former, child)) append(derivation, former);
@@ -268,9 +282,13 @@ static void derive(struct derivation *derivation)
         children_each_wanted(state, change->name, change->to->spec, change->to->count, visit_wanted,
                              derivation);
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
-    for (guint i = children->len; i-- > 0;)
-        if (!is_wanted(change, per_node, children->pdata[i]))
-            derive_unwanted(derivation, children->pdata[i]);
+    for (guint i = children->len; i-- > 0;) {
+        const struct child_record *child = children->pdata[i];
+        if (is_wanted(change, per_node, child)) continue;
+        if (is_left_to_release(derivation, child->name))
+            derive_wanted(derivation, child->name, child);
+        else derive_unwanted(derivation, child);
+    }
     derive_canary_state(derivation);
 }
 
@@ -370,6 +388,23 @@ void change_amend(struct state *state, struct change *change)
     }
     replacement_end(&replacement);
     reopen_skipped_steps(state, rollout);
+}
+
+void step_follow_child(struct state *state, struct step *step)
+{
+    struct change *change = step->change;
+    const struct child_record *child = state_child(state, step->name);
+    bool exists = child != NULL && !child->removing;
+    if (step_target(step) == NULL || step_is_of_worker(step)) return;
+    if (step->action == STEP_ACTION(CREATE)) {
+        if (!exists || child->create_index != state->index) return;
+        choose_action(&(struct derivation){state, change, .is_proven = is_proven(state, change)},
+                      child, step);
+        step_index_update(state, step);
+    } else if (!exists && rollout_layer(change->rollout) == LAYER_OPERATION &&
+               !change_is_job(change)) {
+        step_skip(state, step);
+    }
 }
 
 static void add_restarts(struct replacement *replacement, struct change *change)

@@ -95,7 +95,7 @@ void worker_wake(struct state *state, const char *service, const char *key,
     bool lacks_place = worker_lacks_place(state, name);
     bool must_wait = lacks_place && worker_queue_must_wait(state, service, cause);
     const struct workload *workload = state_workload(state, service);
-    const struct step *step = state_step(state, name);
+    const struct step *step = state_step_in(state, LAYER_RELEASE, name);
     const struct revision *revision = step != NULL && step->state != STEP(WAITING)
                                           ? workload->wanted
                                           : canary_accepted(state, workload);

@@ -133,14 +133,18 @@ static void record_foreign_write(const struct state *state, struct rollout *roll
 
 void rollouts_record_write(struct state *state, const char *service)
 {
-    const struct change *change = state_change(state, service);
-    if (change != NULL) record_foreign_write(state, change_edit(state, change)->rollout, service);
+    for (enum layer layer = 0; layer < LAYERS; layer++) {
+        const struct change *change = state_change_in(state, layer, service);
+        if (change != NULL)
+            record_foreign_write(state, change_edit(state, change)->rollout, service);
+    }
 }
 
 bool stop_aborts_rollout(const struct state *state, const char *workload)
 {
     const struct change *change = state_change(state, workload);
-    return change != NULL && change->from == NULL && !change_is_job(change);
+    return change != NULL && change->from == NULL && !change_is_job(change) &&
+           change->rollout->head->state != ROLLOUT(PAUSED);
 }
 
 void rollouts_record_stop(struct state *state, const char *workload)
@@ -148,13 +152,11 @@ void rollouts_record_stop(struct state *state, const char *workload)
     if (stop_aborts_rollout(state, workload)) rollouts_record_write(state, workload);
 }
 
-static void rollouts_record_child(struct state *state, const struct child_record *old,
-                                  const struct child_record *next)
+static void step_record_child(struct state *state, enum layer layer, const struct child_record *old,
+                              const struct child_record *next)
 {
-    if (g_tree_nnodes(state->rollouts->active) == 0) return;
-    if (may_unblock(old, next)) rollouts_touch_blocked(state);
     const char *name = next != NULL ? next->name : old->name;
-    const struct step *found = state_step(state, name);
+    const struct step *found = state_step_in(state, layer, name);
     if (found == NULL) return;
     struct step *step = step_edit(state, found);
     struct rollout *rollout = step->change->rollout;
@@ -162,7 +164,11 @@ static void rollouts_record_child(struct state *state, const struct child_record
     rollout->changed = true;
     /* Workers come and go on demand, also during a rollout. */
     bool is_worker = (next != NULL ? next : old)->is_worker;
-    if (is_write(old, next) && !is_worker) record_foreign_write(state, rollout, name);
+    const struct change *beside = state_change_in(state, !layer, step->change->name);
+    bool is_expected =
+        beside != NULL && beside->rollout->head->create_index == state->rollouts->acting;
+    if (is_write(old, next) && !is_worker && !is_expected)
+        record_foreign_write(state, rollout, name);
     bool is_subject = (strcmp(name, step->name) != 0) == (step->surge == SURGE_STARTING);
     if (old == NULL || next == NULL || !is_subject || step->state == STEP(WAITING)) return;
     /* The new process gets the whole deadline, however long the old one took to stop. */
@@ -224,7 +230,10 @@ void changes_record_child(struct state *state, const struct child_record *old,
     dependents_record_child(state->dependents, old, next);
     waiting_moves_record_child(state->waiting_moves, old, next);
     if (may_make_room(old, next)) capacity_touch(state);
-    rollouts_record_child(state, old, next);
+    if (g_tree_nnodes(state->rollouts->active) == 0) return;
+    if (may_unblock(old, next)) rollouts_touch_blocked(state);
+    step_record_child(state, LAYER_RELEASE, old, next);
+    step_record_child(state, LAYER_OPERATION, old, next);
 }
 
 bool changes_are_pending(const struct state *state)

@@ -45,7 +45,7 @@ struct fit fit_open(const struct state *state, const struct child_record *stored
     if (child->spec->constrained) fit.rules = spec_unpack(child->spec);
     if (child->spec->apart) fit.apart = state_apart_nodes(state, child->name, fit.rules);
     fit.claims = claims_survey(state, child, stored->rare->data);
-    const struct step *step = state_step(state, child->name);
+    const struct step *step = state_step_in(state, LAYER_RELEASE, child->name);
     if (step != NULL && step->change->rollout->head->halt == HALT(NODES_LOST) &&
         step_is_testing(step, child->spec) && child->rare->pinned_node == NULL)
         fit.halted_by = step->change->rollout->head->id;

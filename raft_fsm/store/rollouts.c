@@ -445,16 +445,20 @@ struct rollouts *rollouts_new(void)
     store->touched = g_tree_new_with_data(compare_numbers, NULL);
     store->ended = g_tree_new_with_data(compare_ends, NULL);
     store->removals = g_tree_new_with_data(compare_ends, NULL);
-    store->changes = g_hash_table_new(g_str_hash, g_str_equal);
-    store->steps = g_hash_table_new(g_str_hash, g_str_equal);
+    for (enum layer layer = 0; layer < LAYERS; layer++) {
+        store->changes[layer] = g_hash_table_new(g_str_hash, g_str_equal);
+        store->steps[layer] = g_hash_table_new(g_str_hash, g_str_equal);
+    }
     store->numbers = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     return store;
 }
 
 void rollouts_free(struct rollouts *rollouts)
 {
-    g_hash_table_unref(rollouts->changes);
-    g_hash_table_unref(rollouts->steps);
+    for (enum layer layer = 0; layer < LAYERS; layer++) {
+        g_hash_table_unref(rollouts->changes[layer]);
+        g_hash_table_unref(rollouts->steps[layer]);
+    }
     g_hash_table_unref(rollouts->numbers);
     g_tree_unref(rollouts->removals);
     g_tree_unref(rollouts->ended);
@@ -463,6 +467,15 @@ void rollouts_free(struct rollouts *rollouts)
     g_tree_unref(rollouts->active);
     g_tree_unref(rollouts->all);
     g_free(rollouts);
+}
+
+size_t rollouts_count_names(const struct rollouts *rollouts)
+{
+    size_t count = 0;
+    for (enum layer layer = 0; layer < LAYERS; layer++)
+        count +=
+            g_hash_table_size(rollouts->changes[layer]) + g_hash_table_size(rollouts->steps[layer]);
+    return count;
 }
 
 /* The size of the parts that do not change after the rollout has ended. */
@@ -495,11 +508,11 @@ static void add_to_indexes(struct state *state, struct rollout *rollout)
     g_tree_insert(store->active, rollout, rollout);
     if (rollout->blocked_by != 0) g_tree_insert(store->blocked, rollout, rollout);
     blobs_count_rollout(state->blobs, rollout, 1);
-    for (size_t i = 0; i < rollout->change_count; i++)
-        if (!rollout->changes[i].unchanged)
-            g_hash_table_replace(store->changes, rollout->changes[i].name, &rollout->changes[i]);
-    for (size_t i = 0; i < rollout->step_count; i++)
-        g_hash_table_replace(store->steps, rollout->steps[i].name, &rollout->steps[i]);
+    enum layer layer = rollout_layer(rollout);
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count)
+        if (!change->unchanged) g_hash_table_replace(store->changes[layer], change->name, change);
+    EACH_IN (struct step, step, rollout->steps, rollout->step_count)
+        g_hash_table_replace(store->steps[layer], step->name, step);
 }
 
 static void remove_from_indexes(struct state *state, const struct rollout *rollout)
@@ -514,11 +527,11 @@ static void remove_from_indexes(struct state *state, const struct rollout *rollo
     g_tree_remove(store->blocked, rollout);
     g_tree_remove(store->touched, rollout);
     blobs_count_rollout(state->blobs, rollout, -1);
-    for (size_t i = 0; i < rollout->change_count; i++)
-        if (!rollout->changes[i].unchanged)
-            g_hash_table_remove(store->changes, rollout->changes[i].name);
-    for (size_t i = 0; i < rollout->step_count; i++)
-        g_hash_table_remove(store->steps, rollout->steps[i].name);
+    enum layer layer = rollout_layer(rollout);
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+        if (!change->unchanged) g_hash_table_remove(store->changes[layer], change->name);
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
+        g_hash_table_remove(store->steps[layer], step->name);
 }
 
 /* Call before the steps are replaced, or the rollout ends. */
@@ -583,7 +596,7 @@ void rollout_splice_steps(struct state *state, struct rollout *rollout, const GA
         change->first_step = change->step_count > 0 ? count : 0;
         if (splice != NULL && splice->removes) {
             watch_touch(state, &splice->step);
-            g_hash_table_remove(state->rollouts->steps, splice->step.name);
+            g_hash_table_remove(state->rollouts->steps[rollout_layer(rollout)], splice->step.name);
             assert_rule(rollout->by_state[splice->step.state] > 0);
             rollout->by_state[splice->step.state] -= 1;
         } else if (splice != NULL) {
@@ -596,7 +609,8 @@ void rollout_splice_steps(struct state *state, struct rollout *rollout, const GA
     }
     for (size_t i = 0; i < count; i++) {
         if (origins[i] != STEP_IS_NEW) steps[i] = rollout->steps[origins[i]];
-        g_hash_table_replace(state->rollouts->steps, steps[i].name, &steps[i]);
+        g_hash_table_replace(state->rollouts->steps[rollout_layer(rollout)], steps[i].name,
+                             &steps[i]);
     }
     g_free(rollout->steps);
     rollout->steps = steps;
@@ -702,6 +716,7 @@ void rollout_enter(struct state *state, struct rollout *rollout, Brood__Rollout_
     }
     add_to_indexes(state, rollout);
     rollout_edit(state, rollout);
+    rollouts_touch_blocked(state); /* a rotation may be waiting for it to pause or end */
     rollout_announce(state, rollout, json_enum_name(&brood__rollout__state__descriptor, (int)next));
 }
 
@@ -846,18 +861,32 @@ struct record_walk walk_active_rollouts(const struct state *state)
     return walk_tree(state->rollouts->active, NULL, walk_next_key);
 }
 
+const struct change *state_change_in(const struct state *state, enum layer layer, const char *name)
+{
+    return g_hash_table_lookup(state->rollouts->changes[layer], name);
+}
+
 const struct change *state_change(const struct state *state, const char *name)
 {
-    return g_hash_table_lookup(state->rollouts->changes, name);
+    return state_change_in(state, LAYER_RELEASE, name)
+               ?: state_change_in(state, LAYER_OPERATION, name);
+}
+
+const struct step *state_step_in(const struct state *state, enum layer layer, const char *name)
+{
+    if (g_hash_table_size(state->rollouts->steps[layer]) == 0) return NULL;
+    const struct step *step = g_hash_table_lookup(state->rollouts->steps[layer], name);
+    if (step != NULL || !is_surge_name(name)) return step;
+    g_autofree char *covered = surge_original_name(name);
+    step = g_hash_table_lookup(state->rollouts->steps[layer], covered);
+    return step != NULL && step->surge != SURGE_NONE ? step : NULL;
 }
 
 const struct step *state_step(const struct state *state, const char *name)
 {
-    const struct step *step = g_hash_table_lookup(state->rollouts->steps, name);
-    if (step != NULL || !is_surge_name(name)) return step;
-    g_autofree char *covered = surge_original_name(name);
-    step = g_hash_table_lookup(state->rollouts->steps, covered);
-    return step != NULL && step->surge != SURGE_NONE ? step : NULL;
+    const struct step *step = state_step_in(state, LAYER_OPERATION, name);
+    if (step != NULL && step_is_open(step) && step->state != STEP(WAITING)) return step;
+    return state_step_in(state, LAYER_RELEASE, name) ?: step;
 }
 
 bool child_is_completed_server(const struct child_record *child)
@@ -880,7 +909,8 @@ bool child_has_quit(const struct state *state, const struct child_record *child)
 static const char *check_change(const struct state *state, const struct change *change)
 {
     if (change->unchanged) return change->step_count > 0 ? "an unchanged entry has steps" : NULL;
-    if (state_change(state, change->name) != change) return "a name is in two active rollouts";
+    if (state_change_in(state, rollout_layer(change->rollout), change->name) != change)
+        return "a name is in two active rollouts";
     if (change->to == NULL) return NULL;
     const struct workload *workload = state_workload(state, change->name);
     /* A job that has completed may be removed. */
@@ -893,7 +923,8 @@ static const char *check_change(const struct state *state, const struct change *
 static const char *check_step(const struct state *state, const struct step *step)
 {
     g_autofree char *subject = step_subject(step);
-    if (state_step(state, step->name) != step) return "a child is in two active rollouts";
+    if (state_step_in(state, rollout_layer(step->change->rollout), step->name) != step)
+        return "a child is in two active rollouts";
     if (step->touched) return "a step has not been evaluated";
     if (step->state == STEP(WATCHING) && !child_is_up(state_child(state, subject)))
         return "a child that is not ready counts as stable";
@@ -913,7 +944,7 @@ static bool has_true_counts(const struct rollout *rollout)
 const char *rollouts_check_invariants(const struct state *state)
 {
     const struct rollouts *store = state->rollouts;
-    size_t changes = 0, steps = 0;
+    size_t names = 0;
     if (g_tree_nnodes(store->touched) > 0)
         return "a rollout has a pending step that was not processed";
     EACH_TREE_KEY (const struct rollout, rollout, store->all) {
@@ -932,9 +963,8 @@ const char *rollouts_check_invariants(const struct state *state)
         if (broken != NULL) return broken;
         if (!step_index_is_current(state, rollout)) return "a rollout's step index is wrong";
         for (size_t i = 0; i < rollout->change_count; i++)
-            changes += !rollout->changes[i].unchanged;
-        steps += rollout->step_count;
+            names += !rollout->changes[i].unchanged;
+        names += rollout->step_count;
     }
-    if (changes != g_hash_table_size(store->changes)) return "a change belongs to no rollout";
-    return steps == g_hash_table_size(store->steps) ? NULL : "a step belongs to no rollout";
+    return names == rollouts_count_names(store) ? NULL : "a change or step belongs to no rollout";
 }

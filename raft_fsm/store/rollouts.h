@@ -6,7 +6,7 @@
  * watched, are derived from the changes, and derived again when one is amended.
  *
  * A rollout's number is the index that made it. It is *active* while it is running or paused;
- * a name has a change, or a step, in at most one active rollout. */
+ * a name has a change, or a step, in at most one active rollout of each layer. */
 #ifndef BROOD_RAFT_FSM_STORE_ROLLOUTS_H
 #define BROOD_RAFT_FSM_STORE_ROLLOUTS_H
 
@@ -19,6 +19,10 @@
 #define HALT(cause) BROOD__ROLLOUT__HALT__##cause
 #define STEP(state) BROOD__ROLLOUT_STEP__STATE__##state
 #define STEP_ACTION(action) BROOD__ROLLOUT_STEP__ACTION__##action
+
+/* An *operation* is a scaling, restart, reload or rotation. It changes no child's spec, so it can
+ * run beside a release. A new rollout supersedes others in its own layer and in the next. */
+enum layer { LAYER_RELEASE, LAYER_OPERATION, LAYERS };
 
 /* With start_first, a second child serves while the first is replaced (docs/design/rollouts.md). */
 enum __attribute__((packed)) surge {
@@ -143,6 +147,11 @@ static inline bool rollout_keeps_specs(const struct rollout *rollout)
     return kind == ROLLOUT_KIND(RESTART) || kind == ROLLOUT_KIND(RELOAD) ||
            rollout_only_rotates(rollout);
 }
+static inline enum layer rollout_layer(const struct rollout *rollout)
+{
+    bool operates = rollout->head->kind == ROLLOUT_KIND(SCALE) || rollout_keeps_specs(rollout);
+    return operates ? LAYER_OPERATION : LAYER_RELEASE;
+}
 /* Whether the step updates, restarts or watches a worker. */
 bool step_is_of_worker(const struct step *step);
 /* Whether the child `name` was given the change's target ahead of the promotion. */
@@ -195,10 +204,12 @@ const struct rollout *state_rollout(const struct state *state, uint64_t number);
 #define EACH_ACTIVE_ROLLOUT(each, state) EACH_RECORD(rollout, each, walk_active_rollouts(state))
 struct record_walk walk_rollouts(const struct state *state, uint64_t below);
 struct record_walk walk_active_rollouts(const struct state *state);
-/* The change of an active rollout for this service or child; NULL if there is none. */
+/* The active change for this workload, and the active step for this child or surge replica, or
+ * NULL. Without a layer, the release's is preferred, except to an operation's step in progress. */
 const struct change *state_change(const struct state *state, const char *name);
-/* The step of an active rollout for this child or surge replica; NULL if there is none. */
+const struct change *state_change_in(const struct state *state, enum layer layer, const char *name);
 const struct step *state_step(const struct state *state, const char *name);
+const struct step *state_step_in(const struct state *state, enum layer layer, const char *name);
 
 /* The state in which the change creates the child `name`. An entry's initial_state applies only to
  * a new workload. */

@@ -13,13 +13,15 @@ struct rollouts {
     GTree *removals; /* the ended removals that can still be undone, by end time */
     GTree *touched;  /* those that the current command may have allowed to advance */
     /* Of active ones, hashed by name; the iteration order is never used. */
-    GHashTable *changes, *steps;
+    GHashTable *changes[LAYERS], *steps[LAYERS];
     GHashTable *numbers; /* the ids that name a release → uint64_t */
     size_t ended_bytes;
     uint64_t acting; /* the one that is changing children just now; 0: none */
 };
 struct rollouts *rollouts_new(void);
 void rollouts_free(struct rollouts *rollouts);
+/* The number of active changes and steps. */
+size_t rollouts_count_names(const struct rollouts *rollouts);
 
 /* A rollout that is not stored yet is a *draft*. This one takes ownership of `head`. */
 struct rollout *rollout_new(Brood__Rollout *head);

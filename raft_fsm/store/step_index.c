@@ -204,8 +204,10 @@ void step_index_update(const struct state *state, const struct step *step)
 
 void step_index_update_child(const struct state *state, const char *name)
 {
-    const struct step *step = state_step(state, name);
-    if (step != NULL) step_index_update(state, step);
+    for (enum layer layer = 0; layer < LAYERS; layer++) {
+        const struct step *step = state_step_in(state, layer, name);
+        if (step != NULL) step_index_update(state, step);
+    }
 }
 
 static bool indexes_equal(const struct step_index *a, const struct step_index *b)

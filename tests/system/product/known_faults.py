@@ -80,15 +80,6 @@ def a_rollback_spreads_a_wrong_secret(violation, seen):
     )
 
 
-@known_fault(PROCESSES, example="rejected_canary>scale_up_and_back")
-def scaling_adds_nothing_beside_a_canary(violation, seen):
-    """The new replicas wait for the canary's promotion."""
-    counts = [len(model.instances("web")) for model in (seen.before, seen.after)]
-    running = sum(each.workload == "web" for each in seen.journal.alive)
-    is_unchanged = seen.journal.alive == seen.journal.alive_before
-    return "web" in seen.after.trials and is_unchanged and running == counts[0] < counts[1]
-
-
 # ---------------------------------------------------------------- keys
 
 

@@ -788,10 +788,11 @@ def test_canaries_that_have_passed_are_a_note_whose_button_promotes_them(view):
     rollout, card = roll_out(view, "echo 3", stable_ms=0, canary=1)
     problem = f'#problem-list [data-key="rollout/{rollout}/promotion_awaited"]'
     view.wait_text(problem, "awaits promotion")
-    view.wait_texts(f"{card} button", ["Promote", "Abort…", "Roll back…"])
+    view.wait_texts(f"{card} button", ["Promote…", "Abort…", "Roll back…"])
     view.browser.find(f"{SERVICE} .release-links a + a")
     view.shot("service-canary")
     view.click(f"{problem} button")
+    view.confirm("1 of 3 steps are done")
     view.wait_text(f"{card} .state", "succeeded")
     assert scripts_of_replicas(view) == ["echo 3"] * 3, f"{scripts_of_replicas(view)}"
 

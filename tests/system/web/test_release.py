@@ -134,6 +134,7 @@ def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, scre
         page.wait_text("#drawer .graph[data-field=memory_bytes]", "MiB")
         page.audit("canary")
         page.click("#drawer [data-action=promote]")
+        page.confirm("1 of 2 steps are done")
         page.wait_text("#drawer .rollout", "succeeded")
         assert colours() == ["green", "green"], "the replicas after the promotion"
 

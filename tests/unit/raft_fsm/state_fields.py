@@ -64,6 +64,7 @@ def array(element, count):
 # An index refers to records that are listed elsewhere, so only its size is compared.
 TREE_INDEX = "NUMBER(g_tree_nnodes($));"
 HASH_INDEX = "NUMBER(g_hash_table_size($));"
+LAYER_INDEXES = "for (int i = 0; i < LAYERS; i++) NUMBER(g_hash_table_size($[i]));"
 STRINGS = "for (char **item = $; item != NULL && *item != NULL; item++) VISIT(text, *item);"
 
 # The code for members whose type does not say enough. `it` is the struct, and $ is the member.
@@ -87,10 +88,10 @@ RULES = {
     "rollouts.active": TREE_INDEX,
     "rollouts.all": each("EACH_TREE_KEY (const void, item, $)", "rollout"),
     "rollouts.blocked": TREE_INDEX,
-    "rollouts.changes": HASH_INDEX,
+    "rollouts.changes": LAYER_INDEXES,
     "rollouts.ended": TREE_INDEX,
     "rollouts.removals": TREE_INDEX,
-    "rollouts.steps": HASH_INDEX,
+    "rollouts.steps": LAYER_INDEXES,
     "event.name_bytes": "VISIT(text, it->name);",
     "events.ring": "for (uint64_t i = it->first; i < it->end; i++) VISIT(event, events_at(it, i));",
     "external_names.by_name": tree("name_refresh"),

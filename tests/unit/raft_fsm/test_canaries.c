@@ -58,10 +58,127 @@ START_TEST(a_new_count_adds_no_canary)
     crash("web-2");
     DO(release(2, "'canary':1"));
     bring_up("web-2");
-    DO(WEB("'scale','count':4"));
+    uint64_t canary = current;
+    deploy(WEB("'scale','count':4"));
+    current = canary;
     settle();
-    expect_children("web-0=1 web-1=1 web-2=2");
+    expect_children("web-0=1 web-1=1 web-2=2 web-3=1");
     ck_assert(head()->awaits_promotion);
+}
+END_TEST
+
+/* ---- operations beside a release that waits */
+
+enum hold { AWAITS_PROMOTION, CANARY_STARTS, PAUSED_ON_REQUEST, HOLDS };
+
+/* Release 2 of "web" has reached web-0, and goes no further. Returns its number. */
+static uint64_t hold_release(enum hold hold, const char *count)
+{
+    deploy(web_with(1, "'count':3,'reload':{'signal':'SIGHUP'},'secrets':{'KEY':'a'}"));
+    g_autofree char *fields = g_strdup_printf(
+        "'count':%s,'reload':{'signal':'SIGHUP'},'secrets':{'KEY':'a'},'update':{'canary':%d}",
+        count, hold != PAUSED_ON_REQUEST);
+    DO(web_with(2, fields));
+    uint64_t number = current;
+    if (hold == PAUSED_ON_REQUEST) DO(rollout_request(number, REQUEST(PAUSE)));
+    if (hold == PAUSED_ON_REQUEST) bring_up("web-0");
+    if (hold == AWAITS_PROMOTION) settle();
+    return number;
+}
+
+/* Brings both the current rollout and that one as far as they go. */
+static void settle_with(uint64_t other)
+{
+    uint64_t own = current;
+    for (int round = 0; round < 8; round++) {
+        current = round % 2 == 0 ? other : own;
+        settle();
+    }
+}
+
+static Brood__Command *go_on(uint64_t number)
+{
+    bool awaits = state_rollout(state, number)->head->awaits_promotion;
+    return rollout_request(number, awaits ? REQUEST(PROMOTE) : REQUEST(RESUME));
+}
+
+static const struct {
+    const char *request, *beside, *promoted, *rolled_back;
+} operations[] = {
+    {"'scale','count':5", "web-0=2a web-1=1a web-2=1a web-3=1a web-4=1a",
+     "web-0=2a web-1=2a web-2=2a web-3=2a web-4=2a",
+     "web-0=1a web-1=1a web-2=1a web-3=1a web-4=1a"},
+    {"'scale','count':2", "web-0=2a web-1=1a", "web-0=2a web-1=2a", "web-0=1a web-1=1a"},
+    {"'restart'", "web-0=2a web-1=1a web-2=1a", "web-0=2a web-1=2a web-2=2a",
+     "web-0=1a web-1=1a web-2=1a"},
+    {"'secrets','spec':{'name':'web','secrets':{'KEY':'b'}}", "web-0=2b web-1=1b web-2=1b",
+     "web-0=2b web-1=2b web-2=2b", "web-0=1b web-1=1b web-2=1b"},
+};
+#define OPERATIONS ((int)G_N_ELEMENTS(operations))
+
+START_TEST(an_operation_finishes_beside_a_release_that_waits_and_outlasts_it)
+{
+    int row = _i % OPERATIONS;
+    uint64_t held = hold_release(_i / OPERATIONS % HOLDS, "3");
+    DO(service_request("{'name':'web','kind':%s}", operations[row].request));
+    settle_with(held);
+    ck_assert(current != held && head()->state == ROLLOUT(SUCCEEDED));
+    ck_assert_int_eq(state_rollout(state, held)->head->state, ROLLOUT(PAUSED));
+    expect_children(operations[row].beside);
+    if (head()->kind == ROLLOUT_KIND(RESTART))
+        EACH_CHILD (replica, walk_replicas(state, "web", NULL))
+            ck_assert_uint_gt(replica->epoch, current);
+    bool promotes = _i < OPERATIONS * HOLDS;
+    DO(promotes ? go_on(held) : rollout_request(held, REQUEST(ROLLBACK)));
+    settle();
+    expect_children(promotes ? operations[row].promoted : operations[row].rolled_back);
+}
+END_TEST
+
+START_TEST(a_promotion_does_not_end_an_operation)
+{
+    uint64_t held = hold_release(AWAITS_PROMOTION, "3");
+    DO(service_request("{'name':'web','kind':%s}", operations[_i].request));
+    uint64_t operation = current;
+    DO(go_on(held));
+    settle_with(operation);
+    ck_assert_int_eq(head()->state, ROLLOUT(SUCCEEDED));
+    ck_assert_int_eq(state_rollout(state, operation)->head->state, ROLLOUT(SUCCEEDED));
+    expect_children(operations[_i].promoted);
+}
+END_TEST
+
+START_TEST(a_restart_does_not_bring_the_count_of_a_release_that_waits)
+{
+    hold_release(AWAITS_PROMOTION, _i == 0 ? "5" : "2");
+    deploy(WEB("'restart'"));
+    expect_children(_i == 0 ? "web-0=1a web-1=1a web-2=1a web-3=2a" : "web-0=2a web-1=1a web-2=1a");
+    EACH_CHILD (replica, walk_replicas(state, "web", NULL))
+        ck_assert_uint_gt(replica->epoch, current);
+}
+END_TEST
+
+START_TEST(a_canary_returns_with_its_name)
+{
+    hold_release(AWAITS_PROMOTION, "3");
+    deploy(WEB("'scale','count':0"));
+    deploy(WEB("'scale','count':2"));
+    expect_children("web-0=2a web-1=1a");
+}
+END_TEST
+
+START_TEST(a_rotation_that_waits_for_a_release_begins_when_that_pauses)
+{
+    deploy(web_with(1, "'count':3,'secrets':{'KEY':'a'}"));
+    DO(web_with(2, "'count':3,'secrets':{'KEY':'a'}"));
+    uint64_t held = current;
+    DO(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'b'}}"));
+    uint64_t rotation = current;
+    DO(rollout_request(held, REQUEST(PAUSE)));
+    bring_up("web-0");
+    current = rotation;
+    settle();
+    expect_children("web-0=2b web-1=1b web-2=1b");
 }
 END_TEST
 
@@ -183,6 +300,22 @@ START_TEST(what_is_not_a_canary_waits_for_the_promotion)
 }
 END_TEST
 
+START_TEST(a_waiting_release_lets_its_other_workloads_restart)
+{
+    static const char *const entries[] = {"{'name':'x','command':['2']}",
+                                          "{'name':'y','command':['2']}",
+                                          "{'name':'x','command':['2'],'count':2}"};
+    deploy(web_and(1, "'update':{}", "{'name':'x','command':['1']}"));
+    DO(web_and(2, "'update':{'canary':1}", entries[_i]));
+    settle();
+    uint64_t held = current;
+    deploy(service_request("{'name':'x','kind':'restart'}"));
+    ck_assert_uint_gt(state_child(state, "x")->epoch, current);
+    expect_children("web-0=2 web-1=1 web-2=1 x=1");
+    deploy(rollout_request(held, REQUEST(PROMOTE)));
+}
+END_TEST
+
 START_TEST(what_a_canary_needs_goes_first_and_suspends_nothing_that_waits)
 {
     deploy(web_and(1, "'update':{}",
@@ -238,6 +371,13 @@ Suite *suite_canaries(void)
     tcase_add_loop_test(tests, no_other_replica_takes_the_place_of_a_canary, 0, 4);
     tcase_add_test(tests, the_promotion_is_needed_even_if_only_the_canary_is_left);
     tcase_add_test(tests, a_new_count_adds_no_canary);
+    tcase_add_loop_test(tests, an_operation_finishes_beside_a_release_that_waits_and_outlasts_it, 0,
+                        2 * OPERATIONS * HOLDS);
+    tcase_add_loop_test(tests, a_promotion_does_not_end_an_operation, 0, OPERATIONS);
+    tcase_add_loop_test(tests, a_restart_does_not_bring_the_count_of_a_release_that_waits, 0, 2);
+    tcase_add_loop_test(tests, a_waiting_release_lets_its_other_workloads_restart, 0, 3);
+    tcase_add_test(tests, a_canary_returns_with_its_name);
+    tcase_add_test(tests, a_rotation_that_waits_for_a_release_begins_when_that_pauses);
     tcase_add_test(tests, a_node_that_joins_after_an_abort_gets_the_proven_revision);
     tcase_add_loop_test(tests, a_release_pauses_if_nothing_is_left_that_could_pass, 0, 2);
     tcase_add_loop_test(

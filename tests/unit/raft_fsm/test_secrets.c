@@ -103,7 +103,7 @@ START_TEST(no_rollback_changes_a_value)
 }
 END_TEST
 
-START_TEST(a_rotation_waits_for_a_release_however_that_ends)
+START_TEST(a_rotation_beside_a_canary_lasts_however_that_ends)
 {
     static const Brood__RolloutRequest__Kind ends[] = {REQUEST(PROMOTE), REQUEST(ROLLBACK),
                                                        REQUEST(ABORT)};
@@ -113,16 +113,10 @@ START_TEST(a_rotation_waits_for_a_release_however_that_ends)
     DO(shop(2, NAMED, "'canary':1"));
     settle();
     uint64_t canary = current;
-    DO(SET("'b'"));
-    uint64_t rotating = current;
-    pass("worker");
-    expect_state(ROLLOUT(RUNNING));
-    expect_children("web-0=2(old) web-1=1(old) worker=xb");
+    deploy(SET("'b'"));
+    expect_children("web-0=2b web-1=1b worker=xb");
     DO(rollout_request(canary, ends[_i]));
     settle();
-    current = rotating;
-    settle();
-    expect_state(ROLLOUT(SUCCEEDED));
     expect_children(expected[_i]);
 }
 END_TEST
@@ -347,7 +341,7 @@ Suite *suite_secrets(void)
                         3);
     tcase_add_loop_test(tests, the_same_request_finishes_an_aborted_rotation, 0, 3);
     tcase_add_loop_test(tests, no_rollback_changes_a_value, 0, 3);
-    tcase_add_loop_test(tests, a_rotation_waits_for_a_release_however_that_ends, 0, 3);
+    tcase_add_loop_test(tests, a_rotation_beside_a_canary_lasts_however_that_ends, 0, 3);
     tcase_add_test(tests, a_replica_that_is_down_does_not_wait_for_the_release);
     tcase_add_loop_test(tests, a_rollout_that_supersedes_a_rotation_finishes_it, 0, 2);
     tcase_add_test(tests, a_change_that_needs_no_restart_does_not_hide_a_new_value);

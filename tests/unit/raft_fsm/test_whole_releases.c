@@ -46,7 +46,6 @@ static Brood__Command *aborting_request(int which)
     case 2: return WEB("'remove','purge':true");
     case 3: return remove_workloads("{'names':['worker','nightly']}");
     case 4: return adopting(put_child("worker", "9"));
-    case 5: return service_request("{'name':'new','kind':'stop'}");
     default: return web_with(3, "'count':2");
     }
 }
@@ -58,6 +57,17 @@ START_TEST(a_request_that_would_abort_a_release_needs_confirmation)
     ck_assert(state_rollout(state, canary)->head->awaits_promotion);
     DO(aborting_request(_i));
     ck_assert(state_rollout(state, canary)->head->state == ROLLOUT(ABORTED));
+}
+END_TEST
+
+START_TEST(stopping_a_new_workload_aborts_its_release_only_while_that_runs)
+{
+    DO(canary_release(2));
+    uint64_t canary = current;
+    REFUSED(unconfirmed(service_request("{'name':'new','kind':'stop'}")), CONFLICT);
+    settle();
+    DO(unconfirmed(service_request("{'name':'new','kind':'stop'}")));
+    ck_assert(state_rollout(state, canary)->head->awaits_promotion);
 }
 END_TEST
 
@@ -139,7 +149,8 @@ Suite *suite_whole_releases(void)
     Suite *suite = suite_create("whole_releases");
     TCase *tests = tcase_create("whole_releases");
     tcase_add_checked_fixture(tests, set_up_shop, tear_down);
-    tcase_add_loop_test(tests, a_request_that_would_abort_a_release_needs_confirmation, 0, 7);
+    tcase_add_loop_test(tests, a_request_that_would_abort_a_release_needs_confirmation, 0, 6);
+    tcase_add_test(tests, stopping_a_new_workload_aborts_its_release_only_while_that_runs);
     tcase_add_test(tests, requests_without_side_effects_need_no_confirmation);
     tcase_add_test(tests, a_plan_names_the_release_that_it_supersedes_but_not_one_that_it_joins);
     tcase_add_loop_test(tests, one_rollback_undoes_the_removal_of_an_application, 0, 2);

@@ -51,6 +51,30 @@ def test_keys_return_with_their_name_and_plans_count_them(cluster):
     assert cluster.get(state).status == 404
 
 
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_a_waiting_canary_freezes_nothing(cluster):
+    def epochs():
+        return {child["name"]: child["epoch"] for child in cluster.children()}
+
+    def replaces_all(*commands, **options):
+        before = epochs()
+        for command in commands:
+            check(cluster, DONE, *command.split(), **options)
+        assert not before.items() & epochs().items(), commands
+        assert running(cluster) == {"web-0": "2", "web-1": "1", "web-2": "1", "worker": "1"}
+
+    apply(cluster, DONE, *shop(1, secrets={"PASSWORD": "old"}))
+    apply(cluster, AWAITS_PROMOTION, *shop(2, secrets={"PASSWORD": "old"}), canary=1)
+    check(cluster, DONE, "scale", "web", "3")
+    replaces_all("restart web", "restart worker")
+    replaces_all("secret set shop PASSWORD", stdin="new")
+    check(cluster, DONE, "restart", "worker", "--stable", "1h", "--no-wait")
+    promoted = cluster.api("POST", "/v1/rollouts/shop/promote?wait")
+    assert promoted["outcome"] == "succeeded", promoted
+    assert running(cluster) == dict.fromkeys(("web-0", "web-1", "web-2", "worker"), "2")
+    says(cluster, CONFLICT, "no release in progress; if you mean restart-", "promote", "shop")
+
+
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_command_that_would_abort_a_release_says_so_first(cluster):
     apply(cluster, DONE, *shop(1))

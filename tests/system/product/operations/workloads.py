@@ -230,6 +230,7 @@ def canary(model, dice, name, is_promoted):
     yield repeatable(action, "awaits_promotion", may_stop=[name], runs=runs)
     yield from meanwhile(model, dice, Kind.DRAIN)
     yield from meanwhile(model, dice, Kind.SCALE, 0.7 * (name == "web"))
+    yield from perform(model, dice, dice.choice(("restart", "change_a_secret")))
     yield from meanwhile(model, dice, BYSTANDERS, 0.7)
     del model.trials[name]
     if is_promoted:
@@ -320,8 +321,7 @@ def scale_up_and_back(model, dice):
     earlier = model.workloads
     for count in earlier["web"].count + 2, earlier["web"].count:
         model.workloads = model.changed("web", count=count)
-        outcomes = ("succeeded", "awaits_promotion") if model.trials else "succeeded"
-        yield Step(call("scale", "web", count), outcomes)
+        yield Step(call("scale", "web", count))
 
 
 @operation(Kind.RELEASE, "child move", "child signal", "exec")
