@@ -388,7 +388,7 @@ END_TEST
 
 static Brood__Command *web_in(const char *application, enum shape shape)
 {
-    return apply_manifest("{'application':'%s','update':{},'children':[{'name':'web','adopt':true,"
+    return apply_manifest("{'application':'%s','adopt':true,'update':{},'children':[{'name':'web',"
                           "'command':['1'],%s}]}",
                           application, shape_fields[shape]);
 }
