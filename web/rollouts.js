@@ -20,6 +20,14 @@ const isActive = (rollout) => ['running', 'paused'].includes(rollout.state);
 const describeProgress = ({done, total, workloads}) =>
     sentenceList([`${workloads.join(', ')}: ${done} of ${total} steps are done.`]);
 
+// The newest and the active ones. A rollback is followed by the rollout that it undoes, which says
+// what has failed.
+function currentOf(rollouts) {
+  const leading = rollouts.filter((one, at) => at === 0 || isActive(one));
+  const undone = new Set(leading.map((one) => one.rollback_of));
+  return rollouts.filter((one) => leading.includes(one) || undone.has(one.id));
+}
+
 const actions = {
   pause: {label: 'Pause', done: 'is paused', fits: (one) => one.state === 'running'},
   resume: {
@@ -107,7 +115,7 @@ export class RolloutsView {
     const listed = [...byId.values()]
                        .filter((one) => one.total > 0 || one.state !== 'succeeded')
                        .sort((a, b) => b.create_index - a.create_index);
-    const detailed = listed.filter((one, at) => at === 0 || isActive(one)).slice(0, detailed_max);
+    const detailed = currentOf(listed).slice(0, detailed_max);
     this.#rollouts = await Promise.all(listed.map(async (one) => {
       if (!detailed.includes(one) && !this.#opened.has(one.id)) return one;
       return {...(await read(pathOf(one.id))).body, detailed: true};
@@ -128,7 +136,8 @@ export class RolloutsView {
       this.#opened.add(latest.id);
       this.refresh(0);
     }
-    this.#drawCards(list, latest ? [latest] : []);
+    const undone = this.#rollouts.filter((one) => one.id === latest?.rollback_of);
+    this.#drawCards(list, latest ? [latest, ...undone] : []);
     return latest;
   }
 
@@ -137,7 +146,7 @@ export class RolloutsView {
   }
 
   draw() {
-    const current = this.#rollouts.filter((one, at) => at === 0 || isActive(one));
+    const current = currentOf(this.#rollouts);
     const shown = this.#showsAll ? this.#rollouts : current;
     this.#drawCards(document.getElementById('rollout-list'), shown);
     document.getElementById('rollouts').hidden = shown.length === 0;

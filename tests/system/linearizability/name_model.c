@@ -101,7 +101,7 @@ static enum outcome put(struct name_state *state, const struct operation *operat
         state->removing = false;
         state->running = true;
         state->value = operation->value;
-        if (state->generation != UNKNOWN) state->generation += 1;
+        state->generation = 1;
         return OUTCOME_CREATED;
     }
     if (!state->exists) {

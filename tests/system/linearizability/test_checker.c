@@ -67,7 +67,7 @@ static const struct written linearizable[] = {
     {"a name that is being removed is created again",
      "a 1 10 20 put value=x => created\n"
      "a 1 30 40 delete => accepted\n"
-     "a 2 50 60 create value=x => created generation=2 desired=running\n"},
+     "a 2 50 60 create value=x => created generation=1 desired=running\n"},
     {"stopped and started", "a 1 10 20 create value=x => created desired=running\n"
                             "a 1 30 40 stop => done desired=stopped generation=1\n"
                             "a 2 50 60 put value=y => updated desired=stopped generation=2\n"
