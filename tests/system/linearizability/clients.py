@@ -107,10 +107,9 @@ def spec_of(name, value):
 
 
 def shown_of(child):
-    """The release of a child that has a node is that of its process, which follows later."""
-    generation = "" if is_placed(child["name"]) else f" generation={child['release']['number']}"
     return (
-        f" value={child['spec']['env']['VALUE']}{generation} desired={child['desired']}"
+        f" value={child['spec']['env']['VALUE']} generation={child['release']['number']} "
+        f"desired={child['desired']}"
         f" modify={child['modify_index']} fence={child['fence'] or 0}"
     )
 

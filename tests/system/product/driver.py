@@ -141,7 +141,7 @@ class Driver:
         have been removed, and are therefore not listed."""
         found = {}
         for name in {*self.items("applications"), *earlier}:
-            reply = self.http("GET", f"applications/{name}/releases?limit=1000")
+            reply = self.http("GET", f"applications/{name}/releases")
             assert reply.code in (200, 404), reply.text
             if releases := reply.body.get("items"):
                 found[name] = {each["number"]: each for each in releases}
