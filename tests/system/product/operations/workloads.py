@@ -178,7 +178,8 @@ def rollback_that_fails(model, dice):
     repair = deploy(model, model.changed("fragile", version=model.unique("v"))).action
     expected = {"may_stop": ["fragile"], "may_fail": ["fragile"], "budgeted": False}
     yield Step(call("in_turn", failures, repair), **expected)
-    yield deploy(model, earlier)
+    model.workloads = earlier
+    yield Step(call("remove", "fragile"))
 
 
 @operation(Kind.RELEASE)
