@@ -4,6 +4,7 @@
 #include "cli/output/show.h"
 #include "cli/wait/rollout_wait.h"
 #include "cli/wait/wait.h"
+#include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include <stdio.h>
 #include <string.h>
@@ -162,6 +163,33 @@ int rollout_follow(struct api *api, const char *id)
     return follow_id(api, id, GOAL_DEPLOYED, NULL);
 }
 
+/* Waits until the workload runs its newest revision, and shows it. */
+static int await_workload(struct api *api, const struct wait *wait)
+{
+    int exit_code = wait_await(api, wait);
+    if (!exit_code_is_reached(exit_code) || !output_is_for_people()) return exit_code;
+    g_auto(api_response) response = {0};
+    message_autofree Brood__Service *service =
+        api_fetch(api, "/v1/services/{}", wait->name, &brood__service__descriptor, &response);
+    if (service != NULL) show_service_line(service);
+    return exit_code;
+}
+
+int rollout_follow_workloads(struct api *api, const Brood__WorkloadsResponse *done, uint64_t since)
+{
+    struct wait wait = {.goal = GOAL_DEPLOYED,
+                        .since = since,
+                        .deadline_ms = wait_deadline(wait_options.timeout_ms)};
+    bool lists = done->n_workloads > 0 && done->n_workloads <= WAIT_LISTED_MAX;
+    int exit_code = follow_id(api, done->rollout, wait.goal, lists ? done->workloads[0] : NULL);
+    if (!exit_code_is_reached(exit_code) || wait_options.no_wait || !lists) return exit_code;
+    EACH_REPEATED (const char, name, done, workloads) {
+        wait.name = name;
+        exit_code = exit_code_worse(exit_code, await_workload(api, &wait));
+    }
+    return exit_code;
+}
+
 int rollout_change(struct api *api, struct resource *resource, const char *method,
                    const char *suffix, const cJSON *body)
 {
@@ -188,10 +216,5 @@ int rollout_change(struct api *api, struct resource *resource, const char *metho
                g_strcmp0(change->action, "none") == 0 ? "unchanged" : "updated");
     else if (global_options.output == OUTPUT_JSON) show_json(response.json);
     if (!exit_code_is_reached(exit_code) || wait_options.no_wait) return exit_code;
-    exit_code = exit_code_worse(exit_code, wait_await(api, &wait));
-    if (!exit_code_is_reached(exit_code) || !output_is_for_people()) return exit_code;
-    message_autofree Brood__Service *service =
-        api_fetch(api, "/v1/services/{}", resource->name, &brood__service__descriptor, &response);
-    if (service != NULL) show_service_line(service);
-    return exit_code;
+    return exit_code_worse(exit_code, await_workload(api, &wait));
 }

@@ -733,6 +733,7 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/abort_release"}
+        - {"$ref": "#/components/parameters/force"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1626,6 +1627,7 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/abort_release"}
+        - {"$ref": "#/components/parameters/force"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1634,10 +1636,10 @@ paths:
       responses:
         "200":
           description: "With `wait`: all processes are gone. With `dry_run`: what would be removed"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Removal"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkloadsResponse"}}}
         "202":
           description: "The workloads are removed. Each child is listed until its processes are gone"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Removal"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkloadsResponse"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -1645,6 +1647,127 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/applications/{name}/start:
+    post:
+      operationId: startApplication
+      tags: ["applications"]
+      summary: "Start the workloads of an application"
+      description: "Finished jobs are skipped. A workload waits for those in its `after`."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/stable_ms"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+      responses:
+        "200":
+          description: "The workloads"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkloadsResponse"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+
+  /v1/applications/{name}/stop:
+    post:
+      operationId: stopApplication
+      tags: ["applications"]
+      summary: "Stop the workloads of an application"
+      description: "Finished jobs are skipped. Dependents exit first."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/abort_release"}
+        - {"$ref": "#/components/parameters/force"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+      responses:
+        "200":
+          description: "The workloads"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkloadsResponse"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+
+  /v1/applications/{name}/restart:
+    post:
+      operationId: restartApplication
+      tags: ["applications"]
+      summary: "Restart the workloads of an application"
+      description: "One rollout restarts them, dependencies first. Jobs and stopped workloads are skipped."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/abort_release"}
+        - {"$ref": "#/components/parameters/force"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/PaceRequest"}
+            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
+      responses:
+        "200":
+          description: "The workloads"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkloadsResponse"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+
+  /v1/applications/{name}/reload:
+    post:
+      operationId: reloadApplication
+      tags: ["applications"]
+      summary: "Reload the workloads of an application"
+      description: "One rollout reloads them, dependencies first. Jobs, stopped workloads and those without `reload` are skipped."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/abort_release"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/PaceRequest"}
+            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
+      responses:
+        "200":
+          description: "The workloads"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkloadsResponse"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+
   /v1/applications/{name}/releases:
     get:
       operationId: listReleases
@@ -1834,6 +1957,7 @@ paths:
         - {"name": "purge", "in": "query", "description": "Also erase its states, keys and saved files, and its specs and secrets in the stored rollouts, even if it was removed earlier. This cannot be undone", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/abort_release"}
+        - {"$ref": "#/components/parameters/force"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1853,188 +1977,6 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/logs:
-    get:
-      operationId: getServiceLogs
-      tags: ["services"]
-      summary: "Read the merged output of a service"
-      description: "Like the output of a child, but for all replicas, with `NAME | ` before each line. The lines are ordered by the clocks of their nodes. With `follow`, they are sent as they arrive, later replicas are included, and the response ends when the service is removed. A line reports each replica whose node cannot be reached; without `follow`, the final chunk is then missing. More than 256 replicas are refused with `limit`, and a response is cut off if the service grows beyond that."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/since_time"}
-        - {"$ref": "#/components/parameters/previous"}
-        - {"name": "stream", "in": "query", "description": "Which output stream to read", "schema": {"type": "string", "enum": ["stdout", "stderr", "both"]}}
-        - {"name": "tail", "in": "query", "description": "Start this many lines before the end of each replica’s output", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
-        - {"name": "follow", "in": "query", "description": "Stream new output", "schema": {"type": "boolean"}}
-        - {"name": "until_end", "in": "query", "description": "With `follow`: also end once every replica has completed or failed", "schema": {"type": "boolean"}}
-        - {"name": "timestamps", "in": "query", "description": "Put the time at which a line’s first byte arrived after the name", "schema": {"type": "boolean"}}
-        - {"name": "positions", "in": "query", "description": "Prefix each line with its position, as in `web-0:812.1732304929123`", "schema": {"type": "boolean"}}
-        - {"name": "from", "in": "query", "description": "Resume an interrupted response: the last position of each replica, separated by commas. Lines at these positions may be repeated", "schema": {"type": "string"}}
-        - {"name": "X-Brood-Keep-Alive", "in": "header", "description": "If set to any value: send an empty line every 15 s, so that a proxy keeps the stream open", "schema": {"type": "string"}}
-      responses:
-        "200":
-          description: "Text"
-          content: {"text/plain": {"schema": {"type": "string"}}, "text/event-stream": {"schema": {"type": "string"}}}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/start:
-    post:
-      operationId: startService
-      tags: ["services"]
-      summary: "Start all replicas of a service"
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/If-Match"}
-        - {"$ref": "#/components/parameters/wait_for_process"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-        - {"$ref": "#/components/parameters/stable_ms"}
-      responses:
-        "200":
-          description: "The service"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Service"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/stop:
-    post:
-      operationId: stopService
-      tags: ["services"]
-      summary: "Stop all replicas of a service"
-      description: "The replicas stop at once, regardless of the availability budget. Replicas that are added later are stopped too."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"$ref": "#/components/parameters/abort_release"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/If-Match"}
-        - {"$ref": "#/components/parameters/wait"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-      responses:
-        "200":
-          description: "The service"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Service"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409": {"$ref": "#/components/responses/Conflict"}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/restart:
-    post:
-      operationId: restartService
-      tags: ["services"]
-      summary: "Restart the replicas of a service, a few at a time"
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/If-Match"}
-        - {"$ref": "#/components/parameters/wait"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-      requestBody:
-        required: false
-        content:
-          application/json:
-            schema: {"$ref": "#/components/schemas/PaceRequest"}
-            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
-      responses:
-        "200":
-          description: "`rollout` is the id of the rollout that performs the change; null if there is nothing to do, and in a dry run"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409":
-          description: "A rollout is changing the service, or it is stopped"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/signal:
-    post:
-      operationId: signalService
-      tags: ["services"]
-      summary: "Send a signal to the main process of each running replica"
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/If-Match"}
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema: {"$ref": "#/components/schemas/SignalRequest"}
-            example: {"signal": "SIGHUP"}
-      responses:
-        "200":
-          description: "The service"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Service"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409":
-          description: "No replica is running"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/reload:
-    post:
-      operationId: reloadService
-      tags: ["services"]
-      summary: "Reload the replicas of a service, a few at a time"
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/If-Match"}
-        - {"$ref": "#/components/parameters/wait"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-      requestBody:
-        required: false
-        content:
-          application/json:
-            schema: {"$ref": "#/components/schemas/ReloadRequest"}
-            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
-      responses:
-        "200":
-          description: "`rollout` is the id of the rollout that performs the change; null if there is nothing to do, and in a dry run"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409":
-          description: "A rollout is changing the service, no replica is running, or the spec is a job or has no `reload`"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/services/{name}/workers:
@@ -2453,15 +2395,20 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/names/{name}/outcome:
+  /v1/outcome:
     get:
       operationId: getOutcome
-      tags: ["names"]
-      summary: "Get the outcome of a request to a child or service"
-      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
+      tags: ["cluster"]
+      summary: "Get the outcome of a write"
+      description: "Continues a wait on any server (docs/reference/outcomes.md). Specify one of `name`, `rollout`, `node`, `machine` and `server`, or `wait=rebalanced`. Repeat the request while `outcome` is `pending`."
+      x-try-query: "name=web"
       parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
-        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "running", "moved", "completed", "stopped", "removed", "reloaded", "deployed", "rolled_back"]}}
+        - {"name": "name", "in": "query", "description": "A child or service", "schema": {"type": "string"}}
+        - {"name": "rollout", "in": "query", "description": "The id of a rollout", "schema": {"type": "string"}}
+        - {"name": "node", "in": "query", "description": "A node that is drained", "schema": {"type": "string"}}
+        - {"name": "machine", "in": "query", "description": "A machine that is removed", "schema": {"type": "string"}}
+        - {"name": "server", "in": "query", "description": "A server that joins or is removed", "schema": {"type": "string"}}
+        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "running", "moved", "completed", "stopped", "removed", "reloaded", "deployed", "rolled_back", "drained", "rebalanced", "joined"]}}
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/since"}
         - {"$ref": "#/components/parameters/stale"}
@@ -2479,6 +2426,7 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}/check:
     post:
@@ -2592,33 +2540,35 @@ paths:
           description: "timeout: the child did not reply in time, but may still act on the call; unknown_outcome: its process exited during the request"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/remove:
+  /v1/workloads:
     post:
-      operationId: removeWorkloads
-      tags: ["apply"]
-      summary: "Remove several workloads"
-      description: "The request is accepted or rejected as a whole, and makes one release in each application that it changes."
+      operationId: actOnWorkloads
+      tags: ["services"]
+      summary: "Start, stop, restart, reload, signal or remove any set of workloads"
+      description: "The request is accepted or rejected as a whole, makes at most one rollout, and follows the dependencies (docs/reference/stopping.md). It needs the right `operate` for each workload, or `deploy` to remove it. A removal makes one release in each application that it changes."
       parameters:
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/abort_release"}
+        - {"$ref": "#/components/parameters/force"}
+        - {"$ref": "#/components/parameters/stable_ms"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/wait"}
         - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: true
         content:
           application/json:
-            schema: {"$ref": "#/components/schemas/RemovalRequest"}
-            example: {"names": ["web", "api"]}
+            schema: {"$ref": "#/components/schemas/WorkloadsRequest"}
+            example: {"verb": "restart", "names": ["api"], "pace": {"stable_ms": 0}}
       responses:
         "200":
-          description: "With `wait`: all processes are gone. With `dry_run`: what would be removed"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Removal"}}}
+          description: "The workloads"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkloadsResponse"}}}
         "202":
           description: "The workloads are removed. Each child is listed until its processes are gone"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Removal"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkloadsResponse"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2626,6 +2576,7 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+
   /v1/apply:
     post:
       operationId: applyManifest
@@ -2755,30 +2706,6 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/rollouts/{id}/outcome:
-    get:
-      operationId: getRolloutOutcome
-      tags: ["apply"]
-      summary: "Get the outcome of a rollout"
-      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
-      parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
-        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "deployed", "completed", "rolled_back"]}}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-        - {"$ref": "#/components/parameters/since"}
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-      responses:
-        "200":
-          description: "The verdict"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/rollouts/{id}/pause:
     post:
@@ -3172,7 +3099,7 @@ paths:
       operationId: getMergedLogs
       tags: ["children"]
       summary: "Read the merged output of any name"
-      description: "Like the merged output of a service, but also for the children of a supervisor, node or rollout. For a rollout, only the processes that its forward steps started are included, even if their children have been removed."
+      description: "Like the output of a child, but for all children of a service, application, node or rollout, with `NAME | ` before each line. The lines are ordered by the clocks of their nodes. With `follow`, they are sent as they arrive, and later children are included. A line reports each child whose node cannot be reached; without `follow`, the final chunk is then missing. More than 256 children are refused with `limit`. For a rollout, only the processes that its forward steps started are included, even if their children have been removed."
       x-try-query: "about=api"
       parameters:
         - {"name": "about", "in": "query", "required": true, "description": "NAME or KIND/NAME", "schema": {"type": "string", "example": "api"}}
@@ -3417,29 +3344,6 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/nodes/{name}/outcome:
-    get:
-      operationId: getDrainOutcome
-      tags: ["nodes"]
-      summary: "Get the outcome of a drain"
-      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
-        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "drained"]}}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-        - {"$ref": "#/components/parameters/since"}
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-      responses:
-        "200":
-          description: "The verdict"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/confirm-dead:
     post:
@@ -3831,28 +3735,6 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/rebalance/outcome:
-    get:
-      operationId: getRebalanceOutcome
-      tags: ["nodes"]
-      summary: "Get the outcome of a rebalance"
-      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
-      parameters:
-        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "rebalanced"]}}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-        - {"$ref": "#/components/parameters/since"}
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-      responses:
-        "200":
-          description: "The verdict"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        default: {"$ref": "#/components/responses/Other"}
   /v1/cluster:
     patch:
       operationId: updateCluster
@@ -4034,29 +3916,6 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/machines/{name}/outcome:
-    get:
-      operationId: getMachineOutcome
-      tags: ["cluster"]
-      summary: "Get the outcome of removing a machine"
-      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
-        - {"$ref": "#/components/parameters/wait"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-        - {"$ref": "#/components/parameters/since"}
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-      responses:
-        "200":
-          description: "The verdict"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/servers:
     post:
       operationId: addServer
@@ -4120,30 +3979,6 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/cluster/servers/{name}/outcome:
-    get:
-      operationId: getServerOutcome
-      tags: ["cluster"]
-      summary: "Get the outcome of adding or removing a server"
-      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "1"}
-        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "joined", "removed"]}}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-        - {"$ref": "#/components/parameters/since"}
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-      responses:
-        "200":
-          description: "The verdict"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/servers/{name}/report:
     put:
@@ -4682,7 +4517,7 @@ components:
     force:
       name: force
       in: query
-      description: "Ignore the availability budget, and start no surge replica"
+      description: "Ignore running dependents. For one child, also ignore the availability budget, and start no surge replica"
       schema: {"type": "boolean"}
     update_max_parallel:
       name: max_parallel
@@ -5418,6 +5253,7 @@ components:
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook"], "x-default": "none"}
         ended: {"type": "boolean", "x-default": false, "description": "All processes of this epoch are gone. The agent will not restart it, so this finishes the assignment."}
         limit_reached: {"type": "boolean", "x-default": false, "description": "With `ended`: the local restart budget is exhausted; the child may be tried on another node."}
+        served: {"type": "string", "enum": ["yes", "maybe", "no"], "x-default": "yes", "description": "With `ended`: whether any process of this epoch has served anyone."}
         unkillable: {"type": "boolean", "x-default": false}
         limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "The mechanism that enforces each limit while it runs: \"memory:cgroup1\", \"cpu:cgroup2\", \"pids:none\"."}
         replaced_file: {"type": "string", "description": "A program or library that one of its processes still runs, although the file has been replaced."}
@@ -6626,12 +6462,6 @@ components:
         number: {"type": "integer", "format": "int64"}
         git_sha: {"type": "string", "nullable": true, "description": "The commit; null if none was given, or the release is no longer kept."}
         message: {"type": "string", "nullable": true}
-    ReloadRequest:
-      type: "object"
-      additionalProperties: false
-      properties:
-        pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
     ReloadSpec:
       type: "object"
       nullable: true
@@ -6642,20 +6472,6 @@ components:
         signal: {"type": "string", "nullable": true, "description": "A signal that is then sent to the main process."}
         config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text; changing it reloads the child. Requires `commands` or `signal`."}
         settle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "nullable": true, "description": "How long the program may take to begin its reload. Readiness is checked after this time, or after `RELOADING=1`. The default is 2 seconds, or 10 seconds with `ready: notify`."}
-    Removal:
-      type: "object"
-      required: ["workloads", "rollout"]
-      properties:
-        workloads: {"type": "array", "items": {"type": "string"}, "description": "The services and children that are removed."}
-        rollout: {"type": "string", "nullable": true, "description": "The rollout that records the removal; null in a dry run, and if it cannot be undone."}
-        outcome: {"$ref": "#/components/schemas/Outcome"}
-        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
-    RemovalRequest:
-      type: "object"
-      description: "The body of POST /v1/remove."
-      additionalProperties: false
-      properties:
-        names: {"type": "array", "maxItems": 1000, "items": {"type": "string"}, "description": "The services and children to remove; at least one."}
     Replies:
       type: "object"
       description: "The response to a call of a group."
@@ -6733,7 +6549,7 @@ components:
         aborts: {"type": "array", "items": {"type": "string"}, "description": "The rollouts of later releases that are still in progress, and are aborted."}
     Rollout:
       type: "object"
-      required: ["id", "state", "reason", "automatic", "done", "total", "application", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
+      required: ["id", "state", "reason", "automatic", "done", "total", "application", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "failed_keys", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
       properties:
         id: {"type": "string", "description": "APPLICATION@RELEASE, with its first application; or KIND-INDEX, such as \"restart-1148\", if it is not a release.", "example": "shop@9"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -6766,6 +6582,19 @@ components:
               unplaced: {"type": "boolean", "description": "No node fits the child."}
               log_tail: {"type": "string", "description": "The child's last 20 lines of output, up to 4 KiB; empty if its node does not respond."}
           description: "At most 10."
+        failed_keys:
+          type: "array"
+          items:
+            type: "object"
+            required: ["name", "reason", "node", "epoch", "unplaced", "log_tail"]
+            properties:
+              name: {"type": "string"}
+              reason: {"type": "string"}
+              node: {"type": "string", "nullable": true}
+              epoch: {"type": "integer", "format": "int64", "nullable": true}
+              unplaced: {"type": "boolean", "description": "No node fits the child."}
+              log_tail: {"type": "string", "description": "The child's last 20 lines of output, up to 4 KiB; empty if its node does not respond."}
+          description: "Workers that have failed without failing the rollout; at most 10."
         children:
           type: "array"
           items:
@@ -6999,7 +6828,7 @@ components:
     Selection:
       type: "object"
       description: "What a name means."
-      required: ["kind", "name", "application", "workloads", "stop_rank"]
+      required: ["kind", "name", "application", "workloads"]
       properties:
         kind: {"type": "string", "enum": ["service", "child", "rollout", "application", "node"]}
         name: {"type": "string"}
@@ -7008,14 +6837,10 @@ components:
           type: "array"
           items:
             type: "object"
-            required: ["name", "job", "finished", "stop_rank"]
+            required: ["name"]
             properties:
               name: {"type": "string"}
-              job: {"type": "boolean", "description": "It runs to completion, once or on a schedule."}
-              finished: {"type": "boolean", "description": "It is a job without a schedule that has completed or failed."}
-              stop_rank: {"type": "integer", "format": "int64", "nullable": true, "description": "As `stop_rank` of the selection."}
           description: "The services and single children of an application. Empty for other kinds."
-        stop_rank: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service or child: the length of the longest chain of running children that depend on it, if there are any. To stop several workloads in order, send the requests by ascending rank. There is no need to wait between them."}
     Self:
       type: "object"
       description: "A server's identity: stored in server.json, and sent to the other initial servers of its cluster."
@@ -7755,3 +7580,29 @@ components:
       additionalProperties: false
       properties:
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Values for the service's `on_demand.parameters`. The key's other values are kept."}
+    WorkloadsRequest:
+      type: "object"
+      description: "The body of POST /v1/workloads."
+      required: ["verb"]
+      additionalProperties: false
+      properties:
+        verb: {"type": "string", "enum": ["start", "stop", "restart", "reload", "signal", "remove"]}
+        names: {"type": "array", "maxItems": 1000, "items": {"type": "string"}, "description": "Services and single children."}
+        applications: {"type": "array", "maxItems": 1000, "items": {"type": "string"}, "description": "Each stands for those of its workloads to which the verb applies."}
+        pace: {"$ref": "#/components/schemas/Pace"}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
+        discard_state: {"type": "boolean", "description": "For `restart`: start the new processes without the state of the old ones (docs/guides/state.md)."}
+        purge: {"type": "boolean", "description": "For `remove`: also erase their specs and secrets. This cannot be undone."}
+        signal: {"type": "string", "description": "For `signal`: a signal name, such as SIGHUP."}
+    WorkloadsResponse:
+      type: "object"
+      description: "The response to a request for an application or a set of workloads."
+      required: ["workloads", "skipped", "rollout"]
+      properties:
+        workloads: {"type": "array", "items": {"type": "string"}, "description": "The services and children that it acts on."}
+        skipped: {"type": "array", "items": {"type": "string"}, "description": "The workloads of the applications to which the verb does not apply."}
+        rollout: {"type": "string", "nullable": true, "description": "The rollout of a restart, a reload, or a removal that can be undone; null in a dry run."}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+        result: {"$ref": "#/components/schemas/Rollout"}
+        plan: {"$ref": "#/components/schemas/PlanSteps"}

@@ -60,12 +60,12 @@ http_libhttp_a_SOURCES = \
 	http/api/names.c \
 	http/api/nodes.c http/api/nodes.h \
 	http/api/peer_limits.h \
-	http/api/removals.c \
 	http/api/problems.c http/api/problems.h \
 	http/api/runs.c \
 	http/api/search.c \
 	http/api/secrets.c \
 	http/api/services.c http/api/services.h \
+	http/api/workloads.c \
 	http/api/workers.c http/api/workers.h \
 	http/api/session.c \
 	http/api/snapshot.c \

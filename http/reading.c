@@ -394,8 +394,9 @@ void reading_begin(struct request *request)
         return;
     }
     if (request->route->where == HERE) request->stale = true;
-    bool needs_leader =
-        request->route->where == ON_LEADER || request->forwarded || request->redirect;
+    const struct route *route = request->route;
+    bool needs_leader = route->where == ON_LEADER || request->forwarded || request->redirect ||
+                        (route->needs_leader != NULL && route->needs_leader(request));
     if (needs_leader && !request->stale) {
         if (forward_unless_leader(request)) return;
     }

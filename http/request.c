@@ -101,7 +101,7 @@ static bool find_route(struct request *request, const char *method, struct fault
     case ROUTE_WRONG_METHOD:
         return fault_set(fault, FAULT_NOT_ALLOWED, "", "%s is not allowed here; use %s", method,
                          allow);
-    case ROUTE_FOUND: break;
+    case ROUTE_FOUND: request->goal = request->route->goal; break;
     }
     if (!request_check_body_headers(request, fault)) return false;
     if (!target_check_known(&request->target, routes_common_parameters(request->route),

@@ -124,10 +124,11 @@ struct request {
     struct target target;
     const char *arguments[TARGET_ARGUMENTS]; /* the path segments at the pattern's braces */
     bool pretty, dry_run, stale, redirect;   /* the common query parameters */
-    GString *body;                           /* NULL: none */
-    uint64_t server_id;                      /* the server that it is about; 0: none */
-    struct selection *about;                 /* see name_filter_read; may be NULL */
-    char *owned_name;                        /* see request_set_name */
+    enum goal goal;     /* what ?wait means: that of the route, unless the handler knows better */
+    GString *body;      /* NULL: none */
+    uint64_t server_id; /* the server that it is about; 0: none */
+    struct selection *about; /* see name_filter_read; may be NULL */
+    char *owned_name;        /* see request_set_name */
 
     /* Who sent it (sender.h). */
     struct tls_identity certificate; /* verified; of a forwarded request the first client's */

@@ -19,7 +19,7 @@
 
 #define WAIT "wait", "timeout_ms"
 #define WAITS(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT}
-#define MAY_ABORT(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT, "abort_release"}
+#define INTERRUPTS(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT, "abort_release", "force"}
 #define ROLLS_BACK .goal = GOAL_ROLLED_BACK, .parameters = {WAIT, "if_plan"}
 #define POLICY "max_parallel", "stable_ms", "deadline_ms", "max_failures", "on_failure", "canary"
 #define WAITS_STABLE(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT, "stable_ms"}
@@ -29,7 +29,8 @@
 #define WATCHES(KIND) .interest = reading_interest, .waiter = WAITER_##KIND
 #define WATCHES_TOPIC(TOPIC) WATCHES(EVENTS), .topics = 1u << BROOD__EVENT__TOPIC__##TOPIC
 #define ON_CHILD(KIND) children_act, .action = BROOD__CHILD_REQUEST__KIND__##KIND
-#define ON_SERVICE(KIND) services_act, .action = BROOD__SERVICE_REQUEST__KIND__##KIND
+#define ON_APPLICATION(KIND)                                                                       \
+    workloads_act_on_application, .action = BROOD__WORKLOAD_REQUEST__KIND__##KIND
 #define ON_ROLLOUT(KIND) rollouts_act, .action = BROOD__ROLLOUT_REQUEST__KIND__##KIND
 #define ON_NODE(KIND) nodes_act, .action = BROOD__NODE_CHANGE__KIND__##KIND
 #define MIN_INDEX "min_index", "wait_ms"
@@ -59,8 +60,6 @@ const struct route routes[] = {
     ROUTE(DELETE, NAME, DEPLOY, CHILD, names_delete),
     ROUTE(GET, NAME "/members", READ, CHILD, names_members, .interest = name_members_interest,
           .parameters = {PAGES}),
-    ROUTE(GET, NAME "/outcome", READ, CHILD, outcome_of_name, .goal = GOAL_RUNNING,
-          .parameters = {WAIT, "stable_ms", "since", "same_spec", "run", "after_epoch"}),
     ROUTE(POST, NAME "/check", READ, CHILD, names_check),
     ROUTE_AT(HERE, POST, NAME "/messages", CALL, CHILD, names_send, DELIVERS,
              .parameters = {"timeout_ms"}),
@@ -77,7 +76,7 @@ const struct route routes[] = {
     ROUTE(PUT, CHILD, DEPLOY, CHILD, children_put, .goal = GOAL_RUNNING,
           .parameters = {"replace", "adopt", "abort_release", WAIT, "stable_ms"},
           .takes_yaml = true),
-    ROUTE(DELETE, CHILD, DEPLOY, CHILD, ON_CHILD(REMOVE), MAY_ABORT(REMOVED)),
+    ROUTE(DELETE, CHILD, DEPLOY, CHILD, ON_CHILD(REMOVE), INTERRUPTS(REMOVED)),
     ROUTE(POST, CHILD "/start", OPERATE, CHILD, children_start, WAITS_STABLE(RUNNING)),
     ROUTE(POST, CHILD "/stop", OPERATE, CHILD, ON_CHILD(STOP), .goal = GOAL_STOPPED,
           .parameters = {WAIT, "stable_ms", "force", "abort_release"}),
@@ -128,13 +127,7 @@ const struct route routes[] = {
           .parameters = {"adopt", "abort_release", WAIT, POLICY, "force"}, .takes_yaml = true),
     ROUTE(PATCH, SERVICE, DEPLOY, CHILD, services_patch, WAITS(DEPLOYED)),
     ROUTE(DELETE, SERVICE, DEPLOY, CHILD, services_delete, .goal = GOAL_REMOVED,
-          .parameters = {WAIT, "purge", "abort_release"}),
-    ROUTE_AT(HERE, GET, SERVICE "/logs", READ, CHILD, logs_get_merged, .parameters = {LOGS}),
-    ROUTE(POST, SERVICE "/start", OPERATE, CHILD, ON_SERVICE(START), WAITS_STABLE(RUNNING)),
-    ROUTE(POST, SERVICE "/stop", OPERATE, CHILD, ON_SERVICE(STOP), MAY_ABORT(STOPPED)),
-    ROUTE(POST, SERVICE "/restart", OPERATE, CHILD, services_restart, WAITS(DEPLOYED)),
-    ROUTE(POST, SERVICE "/signal", OPERATE, CHILD, services_signal),
-    ROUTE(POST, SERVICE "/reload", OPERATE, CHILD, services_reload, WAITS(DEPLOYED)),
+          .parameters = {WAIT, "purge", "abort_release", "force"}),
     ROUTE(POST, SERVICE "/scale", DEPLOY, CHILD, services_scale, WAITS(DEPLOYED)),
 
     ROUTE(GET, SERVICE "/workers", READ, CHILD, keys_list, .interest = service_interest,
@@ -170,9 +163,22 @@ const struct route routes[] = {
     ROUTE_AT(HERE, POST, GROUP "/call", CALL, GROUP, groups_call, DELIVERS,
              .parameters = {"timeout_ms"}),
 
-    ROUTE(DELETE, "/v1/applications/{name}", DEPLOY, EACH, removals_delete_application,
-          MAY_ABORT(REMOVED)),
-    ROUTE(POST, "/v1/remove", DEPLOY, EACH, removals_remove_workloads, MAY_ABORT(REMOVED)),
+    ROUTE(POST, "/v1/applications/{name}/start", OPERATE, EACH, ON_APPLICATION(START),
+          WAITS_STABLE(RUNNING)),
+    ROUTE(POST, "/v1/applications/{name}/stop", OPERATE, EACH, ON_APPLICATION(STOP),
+          INTERRUPTS(STOPPED)),
+    ROUTE(POST, "/v1/applications/{name}/restart", OPERATE, EACH, ON_APPLICATION(RESTART),
+          INTERRUPTS(DEPLOYED)),
+    ROUTE(POST, "/v1/applications/{name}/reload", OPERATE, EACH, ON_APPLICATION(RELOAD),
+          .goal = GOAL_DEPLOYED, .parameters = {WAIT, "abort_release"}),
+    ROUTE(DELETE, "/v1/applications/{name}", DEPLOY, EACH, ON_APPLICATION(REMOVE),
+          INTERRUPTS(REMOVED)),
+    ROUTE(POST, "/v1/workloads", OPERATE, EACH, workloads_act, .goal = GOAL_RUNNING,
+          .parameters = {WAIT, "stable_ms", "abort_release", "force"}),
+    ROUTE(GET, "/v1/outcome", READ, EACH, outcome_get, .needs_leader = outcome_needs_leader,
+          .goal = GOAL_RUNNING,
+          .parameters = {"name", "rollout", "node", "machine", "server", WAIT, "stable_ms", "since",
+                         "same_spec", "run", "after_epoch"}),
     ROUTE(POST, "/v1/apply", DEPLOY, EACH, manifests_apply, .readers_may_try = true,
           .body_max = LIMIT_MANIFEST_BYTES, .goal = GOAL_DEPLOYED,
           .parameters = {"if_index", "if_plan", WAIT, POLICY, "force"}, .takes_yaml = true),
@@ -182,8 +188,6 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/rollouts", READ, EACH, rollouts_list, WATCHES_TOPIC(ROLLOUT),
           .parameters = {PAGES, "application", "state", "about"}),
     ROUTE(GET, "/v1/rollouts/{id}", READ, ROLLOUT, rollouts_get, WATCHES_TOPIC(ROLLOUT)),
-    ROUTE(GET, "/v1/rollouts/{id}/outcome", READ, ROLLOUT, outcome_of_rollout,
-          .goal = GOAL_DEPLOYED, .parameters = {WAIT, "since"}),
     ROUTE(POST, "/v1/rollouts/{id}/pause", DEPLOY, ROLLOUT, ON_ROLLOUT(PAUSE)),
     ROUTE(POST, "/v1/rollouts/{id}/resume", DEPLOY, ROLLOUT, ON_ROLLOUT(RESUME), WAITS(DEPLOYED)),
     ROUTE(POST, "/v1/rollouts/{id}/abort", DEPLOY, ROLLOUT, ON_ROLLOUT(ABORT)),
@@ -204,8 +208,6 @@ const struct route routes[] = {
     ROUTE(POST, NODE "/cordon", OPERATE, ALL, nodes_cordon),
     ROUTE(POST, NODE "/uncordon", OPERATE, ALL, ON_NODE(UNCORDON)),
     ROUTE(POST, NODE "/drain", OPERATE, ALL, nodes_drain, WAITS(DRAINED)),
-    ROUTE(GET, NODE "/outcome", READ, ALL, outcome_of_name, .goal = GOAL_DRAINED,
-          .parameters = {WAIT, "since"}),
     ROUTE(POST, NODE "/revoke", ADMIN, ALL, nodes_revoke, .parameters = {"force"}),
     ROUTE(POST, NODE "/confirm-dead", ADMIN, ALL, nodes_confirm_dead),
     ROUTE_AT(HERE, GET, NODE "/data", READ, ALL, data_list),
@@ -215,8 +217,6 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/machines/{name}", READ, ALL, machines_get),
     ROUTE(DELETE, "/v1/machines/{name}", ADMIN, ALL, machines_remove, .goal = GOAL_MACHINE_REMOVED,
           .parameters = {WAIT, "force", "dead", "abandon_data"}),
-    ROUTE_AT(ON_LEADER, GET, "/v1/machines/{name}/outcome", READ, ALL, outcome_of_name,
-             .goal = GOAL_MACHINE_REMOVED, .parameters = {WAIT, "since"}),
 
     ROUTE_AT(ON_LEADER, GET, "/v1/blobs", READ, ALL, blobs_list, .servers_too = true,
              WATCHES_TOPIC(BLOB), .parameters = {"missing", PAGES}),
@@ -234,8 +234,6 @@ const struct route routes[] = {
              .receive = objects_receive),
 
     ROUTE(POST, "/v1/rebalance", OPERATE, ALL, nodes_rebalance, WAITS(REBALANCED)),
-    ROUTE(GET, "/v1/rebalance/outcome", READ, ALL, outcome_of_rebalance, .goal = GOAL_REBALANCED,
-          .parameters = {WAIT, "since"}),
 
     ROUTE_AT(ON_LEADER, GET, "/v1/cluster", READ, ANY, cluster_get, .describes_server = true,
              .servers_too = true, WATCHES(CLUSTER)),
@@ -249,8 +247,6 @@ const struct route routes[] = {
     ROUTE(PUT, "/v1/cluster/servers/{name}/report", SERVER, NONE, cluster_put_report),
     ROUTE(DELETE, "/v1/cluster/servers/{name}", ADMIN, ALL, cluster_remove_server,
           .goal = GOAL_SERVER_REMOVED, .parameters = {WAIT, "abandon_data"}),
-    ROUTE_AT(ON_LEADER, GET, "/v1/cluster/servers/{name}/outcome", READ, ALL, outcome_of_server,
-             .goal = GOAL_SERVER_JOINED, .parameters = {WAIT, "since"}),
     ROUTE_AT(HERE, POST, "/v1/cluster/forwarded", SERVER, NONE, forwarded_post,
              .takes_bytes = true),
     ROUTE(POST, "/v1/cluster/transfer", ADMIN, ALL, cluster_transfer),

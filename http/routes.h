@@ -68,6 +68,8 @@ struct route {
     bool takes_yaml;      /* the body is a manifest or spec: see request_read_document */
     bool takes_bytes;     /* the body may have any content type */
     enum route_where where;
+    /* For a read on ANY_SERVER: whether this request is treated as ON_LEADER. May be NULL. */
+    bool (*needs_leader)(const struct request *request);
     bool cannot_forward;   /* a follower that is behind cannot relay the leader's response */
     bool upgrades;         /* a GET that has an effect, and whose connection becomes a WebSocket */
     bool describes_server; /* its ?stale response is meaningful even without a state */

@@ -6,6 +6,7 @@
 #include "http/api/cluster.h"
 #include "http/api/handlers.h"
 #include "http/api/rollouts.h"
+#include "http/auth/auth.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/request_input.h"
@@ -52,7 +53,7 @@ static void wait_free(void *data)
     blob_probe_clear(&wait->probe);
     if (wait->renewal.free_data != NULL) wait->renewal.free_data(wait->renewal.data);
     g_free(wait->body);
-    g_clear_pointer(&wait->expected.removed, g_ptr_array_unref);
+    g_clear_pointer(&wait->expected.names, g_ptr_array_unref);
     g_free(wait);
 }
 
@@ -65,32 +66,35 @@ static bool is_of_process(enum goal goal)
 }
 
 /* Whether ?wait may name `goal` instead of the route's own. */
-static bool is_alternative(const struct route *route, enum goal goal)
+static bool is_alternative(const struct request *request, enum goal goal)
 {
-    if (route->handle == outcome_of_name) return route->goal < GOAL_DRAINED && goal < GOAL_DRAINED;
-    if (route->handle == outcome_of_server) return goal_is_of_server(goal);
-    if (route->handle == outcome_of_rollout && goal == GOAL_ROLLED_BACK) return true;
-    if (route->goal == GOAL_DEPLOYED) return goal == GOAL_COMPLETED && route->scope != SCOPE_CHILD;
-    return is_of_process(route->goal) && is_of_process(goal);
+    enum goal own = request->goal;
+    if (request->route->handle == outcome_get) {
+        if (own == GOAL_RUNNING) return goal < GOAL_DRAINED;
+        if (goal_is_of_server(own)) return goal_is_of_server(goal);
+        if (own == GOAL_DEPLOYED && goal == GOAL_ROLLED_BACK) return true;
+    }
+    if (own == GOAL_DEPLOYED) return goal == GOAL_COMPLETED && request->route->scope != SCOPE_CHILD;
+    return is_of_process(own) && is_of_process(goal);
 }
 
-/* GOAL_NONE if the value is invalid for the route. */
-static enum goal parse_goal(const struct route *route, const char *value)
+/* GOAL_NONE if the value is invalid for the request. */
+static enum goal parse_goal(const struct request *request, const char *value)
 {
-    enum goal own = route->goal;
+    enum goal own = request->goal;
     if (value == NULL || *value == '\0' || strcmp(value, "true") == 0 ||
         strcmp(value, goal_name(own)) == 0)
         return own;
     if (strcmp(value, "running") == 0 && (own == GOAL_MOVED || goal_is_of_rollout(own))) return own;
-    if (strcmp(value, "stopped") == 0 && route->method == HTTP_DELETE) return own;
+    if (strcmp(value, "stopped") == 0 && request->route->method == HTTP_DELETE) return own;
     for (enum goal goal = GOAL_RUNNING; goal < GOALS; goal++)
-        if (strcmp(value, goal_name(goal)) == 0 && is_alternative(route, goal)) return goal;
+        if (strcmp(value, goal_name(goal)) == 0 && is_alternative(request, goal)) return goal;
     return GOAL_NONE;
 }
 
 static bool parse(struct request *request, struct wait *wait)
 {
-    enum goal goal = parse_goal(request->route, request_parameter(request, "wait"));
+    enum goal goal = parse_goal(request, request_parameter(request, "wait"));
     *wait = (struct wait){.expected = {.goal = goal, .name = request->arguments[0]},
                           .timeout_ms = goal_timeout_ms(goal),
                           .after_epoch = UINT64_MAX,
@@ -99,19 +103,19 @@ static bool parse(struct request *request, struct wait *wait)
         return response_problem(request, FAULT_INVALID, "/wait",
                                 "query parameter 'wait' has an invalid value; omit the value, or "
                                 "use '%s'",
-                                goal_name(request->route->goal));
+                                goal_name(request->goal));
     if (goal_is_of_server(goal)) wait->expected.server = request->server_id;
     if (goal != GOAL_READY) wait->expected.stable_ms = STABLE_DEFAULT_MS;
     /* The stable_ms of a rollout is part of its policy. */
     if (!request_number(request, "timeout_ms", 0, LIMIT_WAIT_MS, &wait->timeout_ms)) return false;
-    if (goal_is_of_rollout(request->route->goal)) return true;
+    if (goal_is_of_rollout(request->goal)) return true;
     return request_number(request, "stable_ms", 0, LIMIT_WAIT_MS, &wait->expected.stable_ms);
 }
 
 bool wait_check(struct request *request)
 {
     struct wait wait;
-    return request->route->goal == GOAL_NONE || request->target.parameter_count == 0 ||
+    return request->goal == GOAL_NONE || request->target.parameter_count == 0 ||
            parse(request, &wait);
 }
 
@@ -137,7 +141,7 @@ static struct awaited render_awaited(struct request *request, const struct state
     if (expected->server != 0 && outcome_is_reached(wait->verdict->outcome))
         return (struct awaited){
             .json = cluster_render_server(request->thread, state, expected->server)};
-    if (expected->server != 0 || expected->removed != NULL || expected->goal == GOAL_REBALANCED ||
+    if (expected->server != 0 || expected->names != NULL || expected->goal == GOAL_REBALANCED ||
         expected->goal == GOAL_SUPERVISOR_REMOVED || wait->verdict->outcome == OUTCOME(NOT_FOUND))
         return (struct awaited){0};
     if (expected->name == NULL || expected->goal == GOAL_MACHINE_REMOVED)
@@ -166,7 +170,7 @@ static struct awaited render_awaited(struct request *request, const struct state
 /* `curl --retry` repeats a 504, which must not begin another rollout or run. */
 static enum fault_code fault_code_of(const struct request *request, Brood__Verdict__Outcome outcome)
 {
-    enum goal goal = request->route->goal;
+    enum goal goal = request->goal;
     if (outcome == OUTCOME(NOT_FOUND)) return FAULT_NOT_FOUND;
     bool cannot_start = outcome == OUTCOME(FAILED) || outcome == OUTCOME(UNPLACED);
     if (cannot_start && request->route->handle == workers_put)
@@ -419,10 +423,11 @@ bool wait_begin(struct request *request, const struct apply_result *result, unsi
     struct expectation *expected = &wait.expected;
     /* The verdict on a resent request must include all that the original has caused. */
     expected->since = result->original_index != 0 ? result->original_index : result->index;
-    if (result->removed != NULL) {
-        expected->removed = g_ptr_array_ref(result->removed);
+    bool is_for_set = result->workloads != NULL && request->route->scope != SCOPE_CHILD;
+    if (is_for_set && !goal_is_of_rollout(request->goal)) {
+        expected->names = g_ptr_array_ref(result->workloads);
         expected->name = NULL;
-    } else if (!goal_is_of_rollout(request->route->goal)) {
+    } else if (!goal_is_of_rollout(request->goal)) {
         if (result->child != NULL) expect_child(request->route, result->child, expected);
     } else if (request->route->scope != SCOPE_CHILD) {
         if (result->rollout == 0) return false;
@@ -475,7 +480,7 @@ void wait_for_worker(struct request *request, const struct wait_renewal *renewal
     start(request, &wait);
 }
 
-/* ------------------------------------------------------------------ GET …/outcome */
+/* ------------------------------------------------------------------ GET /v1/outcome */
 
 static void query(struct request *request, uint64_t rollout)
 {
@@ -495,29 +500,74 @@ static void query(struct request *request, uint64_t rollout)
     start(request, &wait);
 }
 
-void outcome_of_name(struct request *request)
+/* The query parameters that say what was written to, and the default goal for each. */
+static const struct subject_kind {
+    const char *parameter;
+    enum goal goal;
+} subject_kinds[] = {{"name", GOAL_RUNNING},
+                     {"rollout", GOAL_DEPLOYED},
+                     {"node", GOAL_DRAINED},
+                     {"machine", GOAL_MACHINE_REMOVED},
+                     {"server", GOAL_SERVER_JOINED}};
+
+bool outcome_needs_leader(const struct request *request)
 {
+    return request_parameter(request, "machine") != NULL ||
+           request_parameter(request, "server") != NULL;
+}
+
+/* Sets the request's goal, and its first argument. False after responding with a problem. */
+static bool read_subject(struct request *request)
+{
+    size_t count = 0;
+    if (g_strcmp0(request_parameter(request, "wait"), goal_name(GOAL_REBALANCED)) == 0) {
+        request->goal = GOAL_REBALANCED;
+        count++;
+    }
+    EACH_IN (const struct subject_kind, kind, subject_kinds, G_N_ELEMENTS(subject_kinds)) {
+        const char *value = request_parameter(request, kind->parameter);
+        if (value == NULL) continue;
+        request->goal = kind->goal;
+        request->arguments[0] = value;
+        count++;
+    }
+    if (count != 1)
+        return response_problem(request, FAULT_INVALID, "/name",
+                                "specify exactly one of the query parameters 'name', 'rollout', "
+                                "'node', 'machine' and 'server', or 'wait=rebalanced'");
+    if (request->goal == GOAL_REBALANCED || request->goal == GOAL_DEPLOYED) return true;
     struct fault fault;
-    if (child_name_check(request->arguments[0], "", &fault)) query(request, 0);
-    else response_fault(request, &fault);
+    if (!child_name_check(request->arguments[0], "", &fault))
+        return response_fault(request, &fault);
+    /* The right to read a name is checked again during the wait. */
+    if (request->goal == GOAL_RUNNING && request->owned_name == NULL)
+        request_set_name(request, request->arguments[0]);
+    return true;
 }
 
-void outcome_of_server(struct request *request)
+static bool may_read_subject(const struct request *request, const struct state *state,
+                             uint64_t rollout, struct fault *fault)
 {
-    if (cluster_read_server_id(request)) query(request, 0);
+    const Brood__Token *token = request->caller.rules;
+    const Brood__Rule__Right right = BROOD__RULE__RIGHT__READ;
+    if (request->goal == GOAL_RUNNING)
+        return access_name(state, token, right, request->arguments[0], fault);
+    if (request->goal == GOAL_DEPLOYED) return access_rollout(state, token, right, rollout, fault);
+    return token_allows_all(token, right) || token_lacks(token, right, "all", NULL, fault);
 }
 
-void outcome_of_rebalance(struct request *request)
+void outcome_get(struct request *request)
 {
-    query(request, 0);
-}
-
-void outcome_of_rollout(struct request *request)
-{
-    uint64_t number = rollout_number(request_read_lock(request), request->arguments[0]);
+    if (!read_subject(request)) return;
+    struct fault fault;
+    const char *name = request->arguments[0];
+    const struct state *state = request_read_lock(request);
+    uint64_t rollout = request->goal == GOAL_DEPLOYED ? rollout_number(state, name) : 0;
+    bool may_read = may_read_subject(request, state, rollout, &fault);
     request_read_unlock(request);
-    if (number != 0) query(request, number);
-    else
-        response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found",
-                         request->arguments[0]);
+    if (!may_read) auth_refuse(request, &fault);
+    else if (request->goal == GOAL_DEPLOYED && rollout == 0)
+        response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found", name);
+    else if (!goal_is_of_server(request->goal) || cluster_read_server_id(request))
+        query(request, rollout);
 }

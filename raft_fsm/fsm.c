@@ -80,12 +80,10 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
         result->left_over = g_steal_pointer(&now.left_over);
         apply_result_clear(&now);
     }
-    if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
-        const struct workload *service = state_workload(state, command->service_request->name);
-        result->service = service != NULL ? workload_ref(service) : NULL;
+    if (command->kind_case == KIND(WORKLOAD_REQUEST)) {
+        select_workloads(state, command->workload_request, result);
+        result->fault = (struct fault){0}; /* the request may have removed its application */
     }
-    if (command->kind_case == KIND(REMOVE_WORKLOADS))
-        result->removed = removal_names(state, command->remove_workloads);
     if (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE) {
         const struct node_record *node = state_node(state, command->node_change->name);
         result->node = node != NULL ? node_ref(node) : NULL;
@@ -151,7 +149,7 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     if (command_merge_secrets(state, command, &merged, result))
         command_apply(state, merged != NULL ? merged : command, result);
     /* Indirect effects of an agent's report are not attributed to that node. */
-    if (command->kind_case != KIND(ROLLOUT_REQUEST) && command->kind_case != KIND(SERVICE_REQUEST))
+    if (command->kind_case != KIND(ROLLOUT_REQUEST) && command->kind_case != KIND(WORKLOAD_REQUEST))
         state->caller = NULL;
     engines_run(state);
     bool removed_node = machines_advance(state);

@@ -59,7 +59,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/exec_target.c raft_fsm/commands/exec_target.h \
 	raft_fsm/commands/permissions.c raft_fsm/commands/permissions.h \
 	raft_fsm/commands/rebalance.c \
-	raft_fsm/commands/removals.c \
 	raft_fsm/commands/reseal.c \
 	raft_fsm/commands/rotate_keys.c \
 	raft_fsm/commands/result.c raft_fsm/commands/result.h \
@@ -68,6 +67,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/schedules.c \
 	raft_fsm/commands/secrets.c raft_fsm/commands/secrets.h \
 	raft_fsm/commands/services.c \
+	raft_fsm/commands/workload_sets.c \
 	raft_fsm/commands/supervisors.c \
 	raft_fsm/commands/tokens.c \
 	raft_fsm/commands/workers.c \

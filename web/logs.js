@@ -1,7 +1,7 @@
 // logs.js — the output of a child or of a whole workload: its last lines, then what follows, over
 // one streamed response.
 
-import {childPath, errorOf, read, send, servicePath} from './api.js';
+import {childPath, errorOf, read, send} from './api.js';
 import {absoluteTime, clockTime, element, formatNumber, setText} from './format.js';
 import {mayStream, watchStreaming} from './tabs.js';
 
@@ -17,6 +17,7 @@ const prefix = /^(?:(\S+ +\| )|(\d+)\.(\d+) )?(\d{4}-\S+Z) /;
 
 export class LogView {
   #path;
+  #logs;
   #merged;
   #closed = new AbortController();
   #paused = false; // this tab has had to give up its stream
@@ -55,7 +56,9 @@ export class LogView {
 
   // With `merged`, `name` is that of a workload.
   constructor(name, {merged = false} = {}) {
-    this.#path = merged ? servicePath(name) : childPath(name);
+    this.#path = childPath(name);
+    this.#logs = merged ? `v1/logs?about=${encodeURIComponent(`service/${name}`)}&`
+                        : `${this.#path}/logs?`;
     this.#merged = merged;
     const toggle = (label, attribute) => element('label', {class: 'check'}, element('input', {
       type: 'checkbox',
@@ -147,7 +150,7 @@ export class LogView {
     }
     setText(this.#status, 'Loading…');
     try {
-      const response = await send(`${this.#path}/logs?${query}`,
+      const response = await send(this.#logs + query,
           {headers: {Accept: 'text/plain', 'X-Brood-Keep-Alive': '1'}, signal: abort.signal});
       if (!response.ok) throw await errorOf(response);
       this.#clear();

@@ -74,8 +74,8 @@ export async function serviceAction(kind, {name, count}) {
       : null;
   const send = (query = '') => {
     if (kind === 'remove') return remove(servicePath(name) + query);
-    const body = field ? {count: field.valueAsNumber} : undefined;
-    return act(`${servicePath(name)}/${kind}${query}`, body);
+    if (field) return act(`${servicePath(name)}/scale${query}`, {count: field.valueAsNumber});
+    return act(`v1/workloads${query}`, {verb: kind, names: [name]});
   };
   const confirmed = !text || await confirmAction({
     title: `${confirm} ${name}?`,

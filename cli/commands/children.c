@@ -8,8 +8,8 @@
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
 #include "lib/base/each.h"
+#include "lib/base/message.h"
 #include "lib/model/advice.h"
-#include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include <stdio.h>
 #include <string.h>
@@ -36,12 +36,11 @@ static const struct cli_option action_options[] = {
     {0},
 };
 
-#define ABORT_HELP "Proceed even if this aborts an unfinished release"
+#define ABORT_HELP "Proceed even if this aborts an unfinished release, restart or reload"
 
 /* What differs between start, stop, restart, move, rm and reload. */
 struct action {
-    const char *method;
-    const char *suffix;   /* of the path, after the name */
+    const char *verb;     /* as in POST /v1/workloads, and in the path of a child */
     const char *accepted; /* printed with --no-wait */
     enum goal goal;
 };
@@ -71,35 +70,29 @@ static void print_for_scripts(const struct api_response *response, const char *n
 }
 
 /* For g_free. */
-static char *confirmed_path(const char *path)
+static char *confirmed_path(const char *path, bool may_abort)
 {
-    if (!options.abort_release) return g_strdup(path);
-    return g_strconcat(path, strchr(path, '?') != NULL ? "&" : "?", "abort_release", NULL);
+    bool aborts = may_abort && options.abort_release;
+    if (!options.force) return g_strconcat(path, aborts ? "?abort_release" : NULL, NULL);
+    return g_strconcat(path, "?force", aborts ? "&abort_release" : NULL, NULL);
 }
 
+/* Sends the request for a replica, a worker, or a single child. */
 static int send_action(struct api *api, struct pending *pending, const struct action *action,
                        const char *body)
 {
-    const struct resource *resource = &pending->resource;
-    int exit_code = resource_resolve(api, &pending->resource);
-    if (exit_code != EXIT_DONE) return exit_code;
-    if (action->goal == GOAL_MOVED && resource->service != NULL) {
-        return command_fail(
-            EXIT_CONFLICT,
-            "'%s' is a service: move one of its replicas, or run 'brood cluster rebalance'",
-            resource->name);
-    }
-    bool forces = options.force && resource->service == NULL;
-    g_autofree char *suffix = g_strconcat(action->suffix, forces ? "?force" : NULL, NULL);
+    const char *name = pending->resource.name;
+    bool removes = action->goal == GOAL_REMOVED;
+    g_autofree char *suffix = g_strconcat("/", action->verb, NULL);
+    g_autofree char *child = api_path("/v1/children/", name, removes ? "" : suffix);
     g_autofree char *path = NULL;
+    int exit_code = EXIT_DONE;
     /* The route for keys does not need the right to deploy. */
-    if (action->goal == GOAL_REMOVED && resource_is_worker(resource->name))
-        exit_code = workers_path(resource->name, &path);
-    else if (options.purge) path = api_path("/v1/services/", resource->name, "?purge");
-    else path = resource_path(resource, suffix);
+    if (removes && resource_is_worker(name)) exit_code = workers_path(name, &path);
+    else path = confirmed_path(child, removes || action->goal == GOAL_STOPPED);
     if (exit_code != EXIT_DONE) return exit_code;
-    g_autofree char *confirmed = confirmed_path(path);
-    struct api_request request = {.method = action->method, .path = confirmed, .body = body};
+    struct api_request request = {
+        .method = removes ? "DELETE" : "POST", .path = path, .body = body};
     if (!api_send(api, &request, &pending->response)) return api_fail(&pending->response);
     return EXIT_DONE;
 }
@@ -167,15 +160,15 @@ static int await_action(struct api *api, struct pending *pending, const struct a
     if (!wait_options.no_wait) exit_code = wait_await(api, &wait);
     if (!exit_code_is_reached(exit_code)) return exit_code;
     g_autofree char *path = resource_path(&pending->resource, "");
-    if (!wait_options.no_wait && action->goal != GOAL_REMOVED)
+    if ((!wait_options.no_wait || pending->response.size == 0) && action->goal != GOAL_REMOVED)
         wait_refresh(api, path, &pending->response);
     show_result(api, pending, action);
     return exit_code;
 }
 
 /* Sends all requests before waiting, so that the children stop and start concurrently. */
-static int send_and_await(struct api *api, char **names, int count, const struct action *action,
-                          const char *body)
+static int act_on_children(struct api *api, char **names, int count, const struct action *action,
+                           const char *body)
 {
     int worst = EXIT_DONE;
     g_autoptr(GArray) all = g_array_new(FALSE, FALSE, sizeof(struct pending));
@@ -196,79 +189,77 @@ static int send_and_await(struct api *api, char **names, int count, const struct
     return worst;
 }
 
-/* The services and children that a command applies to. */
+/* What the arguments of a command mean. Each array holds names. */
 typedef struct {
-    GPtrArray *names;
-    GHashTable *stop_ranks; /* by name, as /v1/resolve gives them */
+    GPtrArray *applications, *workloads;
+    GPtrArray *children; /* those that need a request of their own */
 } target_list;
 
 static target_list targets_new(void)
 {
     return (target_list){g_ptr_array_new_with_free_func(g_free),
-                         g_hash_table_new(g_str_hash, g_str_equal)};
+                         g_ptr_array_new_with_free_func(g_free),
+                         g_ptr_array_new_with_free_func(g_free)};
 }
 
 static void targets_clear(target_list *targets)
 {
-    g_hash_table_unref(targets->stop_ranks);
-    g_ptr_array_unref(targets->names);
+    g_ptr_array_unref(targets->applications);
+    g_ptr_array_unref(targets->workloads);
+    g_ptr_array_unref(targets->children);
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(target_list, targets_clear)
 
-static void targets_add(target_list *targets, const char *workload, uint32_t stop_rank)
+/* Whether a deployed workload has its update policy followed, by a rollout. */
+static bool is_rolling(const struct action *action)
 {
-    char *name = g_strdup(workload);
-    g_ptr_array_add(targets->names, name);
-    g_hash_table_insert(targets->stop_ranks, name, GINT_TO_POINTER((int)MIN(stop_rank, G_MAXINT)));
+    return action->goal == GOAL_RELOADED || strcmp(action->verb, "restart") == 0;
 }
 
-static int compare_stop_ranks(const void *a, const void *b, void *ranks)
+/* `is_alone`: it is the only argument, so there is nothing to order it with. */
+static int add_target(struct api *api, const char *name, bool is_alone, const struct action *action,
+                      target_list *targets)
 {
-    char *const *left = a, *const *right = b;
-    return GPOINTER_TO_INT(g_hash_table_lookup(ranks, *left)) -
-           GPOINTER_TO_INT(g_hash_table_lookup(ranks, *right));
+    resource_autoclear struct resource resource = {.name = name};
+    int exit_code = resource_resolve(api, &resource);
+    const Brood__Service *single = resource.single;
+    bool is_workload = resource_workload(&resource) != NULL;
+    if (is_alone && single != NULL)
+        is_workload = is_rolling(action) && single->deployed &&
+                      (action->goal != GOAL_RELOADED ||
+                       single->spec->restart != BROOD__RESTART_POLICY__TEMPORARY);
+    /* --purge also applies to a workload that has been removed. */
+    if (options.purge && !resource_is_worker(name)) is_workload = true;
+    g_ptr_array_add(is_workload ? targets->workloads : targets->children, g_strdup(name));
+    return exit_code;
 }
 
-/* A stop waits only for the dependents that are already stopping, so these must come first. The
- * sort is stable. */
-static void targets_sort_for_stop(target_list *targets)
+/* "brood rm secret web KEY" must not remove the workload "web". */
+static int check_first_word(const struct invocation *call)
 {
-    g_ptr_array_sort_with_data(targets->names, compare_stop_ranks, targets->stop_ranks);
-}
-
-/* Which workloads of a supervisor a command leaves out. Only a removal applies to all. */
-enum skipped { SKIP_NONE, SKIP_FINISHED_JOBS, SKIP_JOBS };
-
-static bool is_skipped(const Brood__Selection__Workload *workload, enum skipped skipped)
-{
-    if (skipped == SKIP_FINISHED_JOBS) return workload->finished;
-    return skipped == SKIP_JOBS && workload->job;
-}
-
-/* Appends the services and children that the arguments mean to `targets`. A supervisor means its
- * workloads. Returns the exit code. */
-static int expand_names(const struct invocation *call, enum skipped skipped, target_list *targets)
-{
-    /* "brood rm secret web KEY" must not remove the workload "web". */
     const char *first = call->arguments[0];
-    if (call->count > 1 && command_word_is_kind(first)) {
-        g_auto(api_response) response = {0};
-        if (!api_read(call->api, "/v1/services/{}", first, &response)) {
-            if (response.status != 404) return api_fail(&response);
-            return command_fail(EXIT_USAGE,
-                                "'%s' is a kind of object, not the name of a workload, so nothing "
-                                "was changed; see 'brood %s --help'",
-                                first, first);
-        }
-    }
-    for (char **text = call->arguments; *text != NULL; text++) {
+    g_auto(api_response) response = {0};
+    if (call->count == 1 || !command_word_is_kind(first)) return EXIT_DONE;
+    if (api_read(call->api, "/v1/services/{}", first, &response)) return EXIT_DONE;
+    if (response.status != 404) return api_fail(&response);
+    return command_fail(EXIT_USAGE,
+                        "'%s' is a kind of object, not the name of a workload, so nothing "
+                        "was changed; see 'brood %s --help'",
+                        first, first);
+}
+
+/* Adds what the arguments mean to `targets`. Returns the exit code. */
+static int read_arguments(const struct invocation *call, const struct action *action,
+                          target_list *targets)
+{
+    int exit_code = check_first_word(call);
+    for (char **text = call->arguments; *text != NULL && exit_code == EXIT_DONE; text++) {
         message_autofree Brood__Selection *meaning = NULL;
-        int exit_code = resource_identify(call->api, *text, false, &meaning);
+        exit_code = resource_identify(call->api, *text, false, &meaning);
         if (exit_code != EXIT_DONE) return exit_code;
         const char *kind = ENUM_TEXT(meaning, kind);
-        /* --purge also applies to a workload that has been removed. */
         if (resource_is_workload(meaning) || (options.purge && strchr(*text, '/') == NULL)) {
-            targets_add(targets, meaning->name, meaning->stop_rank);
+            exit_code = add_target(call->api, meaning->name, call->count == 1, action, targets);
             continue;
         }
         if (meaning->kind != BROOD__SELECTION__KIND__APPLICATION)
@@ -278,31 +269,87 @@ static int expand_names(const struct invocation *call, enum skipped skipped, tar
                 kind, kind);
         /* Otherwise, repeating the removal of the service "shop" would empty the supervisor "shop".
          */
-        if (skipped == SKIP_NONE && strchr(*text, '/') == NULL)
+        if (action->goal == GOAL_REMOVED && strchr(*text, '/') == NULL)
             return command_fail(
                 EXIT_NOT_FOUND,
                 "'%s' is the name of an application; to remove all of its workloads, "
                 "run 'brood rm application/%s'",
                 *text, *text);
-        EACH_REPEATED (const Brood__Selection__Workload, workload, meaning, workloads) {
-            if (!is_skipped(workload, skipped))
-                targets_add(targets, workload->name, workload->stop_rank);
-            else if (output_is_for_people()) printf("%s: job skipped\n", workload->name);
-        }
+        g_ptr_array_add(targets->applications, g_strdup(meaning->name));
     }
-    return EXIT_DONE;
+    return exit_code;
 }
 
-/* Stopping and starting a supervisor must not run its migrations again. */
-static int run_action_with(const struct invocation *call, const char *body)
+static void put_names(cJSON *body, const char *member, const GPtrArray *names)
+{
+    if (names->len == 0) return;
+    json_put(body, member, cJSON_CreateStringArray((const char **)names->pdata, (int)names->len));
+}
+
+static bool send_to_workloads(struct api *api, const char *verb, cJSON *body,
+                              struct api_response *response)
+{
+    cJSON_AddStringToObject(body, "verb", verb);
+    g_autofree char *text = cJSON_PrintUnformatted(body);
+    g_autofree char *path = confirmed_path("/v1/workloads", true);
+    return api_send(api, &(struct api_request){.method = "POST", .path = path, .body = text},
+                    response);
+}
+
+/* One write covers them all, so the servers finish it whatever becomes of this process. */
+static int act_on_workloads(struct api *api, const target_list *targets,
+                            const struct action *action, cJSON *body)
+{
+    put_names(body, "names", targets->workloads);
+    put_names(body, "applications", targets->applications);
+    if (options.purge) cJSON_AddTrueToObject(body, "purge");
+    if (options.discard_state) cJSON_AddTrueToObject(body, "discard_state");
+    if (!wait_options.no_wait) api_learn_servers(api);
+    g_auto(api_response) response = {0};
+    send_to_workloads(api, action->verb, body, &response);
+    message_autofree Brood__WorkloadsResponse *done =
+        api_decode(&response, &brood__workloads_response__descriptor);
+    if (done == NULL) return api_fail(&response);
+    for (size_t i = 0; i < done->n_skipped && output_is_for_people(); i++)
+        printf("%s: skipped\n", done->skipped[i]);
+    if (is_rolling(action) && done->rollout != NULL)
+        return rollout_follow_workloads(api, done, response.index);
+    int worst = EXIT_DONE;
+    int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
+    EACH_REPEATED (const char, name, done, workloads) {
+        struct pending pending = {.resource.name = name, .response.index = response.index};
+        int exit_code = EXIT_DONE;
+        if (action->goal != GOAL_REMOVED) exit_code = resource_resolve(api, &pending.resource);
+        if (exit_code == EXIT_DONE) exit_code = await_action(api, &pending, action, deadline_ms);
+        worst = exit_code_worse(worst, exit_code);
+        pending_clear(&pending);
+    }
+    return worst;
+}
+
+/* `child_body`, which may be NULL, is for the requests of single children. */
+static int act(struct api *api, const target_list *targets, const struct action *action,
+               const char *child_body)
+{
+    bool has_workloads = targets->workloads->len + targets->applications->len > 0;
+    if (pace_is_given() && !has_workloads)
+        return command_fail(EXIT_USAGE, "--rolling and --stable need a workload from a manifest");
+    g_autoptr(cJSON) body = NULL;
+    int exit_code = rollout_body_new(&body);
+    if (exit_code == EXIT_DONE && has_workloads)
+        exit_code = act_on_workloads(api, targets, action, body);
+    if (!exit_code_is_reached(exit_code)) return exit_code;
+    const GPtrArray *names = targets->children;
+    return exit_code_worse(exit_code, act_on_children(api, (char **)names->pdata, (int)names->len,
+                                                      action, child_body));
+}
+
+static int run_action_with(const struct invocation *call, const char *child_body)
 {
     g_auto(target_list) targets = targets_new();
-    const GPtrArray *names = targets.names;
-    int exit_code = expand_names(call, SKIP_FINISHED_JOBS, &targets);
+    int exit_code = read_arguments(call, call->command->data, &targets);
     if (exit_code != EXIT_DONE) return exit_code;
-    const struct action *action = call->command->data;
-    if (action->goal == GOAL_STOPPED) targets_sort_for_stop(&targets);
-    return send_and_await(call->api, (char **)names->pdata, (int)names->len, action, body);
+    return act(call->api, &targets, call->command->data, child_body);
 }
 
 static int run_action(const struct invocation *call)
@@ -341,13 +388,13 @@ const struct command start_command = {
     .arguments = {1, UNLIMITED},
     .options = {start_options, action_options},
     .run = run_start,
-    .data = &(const struct action){"POST", "/start", "start requested", GOAL_RUNNING},
+    .data = &(const struct action){"start", "start requested", GOAL_RUNNING},
 };
 
 static const struct cli_option stop_options[] = {
     {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
     {"force", 0, OPTION_FLAG(&options.force),
-     "Stop a replica that is bound to its data, ignoring the availability budget"},
+     "Ignore running dependents, and the availability budget of a member"},
     {0},
 };
 
@@ -362,52 +409,17 @@ const struct command stop_command = {
     .arguments = {1, UNLIMITED},
     .options = {stop_options, action_options},
     .run = run_action,
-    .data = &(const struct action){"POST", "/stop", "stop requested", GOAL_STOPPED},
+    .data = &(const struct action){"stop", "stop requested", GOAL_STOPPED},
 };
-
-static int restart_children(struct api *api, GPtrArray *names)
-{
-    static const struct action action = {"POST", "/restart", "restart requested", GOAL_RUNNING};
-    options.force = pace_is_forced();
-    return send_and_await(api, (char **)names->pdata, (int)names->len, &action,
-                          options.discard_state ? "{\"discard_state\":true}" : NULL);
-}
 
 static int run_restart(const struct invocation *call)
 {
-    g_autoptr(GPtrArray) children = g_ptr_array_new();
-    g_autoptr(cJSON) body = NULL;
-    int exit_code = rollout_body_new(&body);
-    if (options.discard_state) cJSON_AddTrueToObject(body, "discard_state");
-    g_auto(target_list) targets = targets_new();
-    const GPtrArray *names = targets.names;
-    if (exit_code == EXIT_DONE) exit_code = expand_names(call, SKIP_JOBS, &targets);
-    targets_sort_for_stop(&targets);
-    for (guint i = 0; i < names->len && exit_code_is_reached(exit_code); i++) {
-        resource_autoclear struct resource resource = {.name = names->pdata[i]};
-        int own = resource_resolve(call->api, &resource);
-        if (own != EXIT_DONE) return own;
-        const Brood__Service *workload = resource_workload(&resource);
-        if (workload == NULL || !workload->deployed) {
-            g_ptr_array_add(children, names->pdata[i]);
-            continue;
-        }
-        /* The children so far may depend on this workload. */
-        if (g_hash_table_lookup(targets.stop_ranks, names->pdata[i]) != NULL) {
-            exit_code = exit_code_worse(exit_code, restart_children(call->api, children));
-            g_ptr_array_set_size(children, 0);
-            if (!exit_code_is_reached(exit_code)) break;
-        }
-        own = rollout_change(call->api, &resource, "POST", "/restart", body);
-        exit_code = exit_code_worse(exit_code, own);
-    }
-    if (!exit_code_is_reached(exit_code)) return exit_code;
-    if (pace_is_given() && children->len == names->len)
-        return command_fail(EXIT_USAGE, "--rolling and --stable need a workload from a manifest");
-    return exit_code_worse(exit_code, restart_children(call->api, children));
+    options.force = pace_is_forced();
+    return run_action_with(call, options.discard_state ? "{\"discard_state\":true}" : NULL);
 }
 
 static const struct cli_option restart_options[] = {
+    {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
     {"discard-state", 0, OPTION_FLAG(&options.discard_state),
      "Start the new processes without the state of the old ones"},
     {0},
@@ -418,18 +430,19 @@ const struct command restart_command = {
     .summary = "Restart services or children",
     .usage = "NAME... [OPTION...]",
     .description =
-        "Restarts services and other manifest entries according to their update\n"
-        "policies, one after the other, and stops at the first failure. Other children\n"
-        "and individual replicas are restarted together. Dependents go first." SUPERVISOR_HELP
-        "jobs.",
+        "Restarts workloads in one rollout, which follows their update policies and stops\n"
+        "at the first failure. A dependency goes first, and its dependents are down while\n"
+        "it is. --force also restarts it beneath dependents that are not named." SUPERVISOR_HELP
+        "jobs and\nstopped workloads.",
     .arguments = {1, UNLIMITED},
     .options = {restart_options, pace_options, action_options},
     .run = run_restart,
+    .data = &(const struct action){"restart", "restart requested", GOAL_RUNNING},
 };
 
 static int run_move(const struct invocation *call)
 {
-    static const struct action action = {"POST", "/move", "move requested", GOAL_MOVED};
+    static const struct action action = {"move", "move requested", GOAL_MOVED};
     if (call->count == 2 && options.node != NULL)
         return command_fail(EXIT_USAGE, "the NODE argument and --to cannot be used together");
     const char *node = call->count == 2 ? call->arguments[1] : options.node;
@@ -437,7 +450,15 @@ static int run_move(const struct invocation *call)
     if (node != NULL) cJSON_AddStringToObject(json, "node", node);
     if (options.rebind) cJSON_AddTrueToObject(json, "rebind");
     g_autofree char *body = json->child == NULL ? NULL : cJSON_PrintUnformatted(json);
-    return send_and_await(call->api, call->arguments, 1, &action, body);
+    resource_autoclear struct resource resource = {.name = call->arguments[0]};
+    int exit_code = resource_resolve(call->api, &resource);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (resource.service != NULL)
+        return command_fail(
+            EXIT_CONFLICT,
+            "'%s' is a service: move one of its replicas, or run 'brood cluster rebalance'",
+            resource.name);
+    return act_on_children(call->api, (char **)&resource.name, 1, &action, body);
 }
 
 const struct command move_command = {
@@ -456,6 +477,7 @@ const struct command move_command = {
 
 static const struct cli_option remove_options[] = {
     {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
+    {"force", 0, OPTION_FLAG(&options.force), "Ignore running dependents"},
     {"purge", 0, OPTION_FLAG(&options.purge),
      "Erase the specs, secrets, states and saved files; this cannot be undone"},
     {0},
@@ -477,7 +499,9 @@ static int check_entry(struct api *api, const Brood__ChildSpec *entry)
                         entry->name, entry->name);
 }
 
-/* As expand_names, for the entries of the manifests that -f names. */
+static const struct action remove_action = {"remove", "removal requested", GOAL_REMOVED};
+
+/* As read_arguments, for the entries of the manifests that -f names. */
 static int read_names(struct api *api, target_list *targets)
 {
     manifest_set_autoclear struct manifest_set set = {0};
@@ -490,69 +514,22 @@ static int read_names(struct api *api, target_list *targets)
         return command_fail(EXIT_USAGE, "%s", fault.detail);
     for (size_t i = 0; i < manifest.count && exit_code == EXIT_DONE; i++) {
         exit_code = check_entry(api, manifest.children[i]);
-        message_autofree Brood__Selection *meaning = NULL;
         if (exit_code == EXIT_DONE)
-            exit_code = resource_identify(api, manifest.children[i]->name, false, &meaning);
-        if (exit_code == EXIT_DONE) targets_add(targets, meaning->name, meaning->stop_rank);
+            exit_code = add_target(api, manifest.children[i]->name, false, &remove_action, targets);
     }
     manifest_clear(&manifest);
     return exit_code;
-}
-
-static const struct action remove_action = {"DELETE", "", "removal requested", GOAL_REMOVED};
-
-static int remove_workloads(struct api *api, const GPtrArray *names)
-{
-    g_autoptr(cJSON) body = cJSON_CreateObject();
-    json_put(body, "names", cJSON_CreateStringArray((const char **)names->pdata, (int)names->len));
-    g_autofree char *text = cJSON_PrintUnformatted(body);
-    g_autofree char *path = confirmed_path("/v1/remove");
-    struct api_request request = {.method = "POST", .path = path, .body = text};
-    g_auto(api_response) response = {0};
-    if (!wait_options.no_wait) api_learn_servers(api);
-    if (!api_send(api, &request, &response)) return api_fail(&response);
-    int worst = EXIT_DONE;
-    int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
-    EACH_POINTER (const char, name, names) {
-        struct pending pending = {.resource.name = name, .response.index = response.index};
-        worst = exit_code_worse(worst, await_action(api, &pending, &remove_action, deadline_ms));
-        pending_clear(&pending);
-    }
-    return worst;
-}
-
-/* One request removes the workloads, so that one rollback restores them. Other names, such as those
- * of workers and of children that are already being removed, need their own requests. */
-static int remove_together(struct api *api, const GPtrArray *names)
-{
-    g_autoptr(GPtrArray) workloads = g_ptr_array_new();
-    g_autoptr(GPtrArray) others = g_ptr_array_new();
-    EACH_POINTER (char, name, names) {
-        resource_autoclear struct resource resource = {.name = name};
-        int exit_code = resource_resolve(api, &resource);
-        if (exit_code != EXIT_DONE) return exit_code;
-        g_ptr_array_add(resource_workload(&resource) != NULL ? workloads : others, name);
-    }
-    int exit_code = EXIT_DONE;
-    if (workloads->len > 0) exit_code = remove_workloads(api, workloads);
-    if (!exit_code_is_reached(exit_code)) return exit_code;
-    int rest = send_and_await(api, (char **)others->pdata, (int)others->len, &remove_action, NULL);
-    return exit_code_worse(exit_code, rest);
 }
 
 static int run_remove(const struct invocation *call)
 {
     if (manifest_set_is_given() == (call->count > 0)) return command_fail_usage(call);
     g_auto(target_list) targets = targets_new();
-    const GPtrArray *names = targets.names;
     int exit_code;
-    if (call->count > 0) exit_code = expand_names(call, SKIP_NONE, &targets);
+    if (call->count > 0) exit_code = read_arguments(call, &remove_action, &targets);
     else exit_code = read_names(call->api, &targets);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (names->len > 1 && names->len <= LIMIT_RELEASE_ENTRIES && !options.purge)
-        return remove_together(call->api, names);
-    targets_sort_for_stop(&targets);
-    return send_and_await(call->api, (char **)names->pdata, (int)names->len, &remove_action, NULL);
+    return act(call->api, &targets, &remove_action, NULL);
 }
 
 const struct command remove_command = {
@@ -604,13 +581,19 @@ static int run_signal(const struct invocation *call)
     g_autofree char *upper = g_ascii_strup(given, -1);
     g_autofree char *signal =
         g_str_has_prefix(upper, "SIG") ? g_strdup(upper) : g_strconcat("SIG", upper, NULL);
-    g_autofree char *path = resource_path(&resource, "/signal");
     g_autoptr(cJSON) body = cJSON_CreateObject();
     cJSON_AddStringToObject(body, "signal", signal);
-    g_autofree char *text = cJSON_PrintUnformatted(body);
     g_auto(api_response) response = {0};
-    struct api_request request = {.method = "POST", .path = path, .body = text};
-    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    bool is_sent;
+    if (resource.service != NULL) {
+        json_put(body, "names", cJSON_CreateStringArray(&resource.name, 1));
+        is_sent = send_to_workloads(call->api, "signal", body, &response);
+    } else {
+        g_autofree char *text = cJSON_PrintUnformatted(body);
+        is_sent =
+            api_call(call->api, "POST", "/v1/children/{}/signal", resource.name, text, &response);
+    }
+    if (!is_sent) return api_fail(&response);
     g_autofree char *outcome = g_strconcat(signal, " sent", NULL);
     return show_outcome(resource.name, response.body, outcome);
 }
@@ -629,83 +612,22 @@ const struct command signal_command = {
 /* ---------------------------------------------------------------- reload */
 
 static const struct cli_option reload_options[] = {
+    {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
     {"no-wait", 0, OPTION_FLAG(&wait_options.no_wait), "Do not wait for completion"},
-    {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms),
-     "Maximum time to wait for each NAME"},
+    {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms), "Maximum time to wait"},
     {0},
 };
-
-/* A workload from a manifest has an update policy, so it is reloaded by a rollout. */
-static int reload_one(struct api *api, char **name, cJSON *body)
-{
-    static const struct action action = {"POST", "/reload", "reload requested", GOAL_RELOADED};
-    resource_autoclear struct resource resource = {.name = *name};
-    int exit_code = resource_resolve(api, &resource);
-    if (exit_code != EXIT_DONE) return exit_code;
-    const Brood__Service *workload = resource_workload(&resource);
-    bool has_policy = workload != NULL && workload->deployed &&
-                      workload->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
-    if (resource.service != NULL || has_policy)
-        return rollout_change(api, &resource, "POST", "/reload", body);
-    if (pace_is_given())
-        return command_fail(EXIT_USAGE, "--rolling and --stable need a workload from a manifest");
-    return send_and_await(api, name, 1, &action, NULL);
-}
-
-static bool has_reload_method(const Brood__Service *workload)
-{
-    const Brood__Reload *reload = workload->spec->reload;
-    if (reload == NULL) return false;
-    return reload->signal != NULL || reload->n_commands > 0;
-}
-
-static int reload_supervisor(struct api *api, const Brood__Selection *supervisor, cJSON *body)
-{
-    bool has_reloaded = false;
-    EACH_REPEATED (const Brood__Selection__Workload, entry, supervisor, workloads) {
-        g_autofree char *name = g_strdup(entry->name);
-        resource_autoclear struct resource resource = {.name = name};
-        int exit_code = resource_resolve(api, &resource);
-        if (exit_code != EXIT_DONE) return exit_code;
-        const Brood__Service *workload = resource_workload(&resource);
-        if (entry->job || workload == NULL || g_strcmp0(workload->desired, "stopped") == 0 ||
-            !has_reload_method(workload)) {
-            if (output_is_for_people()) printf("%s: skipped\n", name);
-            continue;
-        }
-        exit_code = reload_one(api, &name, body);
-        if (exit_code != EXIT_DONE) return exit_code;
-        has_reloaded = true;
-    }
-    if (has_reloaded) return EXIT_DONE;
-    return command_fail(EXIT_CONFLICT, "application '%s' has no workload that can be reloaded",
-                        supervisor->name);
-}
-
-static int run_reload(const struct invocation *call)
-{
-    g_autoptr(cJSON) body = NULL;
-    int exit_code = rollout_body_new(&body);
-    for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++) {
-        message_autofree Brood__Selection *meaning = NULL;
-        exit_code = resource_identify(call->api, call->arguments[i], false, &meaning);
-        if (exit_code != EXIT_DONE) break;
-        if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION)
-            exit_code = reload_supervisor(call->api, meaning, body);
-        else exit_code = reload_one(call->api, call->arguments + i, body);
-    }
-    return exit_code;
-}
 
 const struct command reload_command = {
     .name = "reload",
     .summary = "Reload the configuration of a service or child",
     .usage = "NAME... [OPTION...]",
-    .description = "Reloads each NAME by the method given in its spec, waits until it is ready\n"
-                   "again, and stops at the first failure. The replicas of a service are reloaded\n"
-                   "according to its update policy, as in a rolling restart." SUPERVISOR_HELP
-                   "jobs, stopped\nworkloads, and those without 'reload'.",
+    .description =
+        "Reloads each NAME by the method given in its spec, and waits until it is ready\n"
+        "again. Workloads are reloaded in one rollout, as in a restart." SUPERVISOR_HELP
+        "jobs, stopped\nworkloads, and those without 'reload'.",
     .arguments = {1, UNLIMITED},
     .options = {pace_options, reload_options},
-    .run = run_reload,
+    .run = run_action,
+    .data = &(const struct action){"reload", "reload requested", GOAL_RELOADED},
 };

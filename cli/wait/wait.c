@@ -25,13 +25,16 @@ static void add_number(GString *path, const char *name, uint64_t value)
     g_string_append_printf(path, "&%s=%" G_GUINT64_FORMAT, name, value);
 }
 
+/* The beginning of the query, which ends with '?' or '&'. For g_free. */
 static char *subject_path(const struct wait *wait)
 {
-    if (wait->goal == GOAL_REBALANCED) return g_strdup("/v1/rebalance");
-    if (wait->name == NULL) return api_path("/v1/rollouts/", wait->rollout, "");
-    if (wait->goal == GOAL_MACHINE_REMOVED) return api_path("/v1/machines/", wait->name, "");
-    if (goal_is_of_server(wait->goal)) return api_path("/v1/cluster/servers/", wait->name, "");
-    return api_path(wait->goal == GOAL_DRAINED ? "/v1/nodes/" : "/v1/names/", wait->name, "");
+    if (wait->goal == GOAL_REBALANCED) return g_strdup("/v1/outcome?");
+    if (wait->name == NULL) return api_path("/v1/outcome?rollout=", wait->rollout, "&");
+    if (wait->goal == GOAL_MACHINE_REMOVED)
+        return api_path("/v1/outcome?machine=", wait->name, "&");
+    if (goal_is_of_server(wait->goal)) return api_path("/v1/outcome?server=", wait->name, "&");
+    if (wait->goal == GOAL_DRAINED) return api_path("/v1/outcome?node=", wait->name, "&");
+    return api_path("/v1/outcome?name=", wait->name, "&");
 }
 
 static Brood__Verdict *query(struct api *api, const struct wait *wait, uint64_t timeout_ms,
@@ -39,7 +42,7 @@ static Brood__Verdict *query(struct api *api, const struct wait *wait, uint64_t 
 {
     g_autofree char *subject = subject_path(wait);
     g_autoptr(GString) path = g_string_new(subject);
-    g_string_append_printf(path, "/outcome?wait=%s", goal_name(wait->goal));
+    g_string_append_printf(path, "wait=%s", goal_name(wait->goal));
     add_number(path, "timeout_ms", timeout_ms);
     if (wait->since != 0) add_number(path, "since", wait->since);
     if (wait->same_spec) g_string_append(path, "&same_spec");

@@ -1,7 +1,7 @@
 /* wait.h — asks the servers for the outcome of a write until it is final.
  *
- * The write is sent without ?wait, and GET …/outcome follows. A read can be repeated on any server,
- * so the wait survives a change of leader and can last longer than one request. */
+ * The write is sent without ?wait, and GET /v1/outcome follows. A read can be repeated on any
+ * server, so the wait survives a change of leader and can last longer than one request. */
 #ifndef BROOD_CLI_WAIT_WAIT_H
 #define BROOD_CLI_WAIT_WAIT_H
 

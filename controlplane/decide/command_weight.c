@@ -14,13 +14,12 @@ size_t command_own_weight(const Brood__Command *command)
 {
     switch (command->kind_case) {
     case KIND(APPLY_MANIFEST):
-    case KIND(SERVICE_REQUEST):
+    case KIND(WORKLOAD_REQUEST):
     case KIND(ROLLOUT_TIMEOUT):
     case KIND(REGISTER_NODE):
     case KIND(NODE_CHANGE):
     case KIND(PUT_SUPERVISOR):
     case KIND(DELETE_SUPERVISOR): return 0;
-    case KIND(REMOVE_WORKLOADS):
     case KIND(REMOVE_MACHINE):
     case KIND(ROLLOUT_REQUEST):
     case KIND(PUT_SECRETS):
@@ -69,9 +68,13 @@ static size_t weigh_manifest(const struct state *state, const Brood__ApplyManife
     return weight;
 }
 
-static size_t weigh_service_request(const struct state *state, const Brood__ServiceRequest *request)
+static size_t weigh_workload_request(const struct state *state,
+                                     const Brood__WorkloadRequest *request)
 {
-    return present_replicas(state, request->name) + request->count;
+    size_t weight = request->count + request->n_names;
+    EACH_REPEATED (const char, name, request, names)
+        weight += present_replicas(state, name);
+    return weight + (request->n_applications > 0 ? UNKNOWN_WEIGHT : 0);
 }
 
 static size_t weigh_rollout(const struct state *state, uint64_t number)
@@ -84,7 +87,8 @@ size_t command_weight(const struct state *state, const Brood__Command *command)
 {
     switch (command->kind_case) {
     case KIND(APPLY_MANIFEST): return 1 + weigh_manifest(state, command->apply_manifest);
-    case KIND(SERVICE_REQUEST): return 1 + weigh_service_request(state, command->service_request);
+    case KIND(WORKLOAD_REQUEST):
+        return 1 + weigh_workload_request(state, command->workload_request);
     case KIND(ROLLOUT_TIMEOUT): return 1 + weigh_rollout(state, command->rollout_timeout->rollout);
     case KIND(REGISTER_NODE):
         return 1 + state_node_child_count(state, command->register_node->name);

@@ -459,24 +459,19 @@ void children_move(struct request *request)
     if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, &body->base);
 }
 
-Brood__SignalRequest *children_read_signal(struct request *request)
+bool children_check_signal(struct request *request, const char *signal)
 {
-    message_autofree Brood__SignalRequest *body =
-        request_decode(request, &brood__signal_request__descriptor);
-    if (body == NULL) return NULL;
-    if (body->signal == NULL) {
-        response_problem(request, FAULT_INVALID, "/signal", "'signal' is required");
-    } else if (signal_from_name(body->signal) == 0) {
-        response_problem(request, FAULT_INVALID, "/signal",
-                         "unknown signal '%s'; use a name such as SIGHUP", body->signal);
-    } else {
-        return g_steal_pointer(&body);
-    }
-    return NULL;
+    if (signal == NULL)
+        return response_problem(request, FAULT_INVALID, "/signal", "'signal' is required");
+    if (signal_from_name(signal) != 0) return true;
+    return response_problem(request, FAULT_INVALID, "/signal",
+                            "unknown signal '%s'; use a name such as SIGHUP", signal);
 }
 
 void children_signal(struct request *request)
 {
-    message_autofree Brood__SignalRequest *body = children_read_signal(request);
-    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__SIGNAL, &body->base);
+    message_autofree Brood__SignalRequest *body =
+        request_decode(request, &brood__signal_request__descriptor);
+    if (body != NULL && children_check_signal(request, body->signal))
+        act(request, BROOD__CHILD_REQUEST__KIND__SIGNAL, &body->base);
 }

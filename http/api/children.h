@@ -14,9 +14,8 @@ void children_respond_written(struct request *request, unsigned status,
 bool children_parse_state(struct request *request, int *state);
 /* Responds with 404 and returns false if ?supervisor names one that does not exist. */
 bool children_check_supervisor(struct request *request);
-/* Returns the body, which names a known signal, for message_free; or NULL after responding
- * with a problem. */
-Brood__SignalRequest *children_read_signal(struct request *request);
+/* Validates the name of a signal, which may be NULL. False after responding with a problem. */
+bool children_check_signal(struct request *request, const char *signal);
 /* Refuses a valid spec whose schedule names a time zone that this server does not have. `at` is the
  * JSON Pointer of the spec. Reads a file. */
 bool children_check_time_zone(const Brood__ChildSpec *spec, const char *at, struct fault *fault);

@@ -14,16 +14,15 @@ route_interest group_interest, name_members_interest;
 
 /* supervisors.c */
 route_handler supervisors_list, supervisors_get, supervisors_put, supervisors_delete;
-/* removals.c */
-route_handler removals_delete_application, removals_remove_workloads;
+/* workloads.c */
+route_handler workloads_act, workloads_act_on_application;
 /* children.c */
 route_handler children_list, search_get, children_get, children_put, children_create, children_act;
 route_handler children_start, children_restart, children_move, children_signal;
 route_handler runs_get;
 route_interest children_interest;
 /* services.c */
-route_handler services_list, services_get, services_patch, services_delete, services_restart,
-    services_reload, services_signal, services_scale, services_act;
+route_handler services_list, services_get, services_patch, services_delete, services_scale;
 route_interest services_interest, service_interest;
 /* workers.c */
 route_handler workers_put, workers_delete, workers_call;
@@ -111,7 +110,8 @@ route_handler health_live, health_ready, metrics_get, dashboard_file, dashboard_
 /* session.c */
 route_handler session_create, session_delete;
 /* waiting.c */
-route_handler outcome_of_name, outcome_of_rollout, outcome_of_server, outcome_of_rebalance;
+route_handler outcome_get;
+bool outcome_needs_leader(const struct request *request);
 
 /* machines.c */
 route_handler machines_list, machines_get, machines_remove;

@@ -526,20 +526,16 @@ void logs_get(struct request *request)
                          "'%s' has no output: it has not run on any known node", name);
 }
 
-/* For /v1/services/{name}/logs, and for /v1/logs?about=NAME. */
 void logs_get_merged(struct request *request)
 {
-    const char *name = request->arguments[0];
     struct log_stream *log = open_stream(request, true);
     if (log == NULL) return;
-    if (name == NULL && !name_filter_read(request, ABOUT_REQUIRED)) return;
+    if (!name_filter_read(request, ABOUT_REQUIRED)) return;
     const struct state *state = request_read_lock(request);
-    if (name != NULL && state_workload(state, name) != NULL)
-        request->about = selection_new(state, name);
-    bool known = request->about != NULL && request->caller.denial == NULL;
+    bool known = request->caller.denial == NULL;
     if (known) add_rollout_inputs(log, state);
     if (known) update_inputs(log, state);
-    if (request->about != NULL) name = request->about->name;
+    const char *name = request->about->name;
     request_read_unlock(request);
     if (log->broken)
         response_problem(request, FAULT_LIMIT, "",

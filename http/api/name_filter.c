@@ -4,8 +4,6 @@
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "raft_fsm/store/dependents.h"
-#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workloads.h"
 
 bool name_filter_read(struct request *request, enum about_need need)
@@ -32,7 +30,6 @@ struct workloads {
     GPtrArray *children;
     guint next_child;
     char *last_service;
-    GHashTable *ranks; /* for stop_rank_of */
     bool has_begun, has_items;
 };
 
@@ -40,25 +37,14 @@ static void workloads_free(void *data)
 {
     struct workloads *workloads = data;
     g_ptr_array_unref(workloads->children);
-    g_hash_table_unref(workloads->ranks);
     g_free(workloads->last_service);
     g_free(workloads);
 }
 
-static void write_workload(GString *out, struct workloads *workloads, const struct state *state,
-                           const char *name, const struct spec *spec)
+static void write_workload(GString *out, struct workloads *workloads, const char *name)
 {
     Brood__Selection__Workload workload = BROOD__SELECTION__WORKLOAD__INIT;
     workload.name = (char *)name;
-    workload.job = spec_is_job(spec) || spec->scheduled;
-    workload.finished = spec_is_job(spec) && !spec->scheduled;
-    g_autoptr(GPtrArray) children = workload_children(state, name);
-    EACH_POINTER (const struct child_record, child, children)
-        workload.finished &= child->state == BROOD__CHILD_STATE__COMPLETED ||
-                             child->state == BROOD__CHILD_STATE__FAILED;
-    workload.finished &= children->len > 0;
-    workload.stop_rank = stop_rank_of(workloads->ranks, state, name);
-    workload.has_stop_rank = workload.stop_rank > 0;
     g_autofree char *text = json_encode_text(&workload.base, NULL);
     if (workloads->has_items) g_string_append_c(out, ',');
     g_string_append(out, text);
@@ -74,12 +60,12 @@ static bool write_next_workload(struct request *request, const struct state *sta
         workloads->next_child++;
         if (child->spec->service != NULL) return true;
         if (child_is_single(child) && state_service(state, child->name) == NULL)
-            write_workload(out, workloads, state, child->name, child->spec);
+            write_workload(out, workloads, child->name);
         return true;
     }
     EACH_SERVICE (service, state, workloads->last_service) {
         if (!selection_has_service(request->about, service)) continue;
-        write_workload(out, workloads, state, service->name, service->wanted->spec);
+        write_workload(out, workloads, service->name);
         g_free(workloads->last_service);
         workloads->last_service = g_strdup(service->name);
         return true;
@@ -110,18 +96,11 @@ void name_filter_resolve(struct request *request)
         Brood__Selection response = BROOD__SELECTION__INIT;
         response.kind = request->about->kind;
         response.name = (char *)request->about->name;
-        if (response.kind == SELECTS(SERVICE) || response.kind == SELECTS(CHILD)) {
-            g_autoptr(GHashTable) ranks = stop_ranks_new();
-            response.stop_rank = stop_rank_of(ranks, request_read_lock(request), response.name);
-            request_read_unlock(request);
-        }
-        response.has_stop_rank = response.stop_rank > 0;
         response_message(request, MHD_HTTP_OK, &response.base);
         return;
     }
     /* Names are not secret. Omitting some would make an operation on all of them look complete. */
     struct workloads *workloads = g_new0(struct workloads, 1);
-    workloads->ranks = stop_ranks_new();
     workloads->children = state_supervised(request_read_lock(request), request->about->name);
     request_read_unlock(request);
     request_set_data(request, workloads, workloads_free);

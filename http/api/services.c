@@ -1,6 +1,5 @@
-/* services.c — /v1/services, for workloads with or without a count: read, list, remove; requests to
- * all replicas at once; and scale, restart and secrets, which a rollout carries out.
- */
+/* services.c — /v1/services, for workloads with or without a count: read, list, remove; and scale
+ * and secrets, which a rollout carries out. */
 #include "http/api/services.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
@@ -21,7 +20,7 @@
 
 #include <string.h>
 
-#define KIND(NAME) BROOD__SERVICE_REQUEST__KIND__##NAME
+#define KIND(NAME) BROOD__WORKLOAD_REQUEST__KIND__##NAME
 
 /* ------------------------------------------------------------------ one */
 
@@ -107,53 +106,31 @@ void services_list(struct request *request)
     if (children_check_supervisor(request)) list_run(request, list_next);
 }
 
-/* ------------------------------------------------------------------ all replicas at once */
+/* ------------------------------------------------------------------ removal */
 
 /* Adds the name and the condition of the HTTP request. `body`, which may be NULL, supplies the
  * command's fields of the same names. */
-static void submit(struct request *request, Brood__ServiceRequest__Kind kind,
+static void submit(struct request *request, Brood__WorkloadRequest__Kind kind,
                    const ProtobufCMessage *body, write_done done)
 {
-    Brood__ServiceRequest command = BROOD__SERVICE_REQUEST__INIT;
+    Brood__WorkloadRequest command = BROOD__WORKLOAD_REQUEST__INIT;
     if (body != NULL) message_borrow_fields(&command.base, body);
     if (!request_condition(request, &command.condition)) return;
     command.kind = kind;
-    command.name = (char *)request->arguments[0];
-    request_write(request, COMMAND(SERVICE_REQUEST, .service_request = &command), done);
-}
-
-/* The result has no record after a repeated request whose workload has been removed since. */
-static void action_done(struct request *request, struct apply_result *result)
-{
-    if (wait_begin(request, result, MHD_HTTP_OK, NULL)) return;
-    const struct state *state = request_read_lock(request);
-    const struct workload *workload =
-        result->service ?: state_workload(state, request->arguments[0]);
-    message_autofree Brood__Service *service =
-        workload != NULL ? workload_describe(state, workload) : NULL;
-    request_read_unlock(request);
-    request->response.shown_index = result->index;
-    respond_service(request, service);
-}
-
-void services_act(struct request *request)
-{
-    if (request_check_empty(request)) submit(request, request->route->action, NULL, action_done);
-}
-
-void services_signal(struct request *request)
-{
-    message_autofree Brood__SignalRequest *body = children_read_signal(request);
-    if (body != NULL) submit(request, KIND(SIGNAL), &body->base, action_done);
+    command.names = (char **)request->arguments;
+    command.n_names = 1;
+    request_write(request, COMMAND(WORKLOAD_REQUEST, .workload_request = &command), done);
 }
 
 void services_delete(struct request *request)
 {
-    Brood__ServiceRequest fields = BROOD__SERVICE_REQUEST__INIT;
-    bool purge = false;
+    Brood__WorkloadRequest fields = BROOD__WORKLOAD_REQUEST__INIT;
+    bool purge = false, force = false;
+    if (!request_flag(request, "force", &force)) return;
     if (!request_flag(request, "purge", &purge)) return;
     if (!request_check_empty(request)) return;
     fields.has_purge = fields.purge = purge;
+    fields.has_force = fields.force = force;
     submit(request, KIND(REMOVE), &fields.base, wait_for_removal);
 }
 
@@ -184,20 +161,6 @@ void services_scale(struct request *request)
         request_decode(request, &brood__scale_request__descriptor);
     if (body == NULL) return;
     submit(request, KIND(SCALE), &body->base, rollout_made);
-}
-
-void services_restart(struct request *request)
-{
-    message_autofree Brood__RestartRequest *body =
-        request_decode(request, &brood__restart_request__descriptor);
-    if (body != NULL) submit(request, KIND(RESTART), &body->base, rollout_made);
-}
-
-void services_reload(struct request *request)
-{
-    message_autofree Brood__ReloadRequest *body =
-        request_decode(request, &brood__reload_request__descriptor);
-    if (body != NULL) submit(request, KIND(RELOAD), &body->base, rollout_made);
 }
 
 /* Refuses a patch of the count or the spec, and names the request that changes them. False after
@@ -262,7 +225,7 @@ void services_patch(struct request *request)
     if (body == NULL) return;
     message_autofree Brood__ChildSpec *spec = take_secrets(request, body);
     if (spec == NULL) return;
-    Brood__ServiceRequest fields = BROOD__SERVICE_REQUEST__INIT;
+    Brood__WorkloadRequest fields = BROOD__WORKLOAD_REQUEST__INIT;
     fields.spec = spec;
     fields.by = body->by;
     submit(request, KIND(SECRETS), &fields.base, rollout_made);

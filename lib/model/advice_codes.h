@@ -15,6 +15,8 @@ ROW(TRIGGER, "run 'brood job trigger {1}' to start it now")
 ROW(MOVE, "run 'brood child move {1}' to move it")
 ROW(FORCE, "confirm with --force ('force' in the API)")
 ROW(FORCE_STOP_FIRST, "use --force ('force' in the API) to stop it first")
+ROW(INCLUDE_DEPENDENT,
+    "name '{1}' too, or the whole application, or confirm with --force ('force' in the API)")
 ROW(REPLACE, "use --replace to replace it, or 'brood run --like {1}' to run a command beside it")
 ROW(RUN_AS_JOB, "use 'brood run --like {1}' to run the command as a job")
 ROW(PUSH_ARTIFACT, "upload the file with 'brood artifact push' first")
@@ -45,7 +47,7 @@ ROW(RECREATE_ON_NODE, "to keep using the data, run 'brood rm {1}' (state directo
 ROW(APPLY, "change it with 'brood apply' or PUT /v1/services/{1}, or set adopt to bypass its "
            "update policy")
 ROW(ABORT_RELEASE, "finish, roll back or abort that rollout first, or confirm with 'abort_release' "
-                   "(--abort-release for 'brood rm' and 'brood stop')")
+                   "(--abort-release on the command line)")
 ROW(OMIT_PACE, "omit --rolling and --stable ('pace' in the API), or abort the rollout")
 ROW(ALLOW_EMPTY, "confirm with --allow-empty ('allow_empty' in the API)")
 ROW(REMOVE, "'brood rm' removes a workload")

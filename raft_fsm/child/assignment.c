@@ -14,6 +14,7 @@
 #include "raft_fsm/child/sibling_restart.h"
 #include "raft_fsm/child/start_elsewhere.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
@@ -213,7 +214,7 @@ static void record_stop_failure(struct state *state, const struct child_record *
 {
     state_record_child(state, child, "stop_failed", reason);
     const struct step *step = state_step(state, child->name);
-    if (step == NULL || step->state == STEP(WAITING)) return;
+    if (!step_has_stopped(step, child)) return;
     if (step->change->rollout->head->stop_failure != NULL) return;
     Brood__Rollout *head = rollout_edit(state, step->change->rollout)->head;
     head->stop_failure = g_strdup_printf(STOP_FAILURE_FORMAT, child->name, reason);
@@ -249,7 +250,7 @@ static bool record_outcomes(struct state *state, const struct child_record *chil
     state->kills += 1;
     state_record_child(state, child, "killed", status->stop_error);
     const struct step *step = state_step(state, child->name);
-    if (step != NULL && step->state != STEP(WAITING) && step->change->rollout->head->killed == NULL)
+    if (step_has_stopped(step, child) && step->change->rollout->head->killed == NULL)
         rollout_edit(state, step->change->rollout)->head->killed = g_strdup(child->name);
     return true;
 }

@@ -11,7 +11,7 @@
 #include "raft_fsm/store/state.h"
 
 #define REASON_UPDATED "its spec has changed"
-#define REASON_SUSPENDED "its release is replacing a child that it depends on"
+#define REASON_SUSPENDED "waiting for a child that it depends on"
 #define REASON_STOPPED "stop requested"
 #define REASON_IDLE "it is idle"
 

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
+#include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/rollouts_internal.h"
@@ -67,8 +68,7 @@ static void lose_state(struct state *state, struct child_record *next, const cha
     child_record_incident(state, next, text);
     state_record_child(state, next, "handoff_failed", text);
     const struct step *step = state_step(state, next->name);
-    if (step != NULL && step->state != STEP(WAITING) &&
-        step->change->rollout->head->state_lost == NULL)
+    if (step_has_stopped(step, next) && step->change->rollout->head->state_lost == NULL)
         rollout_edit(state, step->change->rollout)->head->state_lost = g_strdup(next->name);
 }
 

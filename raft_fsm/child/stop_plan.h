@@ -11,7 +11,7 @@
  *
  * An operation only chooses the children and the time, and calls child_plan_stop or
  * child_want_down. It gets the right order if it stops dependents no later than their dependencies:
- * in the same command, or as drain_order_new, stop_rank_of and rollout/suspension.h arrange it.
+ * in the same command, or as drain_order_new and rollout/suspension.h arrange it.
  *
  * Step 4 cannot deadlock or starve. A stop waits only for stops that began no later than its own,
  * and never for one that waits for it. The fence ignores the plan, and deadlines cut it short.
@@ -20,6 +20,7 @@
 #define BROOD_RAFT_FSM_CHILD_STOP_PLAN_H
 
 #include "raft_fsm/store/planned_stop.h"
+#include "raft_fsm/store/rollouts.h"
 
 /* Begins a planned stop of an assigned child, with a hand-off if its spec has one. `reason` is
  * shown to users. A stop for IDLE, and one for MOVE with a hand-off, is only offered to the agent,
@@ -32,6 +33,12 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
 /* Makes the stop final, in `phase`. For a stop that the agent has already begun. */
 void child_confirm_stop(struct state *state, struct child_record *next,
                         Brood__PendingStop__Phase phase, Brood__PlannedStop__Cause cause);
+
+/* Whether the child's stop is part of the rollout of its step, which may be NULL. */
+static inline bool step_has_stopped(const struct step *step, const struct child_record *child)
+{
+    return step != NULL && (step->state != STEP(WAITING) || child->rare->suspended);
+}
 
 /* Records when the stop of `next` began. Called by child_store; `old` may be NULL. */
 void stop_plan_record_child(const struct state *state, const struct child_record *old,

@@ -8,12 +8,19 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/changes.h"
 
+/* Whether it restarts or reloads several workloads, some of which may not have had their turn. */
+static bool renews_several(const struct rollout *rollout)
+{
+    return rollout_keeps_specs(rollout) && !rollout_only_rotates(rollout) &&
+           rollout->change_count > 1;
+}
+
 /* Whether ending the active rollout early could leave old and new versions side by side. */
 static bool is_release_in_progress(const struct rollout *rollout)
 {
     Brood__Rollout__Kind kind = rollout->head->kind;
     if (kind == ROLLOUT_KIND(SCALE) || kind == ROLLOUT_KIND(REMOVE)) return false;
-    if (kind == ROLLOUT_KIND(SECRETS)) return true;
+    if (kind == ROLLOUT_KIND(SECRETS) || renews_several(rollout)) return true;
     return !rollout_keeps_specs(rollout) && !rollout_only_watches(rollout);
 }
 
@@ -32,9 +39,9 @@ static size_t count_others(const struct rollout *rollout, GHashTable *names)
 static char *describe_abort(const struct rollout *rollout, size_t others)
 {
     GString *text = g_string_new(NULL);
+    const char *what = rollout_only_rotates(rollout) ? "change of secrets" : "release";
     g_string_printf(text, "the %s in rollout %s, which %s",
-                    rollout_only_rotates(rollout) ? "change of secrets" : "release",
-                    rollout->head->id,
+                    renews_several(rollout) ? "operation" : what, rollout->head->id,
                     rollout->head->awaits_promotion ? "awaits promotion" : "has not finished");
     if (others == 1) g_string_append(text, ", leaving 1 other workload as it is now");
     if (others > 1)
@@ -93,13 +100,6 @@ void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManife
 
 /* ------------------------------------------------------------ other commands */
 
-static void add_removed(const struct state *state, const char *name, GPtrArray *names)
-{
-    const struct workload *workload = state_workload(state, name);
-    if (workload != NULL) g_ptr_array_add(names, g_strdup(name));
-    if (removal_only_tidies(state, names)) g_ptr_array_set_size(names, 0);
-}
-
 static void add_stopped(const struct state *state, const char *name, GPtrArray *names)
 {
     if (stop_aborts_rollout(state, name)) g_ptr_array_add(names, g_strdup(name));
@@ -114,32 +114,47 @@ static void add_put(const struct state *state, const Brood__ChildSpec *message, 
         g_ptr_array_add(names, g_strdup(message->name));
 }
 
+static bool renews(const Brood__WorkloadRequest *request)
+{
+    return request->kind == BROOD__WORKLOAD_REQUEST__KIND__RESTART ||
+           request->kind == BROOD__WORKLOAD_REQUEST__KIND__RELOAD;
+}
+
+static void add_requested(const struct state *state, const Brood__WorkloadRequest *request,
+                          GPtrArray *names)
+{
+    g_autoptr(GPtrArray) all = request_workloads(state, request, &(struct fault){0});
+    Brood__WorkloadRequest__Kind kind = request->kind;
+    bool removes = kind == BROOD__WORKLOAD_REQUEST__KIND__REMOVE &&
+                   (request->purge || !removal_only_tidies(state, all));
+    bool stops = false;
+    EACH_POINTER (const char, name, all)
+        stops |= kind == BROOD__WORKLOAD_REQUEST__KIND__STOP && stop_aborts_rollout(state, name);
+    EACH_POINTER (const char, name, all) {
+        const struct rollout *holder = rollout_holding(state, LAYER_OPERATION, name);
+        if (removes || stops || (renews(request) && holder != NULL && renews_several(holder)))
+            g_ptr_array_add(names, g_strdup(name));
+    }
+}
+
 /* The names whose rollouts the command would end. The caller unrefs the array. */
 static GPtrArray *claimed_names(const struct state *state, const Brood__Command *command)
 {
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
     switch (command->kind_case) {
-    case BROOD__COMMAND__KIND_REMOVE_WORKLOADS:
-        g_ptr_array_extend_and_steal(names, removal_names(state, command->remove_workloads));
-        if (removal_only_tidies(state, names)) g_ptr_array_set_size(names, 0);
-        break;
     case BROOD__COMMAND__KIND_CHILD_REQUEST: {
         const Brood__ChildRequest *request = command->child_request;
         if (request->kind == BROOD__CHILD_REQUEST__KIND__STOP)
             add_stopped(state, request->name, names);
-        if (request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE)
-            add_removed(state, request->name, names);
+        if (request->kind != BROOD__CHILD_REQUEST__KIND__REMOVE) break;
+        if (state_workload(state, request->name) != NULL)
+            g_ptr_array_add(names, g_strdup(request->name));
+        if (removal_only_tidies(state, names)) g_ptr_array_set_size(names, 0);
         break;
     }
-    case BROOD__COMMAND__KIND_SERVICE_REQUEST: {
-        const Brood__ServiceRequest *request = command->service_request;
-        if (request->kind == BROOD__SERVICE_REQUEST__KIND__STOP)
-            add_stopped(state, request->name, names);
-        if (request->kind != BROOD__SERVICE_REQUEST__KIND__REMOVE) break;
-        if (request->purge) g_ptr_array_add(names, g_strdup(request->name));
-        else add_removed(state, request->name, names);
+    case BROOD__COMMAND__KIND_WORKLOAD_REQUEST:
+        add_requested(state, command->workload_request, names);
         break;
-    }
     case BROOD__COMMAND__KIND_PUT_CHILD: add_put(state, command->put_child->spec, names); break;
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
         EACH_REPEATED (const Brood__ChildSpec, spec, command->apply_manifest, children)
@@ -157,10 +172,13 @@ bool check_aborts_no_release(const struct state *state, const Brood__Command *co
     g_autoptr(GPtrArray) names = claimed_names(state, command);
     g_autoptr(GHashTable) claimed = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
+    bool is_request = command->kind_case == BROOD__COMMAND__KIND_WORKLOAD_REQUEST;
+    enum layer first =
+        is_request && renews(command->workload_request) ? LAYER_OPERATION : LAYER_RELEASE;
     EACH_POINTER (char, name, names)
         g_hash_table_add(claimed, name);
     EACH_POINTER (const char, name, names) {
-        const struct rollout *holder = rollout_holding(state, LAYER_RELEASE, name);
+        const struct rollout *holder = rollout_holding(state, first, name);
         if (!is_new_rival(holder, seen)) continue;
         if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST &&
             rollout_only_rotates(holder))

@@ -306,6 +306,27 @@ static void apply_key_request(struct state *state, const Brood__ChildRequest *co
     result->changed |= child_request_apply(state, state_child(state, command->name), command);
 }
 
+static GPtrArray *only_name(const Brood__ChildRequest *command)
+{
+    GPtrArray *names = g_ptr_array_new();
+    g_ptr_array_add(names, command->name);
+    return names;
+}
+
+/* A replica leaves its dependents the others, and a surge replica takes the child's place. */
+static bool check_dependents(const struct state *state, const Brood__ChildRequest *command,
+                             struct apply_result *result)
+{
+    const struct workload *workload = state_workload(state, command->name);
+    if (workload == NULL || command->force) return true;
+    bool interrupts = command->kind == BROOD__CHILD_REQUEST__KIND__STOP ||
+                      command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE ||
+                      (command->kind == BROOD__CHILD_REQUEST__KIND__RESTART &&
+                       !revision_starts_first(workload->wanted));
+    g_autoptr(GPtrArray) names = only_name(command);
+    return !interrupts || check_no_dependents(state, names, names, result);
+}
+
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result)
 {
@@ -330,6 +351,7 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
         !check_removal_capacity(state, command->name, fault))
         return false;
     if (!child_request_check(state, child, command, fault)) return false;
+    if (!check_dependents(state, command, result)) return false;
     if (stops && !command->force && !budget_check_member(state, child, fault)) return false;
     if (command->kind == BROOD__CHILD_REQUEST__KIND__RESTART && !check_restart(state, child, fault))
         return false;
@@ -349,7 +371,8 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
     } else if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&
                state_single_child(state, command->name) != NULL &&
                state_service(state, command->name) == NULL) {
-        result->rollout = workload_remove(state, command->name);
+        g_autoptr(GPtrArray) names = only_name(command);
+        result->rollout = workloads_remove(state, names);
         result->changed = true;
     } else {
         result->changed = child_request_apply(state, sleeper_load(state, command->name), command);

@@ -45,7 +45,7 @@ static Brood__ChildSpec **manifest_specs(Brood__ApplyManifest *command, size_t *
     return command->children;
 }
 
-static Brood__ChildSpec **service_spec(Brood__ServiceRequest *command, size_t *count)
+static Brood__ChildSpec **service_spec(Brood__WorkloadRequest *command, size_t *count)
 {
     *count = command->spec != NULL;
     return &command->spec;

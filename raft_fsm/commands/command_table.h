@@ -20,8 +20,6 @@
         permit_put_supervisor, no_specs)                                                           \
     ROW(DELETE_SUPERVISOR, delete_supervisor, apply_delete_supervisor, check_delete_supervisor,    \
         NEEDS_SPACE, permit_delete_supervisor, no_specs)                                           \
-    ROW(REMOVE_WORKLOADS, remove_workloads, apply_remove_workloads, check_remove_workloads,        \
-        NEEDS_SPACE, permit_remove_workloads, no_specs)                                            \
     ROW(PUT_CHILD, put_child, apply_put_child, check_put_child, NEEDS_SPACE, permit_put_child,     \
         child_spec)                                                                                \
     ROW(CHILD_REQUEST, child_request, apply_child_request, check_child_request, NEEDS_SPACE,       \
@@ -32,8 +30,8 @@
         USES_RESERVE, permit_rollout_request, no_specs)                                            \
     ROW(ROLLOUT_TIMEOUT, rollout_timeout, apply_rollout_timeout, no_dry_run, USES_RESERVE,         \
         permit_admin, no_specs)                                                                    \
-    ROW(SERVICE_REQUEST, service_request, apply_service_request, check_service_request,            \
-        NEEDS_SPACE, permit_service_request, service_spec)                                         \
+    ROW(WORKLOAD_REQUEST, workload_request, apply_workload_request, check_workload_request,        \
+        NEEDS_SPACE, permit_workload_request, service_spec)                                        \
     ROW(WORKER_REQUEST, worker_request, apply_worker_request, check_worker_request, NEEDS_SPACE,   \
         permit_worker_request, no_specs)                                                           \
     ROW(REGISTER_NODE, register_node, apply_register_node, check_register_node, USES_RESERVE,      \

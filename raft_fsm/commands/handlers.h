@@ -91,10 +91,23 @@ bool check_aborts_no_release(const struct state *state, const Brood__Command *co
 void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManifest *command,
                              struct apply_result *result);
 
-/* ---- removals.c */
-/* The distinct names (char *) that the command removes; the caller unrefs the array. It may be
- * incomplete if it has more than LIMIT_RELEASE_ENTRIES. */
-GPtrArray *removal_names(const struct state *state, const Brood__RemoveWorkloads *command);
+/* ---- workload_sets.c. The caller unrefs the arrays, which hold distinct names. */
+/* The command's own names in their order, then the workloads of its applications. The result may be
+ * incomplete if it has more than LIMIT_RELEASE_ENTRIES. Sets `fault` for an unknown application. */
+GPtrArray *request_workloads(const struct state *state, const Brood__WorkloadRequest *command,
+                             struct fault *fault);
+/* Borrows the names of these workloads, with each after those in its `stop_before`, unless they
+ * form a cycle. */
+GPtrArray *workloads_in_order(const struct state *state, const GPtrArray *names);
+/* Refuses to take the `interrupted` workloads down beneath a running dependent that the request
+ * has not `included`. */
+bool check_no_dependents(const struct state *state, const GPtrArray *interrupted,
+                         const GPtrArray *included, struct apply_result *result);
+
+/* ---- services.c */
+/* Sets `workloads` and `skipped` in the result, or its fault. */
+void select_workloads(const struct state *state, const Brood__WorkloadRequest *command,
+                      struct apply_result *result);
 
 /* ---- retention.c */
 /* Removes the nodes, supervisors and tokens whose retention time has passed. Cost: O(state). */

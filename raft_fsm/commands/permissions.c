@@ -639,15 +639,6 @@ static bool may_purge(struct auth_context *auth, const char *name)
     return may_erase_history(auth, name) && may_take_data(auth, name, NULL);
 }
 
-static bool may_patch_secrets(struct auth_context *auth, const Brood__ServiceRequest *request)
-{
-    const struct workload *workload = state_workload(auth->state, request->name);
-    if (workload == NULL) return may_alter(auth, request->name);
-    if (!may_write(auth, workload->name, workload->wanted->spec)) return false;
-    return may_use_secrets(auth, workload->wanted->spec->application, workload->name,
-                           request->spec);
-}
-
 static bool may_put_secrets(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__PutSecrets *put = command->put_secrets;
@@ -664,23 +655,33 @@ static bool may_put_secrets(struct auth_context *auth, const Brood__Command *com
     return true;
 }
 
+static bool may_request_one(struct auth_context *auth, const Brood__WorkloadRequest *request,
+                            const char *name)
+{
+    const struct workload *workload = state_workload(auth->state, name);
+    switch (request->kind) {
+    case BROOD__WORKLOAD_REQUEST__KIND__REMOVE:
+        return may_alter(auth, name) && (!request->purge || may_purge(auth, name));
+    case BROOD__WORKLOAD_REQUEST__KIND__SCALE:
+        if (state_service(auth->state, name) == NULL) return may_alter(auth, name);
+        return may_write(auth, name, workload->wanted->spec) &&
+               may_claim_replicas(auth, name, request->count,
+                                  revision_starts_first(workload->wanted));
+    case BROOD__WORKLOAD_REQUEST__KIND__SECRETS:
+        if (workload == NULL) return may_alter(auth, name);
+        return may_write(auth, name, workload->wanted->spec) &&
+               may_use_secrets(auth, workload->wanted->spec->application, name, request->spec);
+    default: return access_name(auth->state, auth->token, OPERATE, name, auth->fault);
+    }
+}
+
 static bool may_request(struct auth_context *auth, const Brood__Command *command)
 {
-    const Brood__ServiceRequest *request = command->service_request;
-    const struct state *state = auth->state;
-    const struct workload *service = state_service(state, request->name);
-    switch (request->kind) {
-    case BROOD__SERVICE_REQUEST__KIND__REMOVE:
-        return may_alter(auth, request->name) &&
-               (!request->purge || may_purge(auth, request->name));
-    case BROOD__SERVICE_REQUEST__KIND__SCALE:
-        if (service == NULL) return may_alter(auth, request->name);
-        return may_write(auth, request->name, service->wanted->spec) &&
-               may_claim_replicas(auth, request->name, request->count,
-                                  revision_starts_first(service->wanted));
-    case BROOD__SERVICE_REQUEST__KIND__SECRETS: return may_patch_secrets(auth, request);
-    default: return access_name(state, auth->token, OPERATE, request->name, auth->fault);
-    }
+    const Brood__WorkloadRequest *request = command->workload_request;
+    g_autoptr(GPtrArray) names = request_workloads(auth->state, request, &(struct fault){0});
+    EACH_POINTER (const char, name, names)
+        if (!may_request_one(auth, request, name)) return false;
+    return true;
 }
 
 /* ------------------------------------------------------------------ commands */
@@ -715,14 +716,6 @@ static bool may_remove_supervisor(struct auth_context *auth, const Brood__Comman
         if (!may_replace(auth, workload->name, workload->wanted->spec,
                          state_single_child(auth->state, workload->name)))
             return false;
-    return true;
-}
-
-static bool may_remove_workloads(struct auth_context *auth, const Brood__Command *command)
-{
-    g_autoptr(GPtrArray) names = removal_names(auth->state, command->remove_workloads);
-    EACH_POINTER (const char, name, names)
-        if (!may_alter(auth, name)) return false;
     return true;
 }
 
@@ -962,12 +955,11 @@ const struct permission permit_put_name = {.user = may_register};
 const struct permission permit_put_secrets = {.user = may_put_secrets};
 const struct permission permit_put_supervisor = {.user = may_put_supervisor};
 const struct permission permit_register_node = {.user = is_admin, .node = registering_node};
-const struct permission permit_remove_workloads = {.user = may_remove_workloads};
 const struct permission permit_replace_files = {.user = may_replace_files};
 const struct permission permit_report = {.user = is_admin, .node = reporting_node};
 const struct permission permit_review_files = {.user = is_admin, .node = sweeping_node};
 const struct permission permit_revoke_token = {.user = may_revoke, .restricts_admins = true};
-const struct permission permit_service_request = {.user = may_request};
+const struct permission permit_workload_request = {.user = may_request};
 const struct permission permit_worker_request = {.user = may_request_worker};
 
 /* The role must match in both directions, so that an operator who wants a server does not get only

@@ -12,9 +12,9 @@ extern const struct permission permit_admin, permit_apply_manifest, permit_child
     permit_create_token, permit_delete_name, permit_delete_supervisor, permit_rollout_request,
     permit_join, permit_node_change, permit_operator, permit_put_blob, permit_put_child,
     permit_put_cluster, permit_put_member, permit_put_name, permit_put_secrets,
-    permit_put_supervisor, permit_register_node, permit_remove_workloads, permit_report,
-    permit_revoke_token, permit_service_request, permit_worker_request, permit_commit_save,
-    permit_replace_files, permit_review_files;
+    permit_put_supervisor, permit_register_node, permit_report, permit_revoke_token,
+    permit_workload_request, permit_worker_request, permit_commit_save, permit_replace_files,
+    permit_review_files;
 
 /* May the command's caller do all that it would do to this state? The fault is `unauthorized` if
  * the credentials have been revoked. Checked before a command is proposed, so that a refusal costs

@@ -8,7 +8,8 @@ void apply_result_clear(struct apply_result *result)
     g_clear_pointer(&result->supervisors, g_ptr_array_unref);
     g_clear_pointer(&result->states, g_ptr_array_unref);
     g_clear_pointer(&result->secrets, g_tree_unref);
-    g_clear_pointer(&result->removed, g_ptr_array_unref);
+    g_clear_pointer(&result->workloads, g_ptr_array_unref);
+    g_clear_pointer(&result->skipped, g_ptr_array_unref);
     g_clear_pointer(&result->targets, g_ptr_array_unref);
     child_unref(result->child);
     node_unref(result->node);

@@ -14,7 +14,7 @@ struct apply_result {
     struct node_record *node;
     struct token_record *token;
     struct supervisor_record *supervisor;
-    struct workload *service; /* after a ServiceRequest, unless it has been removed */
+    struct workload *service; /* after a WorkloadRequest, unless it has been removed */
     struct name_record *name; /* of something that brood does not run */
     /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
@@ -32,8 +32,8 @@ struct apply_result {
     /* Set by command_merge_secrets: the values that the command sets (see secret_set_new), or NULL.
      * Freed with the result. */
     GTree *secrets;
-    /* Remove workloads: char *, their names; freed with the result. */
-    GPtrArray *removed;
+    /* Workload request: char *, the names that it acts on and leaves out; freed with the result. */
+    GPtrArray *workloads, *skipped;
     bool is_preview;             /* set by state_try before the check: see access_is_preview */
     const Brood__Caller *caller; /* set by state_try for the check, in place of state->caller */
     uint64_t plan_id;            /* Apply manifest: changes whenever the plan does */

@@ -322,9 +322,10 @@ static bool merge_specs(const struct merge *merge, Brood__Command *command)
 
 /* Replaces the request's spec with the workload's whole spec. The handler reports an unknown name.
  */
-static bool merge_patch(const struct merge *merge, Brood__ServiceRequest *request)
+static bool merge_patch(const struct merge *merge, Brood__WorkloadRequest *request)
 {
-    const struct workload *workload = state_workload(merge->state, request->name);
+    const struct workload *workload =
+        request->n_names == 1 ? state_workload(merge->state, request->names[0]) : NULL;
     if (workload == NULL) return true;
     message_autofree Brood__ChildSpec *other = request->spec;
     Brood__ChildSpec *spec = request->spec = spec_unpack(workload->wanted->spec);
@@ -349,8 +350,8 @@ static bool merge_patch(const struct merge *merge, Brood__ServiceRequest *reques
 
 static bool merge_command(const struct merge *merge, Brood__Command *command)
 {
-    if (command->kind_case == KIND(SERVICE_REQUEST))
-        return merge_patch(merge, command->service_request);
+    if (command->kind_case == KIND(WORKLOAD_REQUEST))
+        return merge_patch(merge, command->workload_request);
     if (command->kind_case != KIND(PUT_SECRETS)) return merge_specs(merge, command);
     struct secret_scope scope;
     if (!state_secret_scope(merge->state, command->put_secrets->name, &scope)) return true;

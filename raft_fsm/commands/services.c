@@ -1,4 +1,5 @@
-/* services.c — an operator's requests for a workload, with or without a count. */
+/* services.c — an operator's requests for any set of workloads, with or without a count. */
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
@@ -12,6 +13,7 @@
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
+#include "raft_fsm/rollout/suspension.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/changes.h"
@@ -21,16 +23,11 @@
 #include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
-#define REQUEST(kind) BROOD__SERVICE_REQUEST__KIND__##kind
+#define REQUEST(kind) BROOD__WORKLOAD_REQUEST__KIND__##kind
 
 /* ------------------------------------------------ requests for all replicas */
 
-static bool is_for_all_replicas(Brood__ServiceRequest__Kind kind)
-{
-    return kind == REQUEST(START) || kind == REQUEST(STOP) || kind == REQUEST(SIGNAL);
-}
-
-static Brood__ChildRequest request_for(const Brood__ServiceRequest *command, char *replica)
+static Brood__ChildRequest request_for(const Brood__WorkloadRequest *command, char *replica)
 {
     static const Brood__ChildRequest__Kind kinds[] = {
         [REQUEST(START)] = BROOD__CHILD_REQUEST__KIND__START,
@@ -56,15 +53,15 @@ static GPtrArray *replica_names(const struct state *state, const char *service)
 }
 
 /* A signal or a reload is refused only if no replica can receive it. */
-static bool check_reaches_any(const struct state *state, const Brood__ServiceRequest *command,
-                              struct fault *fault)
+static bool check_reaches_any(const struct state *state, const Brood__WorkloadRequest *command,
+                              const char *name, struct fault *fault)
 {
-    if (state_single_child(state, command->name) == NULL &&
+    if (state_single_child(state, name) == NULL &&
         (command->kind == REQUEST(START) || command->kind == REQUEST(STOP)))
         return true;
-    g_autoptr(GPtrArray) names = replica_names(state, command->name);
+    g_autoptr(GPtrArray) names = replica_names(state, name);
     struct fault first;
-    fault_set(&first, FAULT_CONFLICT, "", "the service '%s' has no replicas", command->name);
+    fault_set(&first, FAULT_CONFLICT, "", "the service '%s' has no replicas", name);
     for (guint i = 0; i < names->len; i++) {
         Brood__ChildRequest request = request_for(command, names->pdata[i]);
         struct apply_result tried = {0};
@@ -77,18 +74,19 @@ static bool check_reaches_any(const struct state *state, const Brood__ServiceReq
     return false;
 }
 
-static bool apply_to_replicas(struct state *state, const Brood__ServiceRequest *command)
+static bool apply_to_replicas(struct state *state, const Brood__WorkloadRequest *command,
+                              const char *name)
 {
-    const struct workload *service = state_workload(state, command->name);
+    const struct workload *service = state_workload(state, name);
     bool stops = command->kind == REQUEST(STOP);
     bool changed = (stops || command->kind == REQUEST(START)) && service->stopped != stops;
-    if (stops) rollouts_record_stop(state, command->name);
+    if (stops) rollouts_record_stop(state, name);
     if (changed) {
         struct workload *next = workload_copy(service);
         next->stopped = stops;
         state_store_workload(state, next, stops ? "stop" : "start");
     }
-    g_autoptr(GPtrArray) names = replica_names(state, command->name);
+    g_autoptr(GPtrArray) names = replica_names(state, name);
     for (guint i = 0; i < names->len; i++) {
         Brood__ChildRequest request = request_for(command, names->pdata[i]);
         struct apply_result result = {0};
@@ -107,7 +105,8 @@ struct intent {
     struct rollout *draft;
     const struct change *change;
     struct revision *to;
-    GTree *secrets; /* the values that it sets, borrowed from the result; or NULL */
+    GTree *secrets;     /* the values that it sets, borrowed from the result; or NULL */
+    bool may_lack_room; /* for the record that would undo a removal */
 };
 
 static void intent_clear(struct intent *intent)
@@ -119,20 +118,19 @@ static void intent_clear(struct intent *intent)
 static const char *verb_of(Brood__Rollout__Kind kind)
 {
     if (kind == ROLLOUT_KIND(RELOAD)) return "reload";
+    if (kind == ROLLOUT_KIND(SCALE)) return "scale";
     return kind == ROLLOUT_KIND(RESTART) ? "restart" : "change secrets of";
 }
 
+/* Adds the workload to the request's rollout. */
 static bool plan_rollout(const struct state *state, const struct workload *workload,
-                         const Brood__ServiceRequest *command, Brood__Rollout__Kind kind,
+                         const Brood__WorkloadRequest *command, Brood__Rollout__Kind kind,
                          struct intent *intent, struct fault *fault)
 {
     if (!check_rollout_capacity(state, state_change(state, workload->name), fault)) return false;
-    struct rollout *draft = intent->draft = workload_draft(state, workload, kind, command->pace);
-    revision_set(&draft->changes[0].to, intent->to);
-    draft->head->message =
-        kind == ROLLOUT_KIND(SCALE)
-            ? g_strdup_printf("scale '%s' to %d", workload->name, intent->to->count)
-            : g_strdup_printf("%s '%s'", verb_of(kind), workload->name);
+    if (intent->draft == NULL) intent->draft = rollout_draft(state, kind, command->pace);
+    struct change *change = rollout_add_workload(intent->draft, workload);
+    revision_set(&change->to, intent->to ?: workload->wanted);
     return true;
 }
 
@@ -146,7 +144,7 @@ static bool check_stays(const struct workload *workload, const struct change *ch
 }
 
 static bool check_count(const struct state *state, const struct workload *service,
-                        const Brood__ServiceRequest *command, struct fault *fault)
+                        const Brood__WorkloadRequest *command, struct fault *fault)
 {
     if (!command->has_count || command->count > LIMIT_MANIFEST_CHILDREN)
         return fault_set(fault, FAULT_INVALID, "/count",
@@ -205,7 +203,7 @@ static bool scales_beside(const struct state *state, const struct change *change
 }
 
 static bool plan_scale(const struct state *state, const struct workload *workload,
-                       const Brood__ServiceRequest *command, struct intent *intent,
+                       const Brood__WorkloadRequest *command, struct intent *intent,
                        struct fault *fault)
 {
     const struct workload *service = workload;
@@ -228,7 +226,7 @@ static bool plan_scale(const struct state *state, const struct workload *workloa
 }
 
 static bool plan_restart(const struct state *state, const struct workload *workload,
-                         const Brood__ServiceRequest *command, struct intent *intent,
+                         const Brood__WorkloadRequest *command, struct intent *intent,
                          struct fault *fault)
 {
     if (!check_can_operate(state, workload->name, ROLLOUT_KIND(RESTART), fault)) return false;
@@ -239,12 +237,11 @@ static bool plan_restart(const struct state *state, const struct workload *workl
         fault_set(fault, FAULT_CONFLICT, "", "'%s' is stopped", workload->name);
         return fault_advise(fault, ADVICE_START, workload->name, NULL);
     }
-    intent->to = revision_ref(workload->wanted);
     return plan_rollout(state, workload, command, ROLLOUT_KIND(RESTART), intent, fault);
 }
 
 static bool plan_reload(const struct state *state, const struct workload *workload,
-                        const Brood__ServiceRequest *command, struct intent *intent,
+                        const Brood__WorkloadRequest *command, struct intent *intent,
                         struct fault *fault)
 {
     if (!check_can_operate(state, workload->name, ROLLOUT_KIND(RELOAD), fault)) return false;
@@ -253,14 +250,13 @@ static bool plan_reload(const struct state *state, const struct workload *worklo
             fault, FAULT_CONFLICT, "",
             "'%s' is a job, so it has no rolling reload; reload its children individually",
             workload->name);
-    if (!check_reaches_any(state, command, fault)) return false;
-    intent->to = revision_ref(workload->wanted);
+    if (!check_reaches_any(state, command, workload->name, fault)) return false;
     return plan_rollout(state, workload, command, ROLLOUT_KIND(RELOAD), intent, fault);
 }
 
 /* command_merge_secrets has made the request's spec the workload's whole spec. */
 static bool plan_secrets(const struct state *state, const struct workload *workload,
-                         const Brood__ServiceRequest *command, struct intent *intent,
+                         const Brood__WorkloadRequest *command, struct intent *intent,
                          struct fault *fault)
 {
     const struct change *change = state_change(state, workload->name);
@@ -300,20 +296,91 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
 
 /* ---------------------------------------------------------------- all of it */
 
+static bool has_finished(const struct state *state, const struct workload *workload)
+{
+    if (!spec_is_job(workload->wanted->spec) || workload->wanted->spec->scheduled) return false;
+    g_autoptr(GPtrArray) children = workload_children(state, workload->name);
+    EACH_POINTER (const struct child_record, child, children)
+        if (child->state != BROOD__CHILD_STATE__COMPLETED &&
+            child->state != BROOD__CHILD_STATE__FAILED)
+            return false;
+    return children->len > 0;
+}
+
+/* Stopping and starting an application must not run its migrations again. */
+static bool applies_to(const struct state *state, const Brood__WorkloadRequest *command,
+                       const struct workload *workload)
+{
+    bool is_job = spec_is_job(workload->wanted->spec) || workload->wanted->spec->scheduled;
+    switch (command->kind) {
+    case REQUEST(START):
+    case REQUEST(STOP): return !has_finished(state, workload);
+    case REQUEST(RESTART): return !is_job && !workload->stopped;
+    case REQUEST(RELOAD):
+    case REQUEST(SIGNAL):
+        return !is_job && check_reaches_any(state, command, workload->name, &(struct fault){0});
+    default: return true;
+    }
+}
+
+void select_workloads(const struct state *state, const Brood__WorkloadRequest *command,
+                      struct apply_result *result)
+{
+    g_autoptr(GPtrArray) names = request_workloads(state, command, &result->fault);
+    result->workloads = g_ptr_array_new_with_free_func(g_free);
+    result->skipped = g_ptr_array_new_with_free_func(g_free);
+    EACH_POINTER (const char, name, names) {
+        bool is_meant = strings_contain(command->names, command->n_names, name) ||
+                        applies_to(state, command, state_workload(state, name));
+        g_ptr_array_add(is_meant ? result->workloads : result->skipped, g_strdup(name));
+    }
+    /* A removal that is sent again finds the application empty. */
+    const struct rollout *removal = names->len == 0 ? state_rollout(state, result->rollout) : NULL;
+    for (size_t i = 0; removal != NULL && i < removal->change_count; i++)
+        g_ptr_array_add(result->workloads, g_strdup(removal->changes[i].name));
+}
+
 /* A workload that has been removed can still be purged. */
-static bool is_for_removed(const struct state *state, const Brood__ServiceRequest *command)
+static bool is_for_removed(const struct state *state, const Brood__WorkloadRequest *command,
+                           const char *name)
 {
     if (command->kind != REQUEST(REMOVE) || !command->purge) return false;
-    g_autoptr(GPtrArray) changes = workload_stored_changes(state, command->name);
-    g_autoptr(GPtrArray) applications = applications_listing(state, command->name);
-    g_autoptr(GPtrArray) tables = key_tables_named(state, command->name);
+    g_autoptr(GPtrArray) changes = workload_stored_changes(state, name);
+    g_autoptr(GPtrArray) applications = applications_listing(state, name);
+    g_autoptr(GPtrArray) tables = key_tables_named(state, name);
     return changes->len > 0 || applications->len > 0 || tables->len > 0;
+}
+
+static bool check_selection(const struct state *state, const Brood__WorkloadRequest *command,
+                            struct apply_result *result)
+{
+    struct fault *fault = &result->fault;
+    select_workloads(state, command, result);
+    if (fault->code != FAULT_NONE) return false;
+    size_t count = result->workloads->len + result->skipped->len, children = 0;
+    if (count == 0)
+        return fault_set(fault, FAULT_INVALID, "/names", "'names' or 'applications' is required");
+    EACH_POINTER (const char, name, result->workloads) {
+        if (state_workload(state, name) == NULL && !is_for_removed(state, command, name))
+            return state_no_workload(state, name, fault);
+        g_autoptr(GPtrArray) instances = workload_children(state, name);
+        children += instances->len;
+    }
+    if (count > LIMIT_RELEASE_ENTRIES || (count > 1 && children > LIMIT_RELEASE_CHILDREN))
+        return fault_set(fault, FAULT_LIMIT, "",
+                         "the request would exceed the limit of %d workloads or %d children; "
+                         "name some of the workloads separately",
+                         LIMIT_RELEASE_ENTRIES, LIMIT_RELEASE_CHILDREN);
+    if (result->workloads->len > 0 || command->kind == REQUEST(START) ||
+        command->kind == REQUEST(STOP))
+        return true;
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "application '%s' has no workload to which this request applies",
+                     command->applications[0]);
 }
 
 static void set_result(const struct state *state, const char *name, struct apply_result *result)
 {
-    workload_unref(result->service);
-    child_unref(result->child);
     const struct workload *workload = state_workload(state, name);
     const struct child_record *child =
         state_service(state, name) == NULL ? state_single_child(state, name) : NULL;
@@ -321,57 +388,76 @@ static void set_result(const struct state *state, const char *name, struct apply
     result->child = child != NULL ? child_ref(child) : NULL;
 }
 
-static bool check(const struct state *state, const Brood__ServiceRequest *command,
-                  struct apply_result *result, struct intent *intent)
+/* `name` need not exist if it is purged. */
+static bool plan_workload(const struct state *state, const Brood__WorkloadRequest *command,
+                          const char *name, struct intent *intent, struct fault *fault)
 {
-    struct fault *fault = &result->fault;
-    const struct workload *workload = state_workload(state, command->name);
-    if (workload == NULL && !is_for_removed(state, command))
-        return state_no_workload(state, command->name, fault);
-    set_result(state, command->name, result);
+    const struct workload *workload = state_workload(state, name);
     if (!check_condition(command->condition, workload != NULL ? workload->modify_index : 0, fault))
         return false;
-    if (!check_pace(command->pace, fault)) return false;
-    if (!author_check(command->by, fault)) return false;
     switch (command->kind) {
     case REQUEST(REMOVE):
-        return command->purge || check_removal_capacity(state, command->name, fault);
+        return !intent->may_lack_room || check_removal_capacity(state, name, fault);
     case REQUEST(SCALE): return plan_scale(state, workload, command, intent, fault);
     case REQUEST(RESTART): return plan_restart(state, workload, command, intent, fault);
     case REQUEST(RELOAD): return plan_reload(state, workload, command, intent, fault);
-    case REQUEST(SECRETS):
-        intent->secrets = result->secrets;
-        return plan_secrets(state, workload, command, intent, fault);
-    default: return check_reaches_any(state, command, fault);
+    case REQUEST(SECRETS): return plan_secrets(state, workload, command, intent, fault);
+    default: return check_reaches_any(state, command, name, fault);
     }
 }
 
-static bool has_effect(const Brood__ServiceRequest *command, const struct intent *intent)
+static bool check_dependents(const struct state *state, const Brood__WorkloadRequest *command,
+                             const struct rollout *draft, struct apply_result *result)
 {
-    return intent->draft != NULL || intent->change != NULL || command->kind == REQUEST(REMOVE) ||
-           is_for_all_replicas(command->kind) || secrets_have_changes(intent->secrets);
+    if (command->kind == REQUEST(STOP) || command->kind == REQUEST(REMOVE))
+        return check_no_dependents(state, result->workloads, result->workloads, result);
+    if (command->kind != REQUEST(RESTART)) return true;
+    g_autoptr(GPtrArray) interrupted = g_ptr_array_new();
+    EACH_IN (const struct change, change, draft->changes, draft->change_count)
+        if (change_interrupts(change)) g_ptr_array_add(interrupted, change->name);
+    return check_no_dependents(state, interrupted, result->workloads, result);
 }
 
-static GPtrArray *preview(const struct state *state, const Brood__ServiceRequest *command,
-                          const struct intent *intent)
+static bool check(const struct state *state, const Brood__WorkloadRequest *command,
+                  struct apply_result *result, struct intent *intent)
 {
-    GPtrArray *plan = g_ptr_array_new_with_free_func(message_free);
-    if (intent->draft != NULL) {
-        rollout_preview(state, intent->draft, plan);
-    } else if (intent->change != NULL) {
-        struct change amended = {.name = command->name, .to = intent->to};
-        change_preview(state, &amended, ROLLOUT_KIND(SCALE), plan);
-    }
-    return plan;
+    struct fault *fault = &result->fault;
+    bool is_for_one = command->n_names == 1 && command->n_applications == 0;
+    if (!is_for_one && (command->kind == REQUEST(SCALE) || command->kind == REQUEST(SECRETS)))
+        return fault_set(fault, FAULT_INVALID, "/names", "this request takes exactly one workload");
+    if (!check_selection(state, command, result)) return false;
+    if (is_for_one) set_result(state, command->names[0], result);
+    if (!check_pace(command->pace, fault)) return false;
+    if (!author_check(command->by, fault)) return false;
+    if (command->kind == REQUEST(SECRETS)) intent->secrets = result->secrets;
+    intent->may_lack_room = command->kind == REQUEST(REMOVE) && !command->purge &&
+                            removal_count(state) >= LIMIT_KEPT_ROLLOUTS;
+    g_autoptr(GPtrArray) names = workloads_in_order(state, result->workloads);
+    EACH_POINTER (const char, name, names)
+        if (!plan_workload(state, command, name, intent, fault)) return false;
+    if (intent->draft != NULL) rollout_describe(intent->draft, verb_of(intent->draft->head->kind));
+    result->changed = (command->kind != REQUEST(SCALE) && command->kind != REQUEST(SECRETS)) ||
+                      intent->draft != NULL || intent->change != NULL ||
+                      secrets_have_changes(intent->secrets);
+    return command->force || check_dependents(state, command, intent->draft, result);
 }
 
-bool check_service_request(const struct state *state, const Brood__ServiceRequest *command,
-                           struct apply_result *result)
+bool check_workload_request(const struct state *state, const Brood__WorkloadRequest *command,
+                            struct apply_result *result)
 {
     struct intent intent = {0};
     bool is_valid = check(state, command, result, &intent);
-    result->changed = is_valid && has_effect(command, &intent);
-    if (is_valid) result->plan = preview(state, command, &intent);
+    if (is_valid) result->plan = g_ptr_array_new_with_free_func(message_free);
+    if (is_valid && intent.draft != NULL) {
+        rollout_preview(state, intent.draft, result->plan);
+    } else if (is_valid && intent.change != NULL) {
+        struct change amended = {.name = command->names[0], .to = intent.to};
+        change_preview(state, &amended, ROLLOUT_KIND(SCALE), result->plan);
+    } else if (is_valid && command->kind == REQUEST(REMOVE)) {
+        EACH_POINTER (char, name, result->workloads)
+            change_preview(state, &(struct change){.name = name}, ROLLOUT_KIND(REMOVE),
+                           result->plan);
+    }
     intent_clear(&intent);
     return is_valid;
 }
@@ -398,38 +484,49 @@ static uint64_t amend_count(struct state *state, const char *name, struct intent
 }
 
 /* Even values that are already stored finish an earlier rotation that was aborted. */
-static void apply_secrets(struct state *state, const Brood__ServiceRequest *command,
+static void apply_secrets(struct state *state, const Brood__WorkloadRequest *command,
                           struct intent *intent, struct apply_result *result)
 {
     g_autoptr(GTree) users = secrets_store(state, intent->secrets, NULL, 0);
     secrets_claim(state, command->spec);
-    const char *application = application_name(command->name, intent->to->spec);
+    const char *application = application_name(command->names[0], intent->to->spec);
     if (intent->draft != NULL)
         result->rollout = rotation_begin(state, g_steal_pointer(&intent->draft), users);
     else result->rollout = secrets_rotate(state, application, users, command->by);
     result->changed = result->rollout != 0 || secrets_have_changes(intent->secrets);
 }
 
-void apply_service_request(struct state *state, const Brood__ServiceRequest *command,
-                           struct apply_result *result)
+/* Stops that begin in one command are ordered by stops_advance. */
+static void apply_at_once(struct state *state, const Brood__WorkloadRequest *command,
+                          struct apply_result *result)
+{
+    if (command->kind == REQUEST(REMOVE) && !command->purge) {
+        result->rollout = workloads_remove(state, result->workloads);
+        return;
+    }
+    result->changed = command->kind == REQUEST(REMOVE);
+    EACH_POINTER (const char, name, result->workloads) {
+        if (command->kind == REQUEST(REMOVE)) workload_purge(state, name);
+        else result->changed |= apply_to_replicas(state, command, name);
+    }
+    if (command->kind == REQUEST(START)) suspend_early_starts(state, result->workloads);
+}
+
+void apply_workload_request(struct state *state, const Brood__WorkloadRequest *command,
+                            struct apply_result *result)
 {
     struct intent intent = {0};
     bool is_valid = check(state, command, result, &intent);
-    if (is_valid && (has_effect(command, &intent) || intent.secrets != NULL)) {
-        result->changed = true;
+    if (is_valid && (result->changed || intent.secrets != NULL)) {
         if (intent.draft != NULL) intent.draft->head->by = g_strdup(command->by);
         if (intent.secrets != NULL) apply_secrets(state, command, &intent, result);
         else if (intent.change != NULL)
-            result->rollout = amend_count(state, command->name, &intent);
+            result->rollout = amend_count(state, command->names[0], &intent);
         else if (intent.draft != NULL)
             result->rollout = rollout_begin(state, g_steal_pointer(&intent.draft));
-        else if (command->kind != REQUEST(REMOVE))
-            result->changed = apply_to_replicas(state, command);
-        else if (command->purge) workload_purge(state, command->name);
-        else result->rollout = workload_remove(state, command->name);
+        else apply_at_once(state, command, result);
         if (command->discard_state && result->rollout != 0)
             rollout_discard_states(state, result->rollout);
-        set_result(state, command->name, result);
     }
     intent_clear(&intent);
 }

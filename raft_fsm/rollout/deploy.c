@@ -109,6 +109,8 @@ struct change *rollout_add_workload(struct rollout *draft, const struct workload
     Brood__Rollout__Kind kind = draft->head->kind;
     Brood__UpdatePolicy update = BROOD__UPDATE_POLICY__INIT;
     if (workload->wanted->rule->update != NULL) update = *workload->wanted->rule->update;
+    /* Children that no manifest has deployed have no policy that makes them take turns. */
+    else if (!workload->deployed) MESSAGE_SET(&update, max_parallel, LIMIT_MANIFEST_CHILDREN);
     /* These are not undone just because an instance is slow to find a node, or to stop. */
     if (kind == ROLLOUT_KIND(SCALE) || kind == ROLLOUT_KIND(REMOVE))
         MESSAGE_SET(&update, on_failure, ON_FAILURE(CONTINUE));
@@ -117,13 +119,20 @@ struct change *rollout_add_workload(struct rollout *draft, const struct workload
                                                       .update = &update});
 }
 
-struct rollout *workload_draft(const struct state *state, const struct workload *workload,
-                               Brood__Rollout__Kind kind, const Brood__Pace *pace)
+void rollout_describe(struct rollout *draft, const char *verb)
 {
-    struct rollout *draft = rollout_draft(state, kind, pace);
-    draft->head->application = g_strdup(workload->wanted->spec->application);
-    rollout_add_workload(draft, workload);
-    return draft;
+    const char *application = draft->changes[0].from->spec->application;
+    EACH_IN (const struct change, change, draft->changes, draft->change_count) {
+        if (g_strcmp0(application, change->from->spec->application) != 0) application = NULL;
+    }
+    Brood__Rollout *head = draft->head;
+    head->application = g_strdup(application);
+    const struct change *first = &draft->changes[0];
+    if (head->kind == ROLLOUT_KIND(SCALE))
+        head->message = g_strdup_printf("%s '%s' to %d", verb, first->name, first->to->count);
+    else if (draft->change_count == 1)
+        head->message = g_strdup_printf("%s '%s'", verb, first->name);
+    else head->message = g_strdup_printf("%s %zu workloads", verb, draft->change_count);
 }
 
 const struct revision *workload_fallback(const struct state *state, const char *name)

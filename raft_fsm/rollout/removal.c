@@ -53,19 +53,6 @@ bool check_removal_capacity(const struct state *state, const char *name, struct 
     return fault_advise(fault, ADVICE_PURGE, NULL, NULL);
 }
 
-/* Sets the message, and the application if all workloads have the same. */
-static void describe_removal(struct rollout *draft)
-{
-    const char *application = draft->changes[0].from->spec->application;
-    EACH_IN (const struct change, change, draft->changes, draft->change_count) {
-        if (g_strcmp0(application, change->from->spec->application) != 0) application = NULL;
-    }
-    draft->head->application = g_strdup(application);
-    if (draft->change_count == 1)
-        draft->head->message = g_strdup_printf("remove '%s'", draft->changes[0].name);
-    else draft->head->message = g_strdup_printf("remove %zu workloads", draft->change_count);
-}
-
 /* Begins a rollout for the deployed workloads, and returns its number; 0 if there are none. */
 static uint64_t record_removal(struct state *state, const GPtrArray *names)
 {
@@ -81,7 +68,7 @@ static uint64_t record_removal(struct state *state, const GPtrArray *names)
         revision_set(&change->from, canary_accepted(state, workload));
     }
     if (draft == NULL) return 0;
-    describe_removal(draft);
+    rollout_describe(draft, "remove");
     return rollout_begin(state, draft);
 }
 
@@ -93,13 +80,6 @@ uint64_t workloads_remove(struct state *state, const GPtrArray *names)
         if (state_workload(state, name) != NULL) workload_delete(state, name, DATA_KEPT);
     state->rollouts->acting = 0;
     return number;
-}
-
-uint64_t workload_remove(struct state *state, const char *name)
-{
-    g_autoptr(GPtrArray) names = g_ptr_array_new();
-    g_ptr_array_add(names, (char *)name);
-    return workloads_remove(state, names);
 }
 
 void workload_purge(struct state *state, const char *name)

@@ -9,11 +9,9 @@
 size_t removal_count(const struct state *state);
 /* Refuses a removal whose undo record would exceed the limit. Records are never dropped early. */
 bool check_removal_capacity(const struct state *state, const char *name, struct fault *fault);
-/* Removes the workload and all of its instances at once; it must exist. If it was deployed, returns
- * the number of a new rollout whose rollback restores it. Otherwise returns 0. `name` must not
- * point into the state. */
-uint64_t workload_remove(struct state *state, const char *name);
-/* The same for several distinct names (char *), with one rollout for all that were deployed. */
+/* Removes the workloads (char *) and all of their instances at once; they must exist. If any was
+ * deployed, returns the number of a new rollout whose rollback restores those. Otherwise returns 0.
+ * The names must be distinct, and must not point into the state. */
 uint64_t workloads_remove(struct state *state, const GPtrArray *names);
 /* Whether all names are completed jobs of active rollouts. Their removal is final, so that tidying
  * up does not abort the release that ran them. */

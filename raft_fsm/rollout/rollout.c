@@ -301,7 +301,9 @@ static void begin_restart(struct state *state, struct step *step, const struct c
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
     bool rotates = step->change->rollout->head->kind != ROLLOUT_KIND(RESTART);
-    if (rotates && !rotation_restarts_child(state, child)) retry(state, step);
+    /* The process may be newer than the request, as it is after a suspension. */
+    if (!rotates && child->epoch > step->change->rollout->head->create_index) retry(state, step);
+    else if (rotates && !rotation_restarts_child(state, child)) retry(state, step);
     else if (rotates && child_is_in_doubt(child))
         step_fail(state, step, NULL, "its recovered spec may be out of date: apply its manifest");
     else rollout_request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RESTART);

@@ -46,12 +46,11 @@ uint64_t manifest_joined_rollout(const struct state *state, const Brood__ApplyMa
 /* An empty draft for the current command. `pace` may be NULL. */
 struct rollout *rollout_draft(const struct state *state, Brood__Rollout__Kind kind,
                               const Brood__Pace *pace);
-/* A draft with the workload's policy and one change, from its wanted revision. The caller sets
- * `to`, unless it removes the workload. `pace` may be NULL. */
-struct rollout *workload_draft(const struct state *state, const struct workload *workload,
-                               Brood__Rollout__Kind kind, const Brood__Pace *pace);
-/* Adds such a change for another workload. The result is valid until the next one is added. */
+/* Adds a change with the workload's policy, from its wanted revision. The caller sets `to`, unless
+ * it removes the workload. The result is valid until the next one is added. */
 struct change *rollout_add_workload(struct rollout *draft, const struct workload *workload);
+/* Sets the message of a draft that has all such changes, and its application if they share one. */
+void rollout_describe(struct rollout *draft, const char *verb);
 /* The active rollout with a change or step of that name, from the layer `first` on; or NULL. */
 const struct rollout *rollout_holding(const struct state *state, enum layer first,
                                       const char *name);

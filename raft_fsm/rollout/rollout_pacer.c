@@ -267,10 +267,23 @@ static bool is_postponed(const struct pacer *pacer, const struct change *change)
     return pacer->needs_promotion && !g_hash_table_contains(pacer->leading, change);
 }
 
+/* A restart or reload lists dependencies first, so ignoring the later changes breaks any cycle. */
+static struct decision check_dependencies(const struct pacer *pacer, const struct change *change)
+{
+    if (!rollout_keeps_specs(pacer->rollout) || change->only_rotates) return decided(MAY_BEGIN);
+    for (char **name = change->to->spec->stop_before; name != NULL && *name != NULL; name++) {
+        const struct change *other = state_change_in(pacer->state, LAYER_OPERATION, *name);
+        if (other == NULL || other->rollout != pacer->rollout || other >= change) continue;
+        if (check_earlier_change(pacer, other) != MAY_BEGIN)
+            return all_wait(WAITS_FOR_PREDECESSOR, PUT_QUEUES);
+    }
+    return decided(MAY_BEGIN);
+}
+
 static struct decision check_order(const struct pacer *pacer, const struct change *change)
 {
     if (is_postponed(pacer, change)) return all_wait(WAITS_FOR_PROMOTION, PUT_QUEUES);
-    if (!change_follows_order(change)) return decided(MAY_BEGIN);
+    if (!change_follows_order(change)) return check_dependencies(pacer, change);
     struct tally *tally = tally_of(pacer, change);
     struct decision *order = &tally->order;
     if (tally->is_ordered) return *order;

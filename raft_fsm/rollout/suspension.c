@@ -12,8 +12,7 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/step_index.h"
 
-/* Whether no process of the workload serves at some point of the change. */
-static bool interrupts_workload(const struct change *change)
+bool change_interrupts(const struct change *change)
 {
     const struct spec *target = revision_spec(change->to);
     if (target == NULL || change->from == NULL || spec_is_job(target)) return false;
@@ -29,7 +28,10 @@ static bool interrupts_workload(const struct change *change)
 static const struct step *find_waiting_step(const struct state *state,
                                             const struct child_record *child)
 {
-    const struct step *step = state_step(state, child->name);
+    /* A restart may run beside a release that waits. */
+    const struct step *step = state_step_in(state, LAYER_OPERATION, child->name);
+    if (step == NULL || step->change->rollout->head->kind != ROLLOUT_KIND(RESTART))
+        step = state_step_in(state, LAYER_RELEASE, child->name);
     if (step == NULL || step->state != STEP(WAITING)) return NULL;
     return step->change->rollout->head->state == ROLLOUT(RUNNING) ? step : NULL;
 }
@@ -44,15 +46,16 @@ struct search {
 static bool must_suspend(const struct search *search, const struct child_record *child)
 {
     if (!child_is_up(child) || child->is_worker || spec_is_job(child->spec)) return false;
+    /* Members may lose their quorum if they all stop. */
+    if (child->rare->surge || child_is_member(child)) return false;
     if (!child_needs(child, search->dependency)) return false;
     /* In these cases, the dependency might not be able to start without the child. */
     if (child->ordered || child_needs(search->dependency, child)) return false;
     const struct step *step = find_waiting_step(search->state, child);
     if (step == NULL || step->change->rollout != search->rollout) return false;
-    if (step->action != STEP_ACTION(UPDATE) || !interrupts_workload(step->change)) return false;
-    if (child->rare->n_joined > 0 || child->spec->group_count > step->change->to->spec->group_count)
+    if (search->rollout->head->kind == ROLLOUT_KIND(RESTART)) return true;
+    if (step->action != STEP_ACTION(UPDATE) || canary_postpones(search->state, step->change))
         return false;
-    if (canary_postpones(search->state, step->change)) return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child->spec);
     message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(step->change->to));
     return spec_needs_restart(now, target);
@@ -71,36 +74,89 @@ void suspend_dependents(struct state *state, const struct step *step)
     if (child == NULL || child->assigned->stop_index != state_index(state)) return;
     if (child->reported_state != BROOD__CHILD_STATE__RUNNING || child->removing) return;
     /* A sidecar cannot be placed while its target is suspended. */
-    if (child->spec->follows != NULL || !interrupts_workload(step->change)) return;
+    if (child->spec->follows != NULL || !change_interrupts(step->change)) return;
+    bool restarts = step->change->rollout->head->kind == ROLLOUT_KIND(RESTART);
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     struct search search = {state, step->change->rollout, child, names};
     dependents_find(state, child, DEPENDENTS_RUNNING, collect_dependent, &search);
     EACH_POINTER (const char, name, names) {
         struct child_record *next = child_copy(state_child(state, name));
         next->rare->suspended = true;
-        child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_SUSPENDED);
+        child_plan_stop(state, next, restarts ? STOP_FOR(RESTART) : STOP_FOR(RELEASE),
+                        REASON_SUSPENDED);
         child_store(state, next, "state");
     }
 }
 
-static bool stays_suspended(const struct state *state, const struct child_record *child)
+static bool awaits_step(const struct state *state, const struct child_record *child)
 {
     const struct step *step = find_waiting_step(state, child);
     if (step == NULL || child->ordered || child->spec->stop_before == NULL) return false;
+    /* A process that its step would only interrupt again is not started meanwhile. */
+    bool is_next = step->action == STEP_ACTION(UPDATE) && change_interrupts(step->change);
     for (char **name = child->spec->stop_before; *name != NULL; name++) {
-        const struct change *change = state_change(state, *name);
+        const struct change *change =
+            state_change_in(state, rollout_layer(step->change->rollout), *name);
         if (change == NULL || change->rollout != step->change->rollout) continue;
-        if (!interrupts_workload(change) || change->to->spec->follows != NULL) continue;
-        if (change_has_step(change, STEPS_STARTING | STEPS_WATCHING)) return true;
+        if (!change_interrupts(change) || change->to->spec->follows != NULL) continue;
+        if (change_has_step(change, is_next ? STEPS_IN_PROGRESS : STEPS_STARTING)) return true;
     }
     return false;
+}
+
+/* Whether the child is on its way to becoming ready, outside of a rollout, and has not failed. */
+static bool is_coming_up(const struct state *state, const struct child_record *child)
+{
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->is_worker) return false;
+    if (child->no_node_fits || child->spec->follows != NULL) return false;
+    if (state_step(state, child->name) != NULL) return false;
+    return child->state == BROOD__CHILD_STATE__PENDING || child_is_stopping(child) ||
+           (child->state == BROOD__CHILD_STATE__STARTING &&
+            child->failure == BROOD__CHILD_STATUS__FAILURE__NONE);
+}
+
+/* Unlike `stop_before`, the `after` of a manifest has no cycles. Accepts NULL. */
+static bool awaits_start(const struct state *state, const struct workload *workload)
+{
+    if (workload == NULL || workload->stopped) return false;
+    EACH_REPEATED (const Brood__EntryRule__After, after, workload->wanted->rule, after) {
+        g_autoptr(GPtrArray) children = workload_children(state, after->name);
+        bool is_up = false, is_coming = false;
+        EACH_POINTER (const struct child_record, child, children) {
+            is_up |= child_is_up(child);
+            is_coming |= is_coming_up(state, child);
+        }
+        if (is_coming && !is_up && !after->completed) return true;
+    }
+    return false;
+}
+
+void suspend_early_starts(struct state *state, const GPtrArray *names)
+{
+    EACH_POINTER (const char, name, names) {
+        if (!awaits_start(state, state_workload(state, name))) continue;
+        g_autoptr(GPtrArray) children = workload_children(state, name);
+        EACH_POINTER (const struct child_record, child, children) {
+            if (child->state != BROOD__CHILD_STATE__PENDING && !child->want_down) continue;
+            if (child->ordered || child->is_worker || child->rare->suspended) continue;
+            struct child_record *next = child_copy(child);
+            next->rare->suspended = true;
+            if (next->node == NULL) shared_string_set(&next->reason, REASON_SUSPENDED);
+            child_store(state, next, "state");
+        }
+    }
 }
 
 void suspensions_review(struct state *state)
 {
     g_autoptr(GPtrArray) children = children_collect(walk_suspended(state));
+    const struct workload *last = NULL; /* replicas are adjacent, and wait for the same */
+    bool last_waits = false;
     EACH_POINTER (const struct child_record, child, children) {
-        if (stays_suspended(state, child)) continue;
+        const struct workload *workload = state_workload_of(state, child);
+        if (workload != last) last_waits = awaits_start(state, workload);
+        last = workload;
+        if (last_waits || awaits_step(state, child)) continue;
         struct child_record *next = child_copy(child);
         next->rare->suspended = false;
         if (next->state == BROOD__CHILD_STATE__PENDING) shared_string_set(&next->reason, "");

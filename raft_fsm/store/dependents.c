@@ -151,120 +151,28 @@ static bool are_ordered_siblings(const struct child_record *a, const struct chil
     return a->ordered && b->ordered && g_str_equal(a->spec->application, b->spec->application);
 }
 
-/* Like dependents_find, without the siblings. Their order overrides what their specs declare. */
-static const struct child_record *find_declared(const struct state *state,
-                                                const struct child_record *child,
-                                                enum dependent_phase phase,
-                                                dependent_visitor *visit, void *data)
-{
-    const struct edge keys[] = {{RELATION_NEEDS, phase, child->name, NULL},
-                                {RELATION_NEEDS, phase, child->spec->service, NULL},
-                                {RELATION_FOLLOWS, phase, child->name, NULL}};
-    for (size_t i = 0; i < G_N_ELEMENTS(keys); i++) {
-        EACH_CHILD (other, walk_edges(state->dependents, &keys[i])) {
-            if (other == child || are_ordered_siblings(child, other)) continue;
-            /* A target may declare that it needs its sidecar, such as a proxy beside it. */
-            if (keys[i].relation == RELATION_FOLLOWS && child_needs(child, other)) continue;
-            if (visit(other, data)) return other;
-        }
-    }
-    return NULL;
-}
-
-static struct edge later_siblings_key(const struct child_record *child, enum dependent_phase phase)
-{
-    return (struct edge){RELATION_ORDERED_BY, phase,
-                         child->ordered ? child->spec->application : NULL, child};
-}
-
 const struct child_record *dependents_find(const struct state *state,
                                            const struct child_record *child,
                                            enum dependent_phase phase, dependent_visitor *visit,
                                            void *data)
 {
-    struct edge key = later_siblings_key(child, phase);
-    EACH_CHILD (sibling, walk_edges(state->dependents, &key))
-        if (visit(sibling, data)) return sibling;
-    return find_declared(state, child, phase, visit, data);
-}
-
-/* ------------------------------------------------------------------ ranks */
-
-/* A workload on the path of a depth-first search. */
-struct frame {
-    const char *name;
-    GPtrArray *dependents; /* the names of those that `rank` does not include yet */
-    uint32_t rank;
-};
-
-static bool add_workload(const struct child_record *child, void *names)
-{
-    g_ptr_array_add(names, child->spec->service != NULL ? child->spec->service : child->name);
-    return false;
-}
-
-/* The names are borrowed from the state, and may be repeated. */
-static GPtrArray *list_dependent_workloads(const struct state *state, const char *name)
-{
-    GPtrArray *names = g_ptr_array_new();
-    const struct child_record *child = state_child(state, name);
-    if (child != NULL) {
-        find_declared(state, child, DEPENDENTS_RUNNING, add_workload, names);
-        struct edge key = later_siblings_key(child, DEPENDENTS_RUNNING);
-        struct record_walk siblings = walk_edges(state->dependents, &key);
-        const struct child_record *nearest = next_in_range(&siblings);
-        if (nearest != NULL) add_workload(nearest, names);
-        return names;
-    }
-    struct edge key = {RELATION_NEEDS, DEPENDENTS_RUNNING, name, NULL};
-    EACH_CHILD (other, walk_edges(state->dependents, &key))
-        add_workload(other, names);
-    EACH_CHILD (replica, walk_replicas(state, name, NULL)) {
-        const struct edge keys[] = {{RELATION_NEEDS, DEPENDENTS_RUNNING, replica->name, NULL},
-                                    {RELATION_FOLLOWS, DEPENDENTS_RUNNING, replica->name, NULL}};
-        for (size_t i = 0; i < G_N_ELEMENTS(keys); i++)
-            EACH_CHILD (other, walk_edges(state->dependents, &keys[i]))
-                if (!child_needs(replica, other)) add_workload(other, names);
-    }
-    return names;
-}
-
-GHashTable *stop_ranks_new(void)
-{
-    return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-}
-
-/* The provisional rank of 0 ends a cycle. */
-static void push_frame(GArray *path, GHashTable *ranks, const struct state *state, const char *name)
-{
-    struct frame frame = {name, list_dependent_workloads(state, name), 0};
-    g_array_append_val(path, frame);
-    g_hash_table_insert(ranks, g_strdup(name), GUINT_TO_POINTER(0));
-}
-
-/* The search has its own stack, because a chain of siblings can be long. */
-uint32_t stop_rank_of(GHashTable *ranks, const struct state *state, const char *name)
-{
-    g_autoptr(GArray) path = g_array_new(FALSE, FALSE, sizeof(struct frame));
-    if (!g_hash_table_contains(ranks, name)) push_frame(path, ranks, state, name);
-    while (path->len > 0) {
-        struct frame *top = &g_array_index(path, struct frame, path->len - 1);
-        if (top->dependents->len == 0) {
-            g_hash_table_insert(ranks, g_strdup(top->name), GUINT_TO_POINTER(top->rank));
-            g_ptr_array_unref(top->dependents);
-            g_array_set_size(path, path->len - 1);
-            continue;
+    const struct edge keys[] = {
+        {RELATION_ORDERED_BY, phase, child->ordered ? child->spec->application : NULL, child},
+        {RELATION_NEEDS, phase, child->name, NULL},
+        {RELATION_NEEDS, phase, child->spec->service, NULL},
+        {RELATION_FOLLOWS, phase, child->name, NULL}};
+    EACH_IN (const struct edge, key, keys, G_N_ELEMENTS(keys)) {
+        EACH_CHILD (other, walk_edges(state->dependents, key)) {
+            /* The order of siblings overrides what their specs declare. */
+            if (key->relation != RELATION_ORDERED_BY &&
+                (other == child || are_ordered_siblings(child, other)))
+                continue;
+            /* A target may declare that it needs its sidecar, such as a proxy beside it. */
+            if (key->relation == RELATION_FOLLOWS && child_needs(child, other)) continue;
+            if (visit(other, data)) return other;
         }
-        const char *dependent = top->dependents->pdata[0];
-        if (!g_hash_table_contains(ranks, dependent)) {
-            push_frame(path, ranks, state, dependent);
-            continue;
-        }
-        uint32_t rank = GPOINTER_TO_UINT(g_hash_table_lookup(ranks, dependent));
-        top->rank = MAX(top->rank, rank + 1);
-        g_ptr_array_remove_index_fast(top->dependents, 0);
     }
-    return GPOINTER_TO_UINT(g_hash_table_lookup(ranks, name));
+    return NULL;
 }
 
 /* ------------------------------------------------------------------ marks */

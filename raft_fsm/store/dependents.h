@@ -35,16 +35,8 @@ const struct child_record *dependents_find(const struct state *state,
                                            enum dependent_phase phase, dependent_visitor *visit,
                                            void *data);
 
-/* The children that a release has suspended (rollout/suspension.h), by name. */
+/* The children that are suspended (rollout/suspension.h), by name. */
 struct record_walk walk_suspended(const struct state *state);
-
-/* Remembers ranks between calls of stop_rank_of. It does not refer to the state. The caller unrefs
- * the table. */
-GHashTable *stop_ranks_new(void);
-/* The length of the longest chain of running children that depend on the service or child `name`.
- * Outside a cycle, a workload has a higher rank than all its dependents. Cost: linear in the direct
- * and indirect dependencies on it that `ranks` does not cover yet. */
-uint32_t stop_rank_of(GHashTable *ranks, const struct state *state, const char *name);
 
 /* The rest is private to raft_fsm/. */
 

@@ -345,7 +345,7 @@ static void removals(void)
     submit(release("'application':'big'," AT_ONCE, "r", entries, 100, fields));
     tick();
     settle(NULL);
-    submit(by_team(remove_workloads("{'application':'big'}")));
+    submit(by_team(workload_request("{'kind':'remove','applications':['big']}")));
     tick();
     settle(NULL);
     pass_time(LIMIT_NODE_RETENTION_DEFAULT_MS);

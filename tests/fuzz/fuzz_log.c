@@ -85,7 +85,7 @@ void fuzz_seed(GPtrArray *corpus)
                        "'command':['a']},{'name':'all','count':'per_node','command':['a']}]}"));
     add(corpus, rollback_request("web", 1));
     add(corpus, put_supervisor("shop", 1));
-    add(corpus, remove_workloads("{'application':'shop'}"));
+    add(corpus, workload_request("{'kind':'remove','applications':['shop']}"));
     add(corpus, delete_supervisor("shop"));
     add(corpus, register_node("n1", "another", "boot"));
     add(corpus, register_node("n3", "third", "boot"));

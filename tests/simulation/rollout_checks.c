@@ -481,9 +481,9 @@ static void check_policy(const struct state *state, const struct change *change,
         const Brood__UpdatePolicy *update =
             command->apply_manifest->rules[change - change->rollout->changes]->update;
         limit = update != NULL ? update->max_parallel : 1;
-    } else if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
-        const Brood__ServiceRequest *request = command->service_request;
-        const struct workload *service = state_service(state, request->name);
+    } else if (command->kind_case == BROOD__COMMAND__KIND_WORKLOAD_REQUEST) {
+        const Brood__WorkloadRequest *request = command->workload_request;
+        const struct workload *service = state_service(state, change->name);
         /* A removal stops everything at once, and its undo has nothing to stop. */
         if (change->to == NULL || change->from == NULL) return;
         limit = request->pace != NULL ? request->pace->max_parallel

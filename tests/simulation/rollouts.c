@@ -17,7 +17,7 @@
 #define STABLE_MS 700
 #define GAP (4 * SECOND) /* between two requests, on average */
 
-#define SERVICE_REQUEST(kind) BROOD__SERVICE_REQUEST__KIND__##kind
+#define SERVICE_REQUEST(kind) BROOD__WORKLOAD_REQUEST__KIND__##kind
 #define ROLLOUT_REQUEST(kind) BROOD__ROLLOUT_REQUEST__KIND__##kind
 
 static struct {
@@ -167,20 +167,20 @@ static Brood__ChildSpec *secret_spec(const char *name, uint64_t value)
 
 /* `number` is the count or the secret. Takes ownership
  * of `pace`. */
-static Brood__Command *service_command(const char *name, Brood__ServiceRequest__Kind kind,
+static Brood__Command *service_command(const char *name, Brood__WorkloadRequest__Kind kind,
                                        uint64_t number, Brood__Pace *pace)
 {
     Brood__Command *command = message_new(&brood__command__descriptor);
-    Brood__ServiceRequest *request = message_new(&brood__service_request__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_SERVICE_REQUEST;
-    command->service_request = request;
-    request->name = g_strdup(name);
+    Brood__WorkloadRequest *request = message_new(&brood__workload_request__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_WORKLOAD_REQUEST;
+    command->workload_request = request;
+    MESSAGE_APPEND(request, names, g_strdup(name));
     request->kind = kind;
     request->pace = pace;
     if (kind == SERVICE_REQUEST(SCALE)) MESSAGE_SET(request, count, (uint32_t)number);
     if (kind == SERVICE_REQUEST(SECRETS)) request->spec = secret_spec(name, number);
     set_key(command, "%s %s %" G_GUINT64_FORMAT "%s",
-            json_enum_name(&brood__service_request__kind__descriptor, kind), name, number,
+            json_enum_name(&brood__workload_request__kind__descriptor, kind), name, number,
             pace != NULL ? " with a pace" : "");
     return command;
 }

@@ -166,7 +166,7 @@ static char *describe(const Brood__Command *command)
     case BROOD__COMMAND__KIND_WORKER_REQUEST:
     case BROOD__COMMAND__KIND_REPLACE_FILES:
     case BROOD__COMMAND__KIND_REVIEW_FILES:
-    case BROOD__COMMAND__KIND_SERVICE_REQUEST: return g_strdup(command->idempotency_key);
+    case BROOD__COMMAND__KIND_WORKLOAD_REQUEST: return g_strdup(command->idempotency_key);
     default:
         return g_strdup_printf(
             "%s %s",

@@ -332,7 +332,8 @@ static void evaluate_replica(const struct child_record *replica, struct evaluati
         evaluate_child(evaluation, replica, expected->goal);
 }
 
-void evaluate_removal(struct evaluation *evaluation, const char *name)
+/* Whether all processes of the removed child or service are gone. */
+static void evaluate_removal(struct evaluation *evaluation, const char *name)
 {
     g_autoptr(child_scope) child = state_child_or_sleeper(evaluation->state, name);
     const struct expectation *expected = evaluation->expected;

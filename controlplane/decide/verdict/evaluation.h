@@ -30,8 +30,6 @@ void evaluate_child(struct evaluation *evaluation, const struct child_record *ch
                     enum goal goal);
 /* The child of the expected name, or the replicas of that service. */
 void evaluate_name(struct evaluation *evaluation);
-/* Whether all processes of the removed child or service are gone. */
-void evaluate_removal(struct evaluation *evaluation, const char *name);
 void evaluate_rollout(struct evaluation *evaluation);
 void evaluate_drain(struct evaluation *evaluation);
 /* Finds `unplaced` if sleeping keys cannot wake without the node. `event` says what has happened to

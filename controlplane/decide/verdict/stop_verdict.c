@@ -25,8 +25,8 @@ static bool is_about_workload(const struct state *state, const struct event *eve
 static bool is_about_request(const struct evaluation *evaluation, const struct event *event)
 {
     const struct expectation *expected = evaluation->expected;
-    if (expected->removed != NULL) {
-        EACH_POINTER (const char, name, expected->removed)
+    if (expected->names != NULL) {
+        EACH_POINTER (const char, name, expected->names)
             if (is_about_workload(evaluation->state, event, name)) return true;
         return false;
     }
@@ -44,7 +44,7 @@ void evaluate_stop_events(struct evaluation *evaluation)
     bool stops_children = is_removal || expected->goal == GOAL_RUNNING ||
                           expected->goal == GOAL_MOVED || expected->goal == GOAL_STOPPED ||
                           expected->goal == GOAL_DRAINED;
-    if (!stops_children || (expected->name == NULL && expected->removed == NULL)) return;
+    if (!stops_children || (expected->name == NULL && expected->names == NULL)) return;
     const struct events *ring = state_events(evaluation->state);
     for (uint64_t at = events_after(ring, expected->since); at < events_end_position(ring); at++) {
         const struct event *event = events_at(ring, at);

@@ -52,9 +52,14 @@ static void evaluate(struct evaluation *evaluation)
     if (state_index(evaluation->state) < expected->since) { /* as on a new leader */
         evaluation_find(evaluation, OUTCOME(PENDING), 0,
                         "this server has not applied the write yet");
-    } else if (expected->removed != NULL) {
-        EACH_POINTER (const char, name, expected->removed)
-            evaluate_removal(evaluation, name);
+    } else if (expected->names != NULL) {
+        struct expectation one = *expected;
+        evaluation->expected = &one;
+        EACH_POINTER (const char, name, expected->names) {
+            one.name = name;
+            evaluate_name(evaluation);
+        }
+        evaluation->expected = expected;
     } else if (expected->goal == GOAL_DRAINED) {
         evaluate_drain(evaluation);
     } else if (expected->goal == GOAL_REBALANCED) {
@@ -95,7 +100,7 @@ static void confirm(struct evaluation *evaluation, struct observation *seen, uin
         evaluation_find(evaluation, OUTCOME(PENDING), 0,
                         "%s is running, but has not yet stayed up for %" G_GUINT64_FORMAT
                         " ms (stable_ms)",
-                        evaluation->expected->name, evaluation->expected->stable_ms);
+                        evaluation->expected->name ?: "a process", evaluation->expected->stable_ms);
     } else if (now_ms < seen->due_ms) {
         verdict->on_timeout = verdict->outcome;
         verdict->outcome = OUTCOME(PENDING);

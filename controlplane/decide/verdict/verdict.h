@@ -13,7 +13,7 @@
 struct expectation {
     enum goal goal;
     const char *name;      /* a child or service; for some goals a node or supervisor; or NULL */
-    GPtrArray *removed;    /* char *: instead of `name`, for a removal of several; or NULL */
+    GPtrArray *names;      /* char *: several workloads instead of `name`; or NULL */
     uint64_t rollout;      /* that must succeed first; 0: none */
     uint64_t since;        /* the index of the write */
     bool same_spec;        /* a spec that is stored after the write supersedes it */

@@ -355,7 +355,7 @@ class Driver:
     # ------------------------------------------------------------ workloads
 
     def control(self, verb, name):
-        return self.send([verb, name], "POST", f"services/{name}/{verb}?wait")
+        return self.send([verb, name], "POST", "workloads?wait", {"verb": verb, "names": [name]})
 
     def restart_replica(self, name, force=False):
         path = f"children/{name.replace('/', '%2F')}/restart?wait" + "&force" * force

@@ -166,16 +166,17 @@ static Brood__Command *random_service_request(const struct draw *draw)
         collect_service(service, names);
     const char *name = one_in(draw, 3) ? any_name(draw) : names->pdata[below(draw, names->len)];
     Brood__Command *command = service_request("{'name':'%s','kind':'start'}", name);
-    Brood__ServiceRequest *request = command->service_request;
+    Brood__WorkloadRequest *request = command->workload_request;
     request->kind =
-        (Brood__ServiceRequest__Kind)any_value(draw, &brood__service_request__kind__descriptor);
-    if (one_in(draw, 4)) request->kind = BROOD__SERVICE_REQUEST__KIND__SCALE;
-    if (request->kind == BROOD__SERVICE_REQUEST__KIND__REMOVE)
+        (Brood__WorkloadRequest__Kind)any_value(draw, &brood__workload_request__kind__descriptor);
+    if (one_in(draw, 4)) request->kind = BROOD__WORKLOAD_REQUEST__KIND__SCALE;
+    if (request->kind == BROOD__WORKLOAD_REQUEST__KIND__REMOVE)
         MESSAGE_SET(request, purge, one_in(draw, 2));
-    if (request->kind == BROOD__SERVICE_REQUEST__KIND__SIGNAL) request->signal = g_strdup("SIGHUP");
-    if (request->kind == BROOD__SERVICE_REQUEST__KIND__SCALE)
+    if (request->kind == BROOD__WORKLOAD_REQUEST__KIND__SIGNAL)
+        request->signal = g_strdup("SIGHUP");
+    if (request->kind == BROOD__WORKLOAD_REQUEST__KIND__SCALE)
         MESSAGE_SET(request, count, (uint32_t)below(draw, 3));
-    if (request->kind == BROOD__SERVICE_REQUEST__KIND__SECRETS)
+    if (request->kind == BROOD__WORKLOAD_REQUEST__KIND__SECRETS)
         request->spec = random_secrets(draw, name);
     return command;
 }
@@ -219,13 +220,16 @@ static Brood__Command *random_put_supervisor(const struct draw *draw)
     return command;
 }
 
-static Brood__Command *random_remove_workloads(const struct draw *draw)
+static Brood__Command *random_request_for_set(const struct draw *draw)
 {
-    Brood__Command *command = remove_workloads("{}");
-    Brood__RemoveWorkloads *removal = command->remove_workloads;
+    static const char *const verbs[] = {"remove", "remove", "start", "stop", "restart", "reload"};
+    g_autofree char *json = g_strdup_printf("{'kind':'%s'}", PICK(draw, verbs));
+    Brood__Command *command = workload_request(json);
+    Brood__WorkloadRequest *request = command->workload_request;
     for (size_t i = below(draw, 3); i > 0; i--)
-        MESSAGE_APPEND(removal, names, g_strdup(any_name(draw)));
-    if (removal->n_names == 0) removal->application = g_strdup(PICK(draw, supervisors));
+        MESSAGE_APPEND(request, names, g_strdup(any_name(draw)));
+    if (request->n_names == 0 || one_in(draw, 4))
+        MESSAGE_APPEND(request, applications, g_strdup(PICK(draw, supervisors)));
     return command;
 }
 
@@ -320,13 +324,13 @@ static const struct {
     {KIND(APPLY_MANIFEST), 12, random_manifest},
     {KIND(PUT_CHILD), 5, random_put_child},
     {KIND(CHILD_REQUEST), 2, random_child_request},
-    {KIND(SERVICE_REQUEST), 8, random_service_request},
+    {KIND(WORKLOAD_REQUEST), 8, random_service_request},
     {KIND(WORKER_REQUEST), 2, random_worker_request},
     {KIND(REPLACE_FILES), 2, random_replace_files},
     {KIND(ROLLOUT_REQUEST), 6, random_rollout_request},
     {KIND(PUT_SUPERVISOR), 1, random_put_supervisor},
     {KIND(DELETE_SUPERVISOR), 1, random_delete_supervisor},
-    {KIND(REMOVE_WORKLOADS), 1, random_remove_workloads},
+    {KIND(WORKLOAD_REQUEST), 3, random_request_for_set},
     {KIND(PUT_SECRETS), 2, random_put_secrets},
     {KIND(PUT_MEMBER), 2, random_put_member},
     {KIND(PUT_NAME), 2, random_put_name},

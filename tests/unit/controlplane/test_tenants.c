@@ -560,8 +560,9 @@ static const char *kind_name(Brood__Command__KindCase kind)
 
 static bool names_victim(const Brood__Command *command)
 {
-    if (command->kind_case == KIND(SERVICE_REQUEST))
-        return is_victims(command->service_request->name);
+    if (command->kind_case == KIND(WORKLOAD_REQUEST))
+        return command->workload_request->n_names > 0 &&
+               is_victims(command->workload_request->names[0]);
     if (command->kind_case == KIND(WORKER_REQUEST))
         return is_victims(command->worker_request->service);
     if (command->kind_case != KIND(ROLLOUT_REQUEST)) return false;

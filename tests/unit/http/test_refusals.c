@@ -38,8 +38,8 @@ static const struct {
     {"/v1/children?wait_ms=-1", "invalid", "/wait_ms"},
     {"/v1/children/web/logs?stream=all", "invalid", "/stream"},
     {"/v1/children/web/logs?from=", "invalid", "/from"},
-    {"/v1/services/web/logs?from=1.2", "invalid", "/from"},
-    {"/v1/services/web/logs?from=web-0:1.2,", "invalid", "/from"},
+    {"/v1/logs?about=web&from=1.2", "invalid", "/from"},
+    {"/v1/logs?about=web&from=web-0:1.2,", "invalid", "/from"},
     {"/v1/events?topic=weather", "invalid", "/topic"},
     {"/v1/names/web?wait=stopped", "invalid", "/wait"},
 };

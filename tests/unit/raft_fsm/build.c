@@ -507,10 +507,10 @@ Brood__Command *rollback_request(const char *name, uint64_t to)
     return command;
 }
 
-Brood__Command *remove_workloads(const char *json)
+Brood__Command *workload_request(const char *json)
 {
-    Brood__Command *command = command_new(BROOD__COMMAND__KIND_REMOVE_WORKLOADS);
-    command->remove_workloads = message_of(&brood__remove_workloads__descriptor, json);
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_WORKLOAD_REQUEST);
+    command->workload_request = message_of(&brood__workload_request__descriptor, json);
     return command;
 }
 
@@ -520,9 +520,10 @@ Brood__Command *service_request(const char *format, ...)
     va_start(arguments, format);
     g_autofree char *text = g_strdup_vprintf(format, arguments);
     va_end(arguments);
-    Brood__Command *command = command_new(BROOD__COMMAND__KIND_SERVICE_REQUEST);
-    command->service_request = message_of(&brood__service_request__descriptor, text);
-    return command;
+    g_assert(g_str_has_prefix(text, "{'name':"));
+    g_auto(GStrv) parts = g_strsplit(text + strlen("{'name':"), ",", 2);
+    g_autofree char *json = g_strdup_printf("{'names':[%s],%s", parts[0], parts[1]);
+    return workload_request(json);
 }
 
 Brood__Command *rollout_timeout(uint64_t rollout, uint64_t stable_index, uint64_t deadline_index)

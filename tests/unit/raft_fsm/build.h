@@ -73,8 +73,8 @@ Brood__Command *rebalance_command(const struct state *state, bool done);
 Brood__Command *report_spent(const struct state *state, const char *name);
 Brood__Command *put_supervisor(const char *name, int max_children); /* -1: none */
 Brood__Command *delete_supervisor(const char *name);
-/* From the JSON of a RemoveWorkloads, with single quotes. */
-Brood__Command *remove_workloads(const char *json);
+/* From the JSON of a WorkloadRequest, with single quotes. */
+Brood__Command *workload_request(const char *json);
 Brood__Command *register_node(const char *name, const char *id, const char *boot_id);
 Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind);
 Brood__Command *node_condition(const char *node, Brood__Machine__Condition condition);
@@ -104,7 +104,7 @@ Brood__Command *apply_manifest(const char *format, ...) G_GNUC_PRINTF(1, 2);
 Brood__Command *rollout_request(uint64_t rollout, Brood__RolloutRequest__Kind kind);
 /* Rolls back the application of this name, or of this workload. `to` is a release, or 0. */
 Brood__Command *rollback_request(const char *name, uint64_t to);
-/* From a ServiceRequest in such JSON. */
+/* As workload_request, for one workload. The JSON begins with its 'name'. */
 Brood__Command *service_request(const char *format, ...) G_GNUC_PRINTF(1, 2);
 Brood__Command *rollout_timeout(uint64_t rollout, uint64_t stable_index, uint64_t deadline_index);
 

@@ -409,7 +409,7 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
     }
     if (dice == 4) {
         int kind = g_rand_int_range(random, 0, 6);
-        if (kind == 1) return remove_workloads("{'application':'shop'}");
+        if (kind == 1) return workload_request("{'kind':'remove','applications':['shop']}");
         return kind == 0 ? delete_supervisor("shop") : random_supervisor(random);
     }
     if (dice == 5) return random_name_command(random, state, child);

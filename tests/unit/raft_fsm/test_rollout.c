@@ -463,7 +463,8 @@ static void random_move(GRand *random)
         ask(report(state, name, kind ? BROOD__CHILD_STATE__COMPLETED : BROOD__CHILD_STATE__FAILED,
                    true));
     else if (dice < 35) ask(report_spent(state, name));
-    else if (dice < 36 && kind == 1) ask(remove_workloads("{'application':'shop'}"));
+    else if (dice < 36 && kind == 1)
+        ask(workload_request("{'kind':'remove','applications':['shop']}"));
     else if (dice < 36) ask(kind ? put_child(name, "9") : delete_supervisor("shop"));
     else if (dice < 39)
         ask(child_request(name, (Brood__ChildRequest__Kind)(kind + dice % 2), NULL));

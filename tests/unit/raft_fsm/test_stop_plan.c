@@ -63,7 +63,7 @@ START_TEST(a_stop_does_not_wait_for_running_dependents_or_later_stops)
     run("late", "n2", "'db'");
     run("running", "n2", "'db'");
     DO(CHILD("early", STOP));
-    DO(CHILD("db", STOP));
+    DO(service_request("{'name':'db','kind':'stop','force':true}"));
     DO(CHILD("late", STOP));
     EXPECT_WAIT("db", "early");
     end("early");
@@ -76,24 +76,10 @@ START_TEST(a_cycle_is_broken_in_one_place)
     run("a", "n1", "'b'");
     run("b", "n1", "'c'");
     run("c", "n1", "'a'");
-    g_autoptr(GHashTable) ranks = stop_ranks_new();
-    ck_assert_uint_le(stop_rank_of(ranks, state, "a"), 3);
     DO(forced_drain("n1"));
     EXPECT_WAIT("a", "c");
     EXPECT_WAIT("b", "a");
     EXPECT_WAIT("c", NULL);
-}
-END_TEST
-
-START_TEST(a_rank_is_the_longest_chain_of_dependents)
-{
-    run("db", "n1", "");
-    run("api", "n2", "'db'");
-    run("site", "n1", "'api','db'");
-    g_autoptr(GHashTable) ranks = stop_ranks_new();
-    ck_assert_uint_eq(stop_rank_of(ranks, state, "db"), 2);
-    ck_assert_uint_eq(stop_rank_of(ranks, state, "api"), 1);
-    ck_assert_uint_eq(stop_rank_of(ranks, state, "site"), 0);
 }
 END_TEST
 
@@ -129,14 +115,63 @@ END_TEST
 static const char *const available[] = {",'count':2", ",'update':{'start_first':true}",
                                         ",'groups':['all']"};
 
-START_TEST(a_release_suspends_nothing_if_either_workload_stays_available)
+START_TEST(a_release_suspends_dependents_unless_the_dependency_stays_available)
 {
     const char *db = _i % 2 == 0 ? available[_i / 2] : "";
     const char *app = _i % 2 == 1 ? available[_i / 2] : "";
     deploy(stack(1, db, app));
     DO(stack(2, db, app));
     EACH_CHILD (each, walk_children(state, NULL))
-        ck_assert(child_serves(each) || g_str_has_prefix(each->name, "db"));
+        if (g_str_has_prefix(each->name, "app")) ck_assert(child_serves(each) == (_i % 2 == 0));
+}
+END_TEST
+
+#define BOTH(verb) workload_request("{'kind':'" verb "','names':['app','db']}")
+
+START_TEST(a_dependency_is_not_taken_down_alone)
+{
+    deploy(stack(1, "", ",'count':2"));
+    REFUSED(service_request("{'name':'db','kind':'stop'}"), CONFLICT);
+    REFUSED(service_request("{'name':'db','kind':'restart'}"), CONFLICT);
+    REFUSED(service_request("{'name':'db','kind':'remove'}"), CONFLICT);
+    REFUSED(CHILD("db", STOP), CONFLICT);
+    REFUSED(CHILD("db", RESTART), CONFLICT);
+    REFUSED(CHILD("db", REMOVE), CONFLICT);
+    DO(BOTH("stop"));
+    ck_assert_ptr_nonnull(child("db")->assigned->stop_after);
+}
+END_TEST
+
+START_TEST(a_start_waits_until_the_dependency_is_ready)
+{
+    deploy(stack(1, "", ""));
+    DO(BOTH("stop"));
+    end("app");
+    end("db");
+    DO(BOTH("start"));
+    ck_assert_int_eq(child_waiting_for(child("app")), WAITING_FOR(SIBLING));
+    bring_up("db");
+    ck_assert_int_eq(child_waiting_for(child("app")), WAITING_FOR(PLACEMENT));
+}
+END_TEST
+
+START_TEST(a_restart_keeps_rolling_dependents_down_while_their_dependency_is)
+{
+    deploy(stack(1, "", ",'count':2"));
+    DO(BOTH("restart"));
+    ck_assert_ptr_nonnull(child("db")->assigned->stop_after);
+    end("app-0");
+    end("app-1");
+    EXPECT_WAIT("db", NULL);
+    ck_assert_int_eq(child_waiting_for(child("app-0")), WAITING_FOR(SIBLING));
+    Brood__Command *part = service_request("{'name':'app','kind':'restart'}");
+    MESSAGE_SET(part, protects_releases, true);
+    REFUSED(part, CONFLICT);
+    bring_up("db");
+    bring_up("app-0");
+    bring_up("app-1");
+    pass("db");
+    ck_assert(child_serves(child("app-0")) && child_serves(child("app-1")));
 }
 END_TEST
 
@@ -149,11 +184,13 @@ Suite *suite_stop_plan(void)
     tcase_add_loop_test(tests, a_stop_waits_until_its_dependent_has_exited_or_cannot, 0, 3);
     tcase_add_test(tests, a_stop_does_not_wait_for_running_dependents_or_later_stops);
     tcase_add_test(tests, a_cycle_is_broken_in_one_place);
-    tcase_add_test(tests, a_rank_is_the_longest_chain_of_dependents);
     tcase_add_loop_test(
         tests, a_release_suspends_a_dependent_until_its_dependency_has_passed_or_failed, 0, 3);
-    tcase_add_loop_test(tests, a_release_suspends_nothing_if_either_workload_stays_available, 0,
+    tcase_add_loop_test(tests, a_release_suspends_dependents_unless_the_dependency_stays_available, 0,
                         2 * G_N_ELEMENTS(available));
+    tcase_add_test(tests, a_dependency_is_not_taken_down_alone);
+    tcase_add_test(tests, a_start_waits_until_the_dependency_is_ready);
+    tcase_add_test(tests, a_restart_keeps_rolling_dependents_down_while_their_dependency_is);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -44,7 +44,7 @@ static Brood__Command *aborting_request(int which)
     case 0: return CHILD("nightly", REMOVE);
     case 1: return WEB("'remove'");
     case 2: return WEB("'remove','purge':true");
-    case 3: return remove_workloads("{'names':['worker','nightly']}");
+    case 3: return workload_request("{'kind':'remove','names':['worker','nightly']}");
     case 4: return adopting(put_child("worker", "9"));
     default: return web_with(3, "'count':2");
     }
@@ -78,7 +78,7 @@ START_TEST(requests_without_side_effects_need_no_confirmation)
     DO(unconfirmed(CHILD("other", REMOVE)));
     DO(unconfirmed(CHILD("worker", STOP)));
     ck_assert(rollout_is_active(state_rollout(state, canary)));
-    DO(unconfirmed(remove_workloads("{'application':'shop'}")));
+    DO(unconfirmed(workload_request("{'kind':'remove','applications':['shop']}")));
 }
 END_TEST
 
@@ -97,8 +97,9 @@ END_TEST
 
 START_TEST(one_rollback_undoes_the_removal_of_an_application)
 {
-    deploy(_i == 0 ? remove_workloads("{'application':'shop'}")
-                   : remove_workloads("{'names':['web','worker','nightly','web']}"));
+    deploy(_i == 0
+               ? workload_request("{'kind':'remove','applications':['shop']}")
+               : workload_request("{'kind':'remove','names':['web','worker','nightly','web']}"));
     ck_assert_uint_eq(state_rollout(state, current)->change_count, 3);
     expect_children("");
     deploy(rollback_request("shop", 0));
@@ -110,7 +111,7 @@ END_TEST
 START_TEST(an_expired_removal_erases_the_workloads_that_have_not_returned)
 {
     uint64_t first = current;
-    deploy(remove_workloads("{'application':'shop'}"));
+    deploy(workload_request("{'kind':'remove','applications':['shop']}"));
     uint64_t removal = current;
     deploy(web_with(2, "'count':1"));
     Brood__Command *later = put_child("other", "1");
@@ -124,12 +125,13 @@ END_TEST
 START_TEST(a_refused_removal_removes_nothing)
 {
     g_autofree char *token = token_with("{'right':'deploy','scope':'prefix:w','users':['root']}");
-    REFUSED(remove_workloads("{'names':['web','missing']}"), NOT_FOUND);
-    REFUSED(remove_workloads("{'application':'web'}"), NOT_FOUND);
-    REFUSED(remove_workloads("{}"), INVALID);
-    REFUSED(by_token(token, remove_workloads("{'application':'shop'}")), FORBIDDEN);
+    REFUSED(workload_request("{'kind':'remove','names':['web','missing']}"), NOT_FOUND);
+    REFUSED(workload_request("{'kind':'remove','applications':['web']}"), NOT_FOUND);
+    REFUSED(workload_request("{'kind':'remove'}"), INVALID);
+    REFUSED(by_token(token, workload_request("{'kind':'remove','applications':['shop']}")),
+            FORBIDDEN);
     expect_children("nightly=1 web-0=1 web-1=1 worker=1");
-    DO(by_token(token, remove_workloads("{'names':['web','worker']}")));
+    DO(by_token(token, workload_request("{'kind':'remove','names':['web','worker']}")));
 }
 END_TEST
 

@@ -48,7 +48,7 @@ def test_a_server_bounds_the_connections_to_agents_for_each_token(cluster):
     greedy, other = holder(cluster, "greedy", "read all"), holder(cluster, "other", "read all")
     cluster.apply([TALKER | {"count": 36}])  # more than may connect at once
     cluster.wait_all_running(36)
-    logs = "/v1/services/web/logs?follow"
+    logs = "/v1/logs?about=web&follow"
     with contextlib.ExitStack() as stack:
         merged = begin(stack, cluster, logs, greedy)
         lines = {merged.readline() for _ in range(36)}

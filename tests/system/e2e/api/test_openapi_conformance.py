@@ -173,7 +173,6 @@ def refusals_that_all_share(api):
             "404" in operation.responses
             and operation.arguments
             and operation.id not in ("putChild", "putService", "beginRun", "pushBlob")
-            and operation.id != "getServerOutcome"  # an absent server may still join
         ):
             api(operation.id, 404, **{name: ABSENT[name] for name in operation.arguments})
         if "304" in operation.responses:
@@ -228,7 +227,7 @@ def reads(api):
         if operation.method == "GET" and operation.id not in (
             "execCommand",
             "getLogs",
-            "getServiceLogs",
+            "getOutcome",
             "getMergedLogs",
             "getSnapshot",
             "exportManifests",
@@ -241,8 +240,14 @@ def reads(api):
     exercise(api, "getLogs", 200, follow=False, epoch=None, previous=False)
     api("getLogs", 200, epoch=child["epoch"])
     api("getLogs", 409, name="unplaced")
-    for name in ("getServiceLogs", "getMergedLogs"):
-        exercise(api, name, 200, follow=False, previous=False, **{"from": "api-0:1.1,api-1:1.1"})
+    positions = {"from": "api-0:1.1,api-1:1.1"}
+    exercise(api, "getMergedLogs", 200, follow=False, previous=False, **positions)
+    others = dict.fromkeys(("rollout", "node", "machine", "server"))
+    exercise(api, "getOutcome", 200, name="web", wait="running", timeout_ms=0, **others)
+    api("getOutcome", 200, name=None, node="n1", wait="drained", timeout_ms=0)
+    api("getOutcome", 200, name=None, machine="n1")
+    api("getOutcome", 200, name=None, wait="rebalanced", timeout_ms=0)
+    api("getOutcome", 404, name=None, rollout=ABSENT["id"])
     for name in ("getMergedLogs", "resolveName", "getStatus", "getUsage"):
         api(name, 404, about="nobody")
     exercise(api, "holdObjects", 204)
@@ -256,7 +261,7 @@ def reads(api):
     for name in ("listChildren", "listServices", "listApplications"):
         api(name, 404, application="nobody")
     api("lookUpName", 504, **TOO_SOON)
-    for name in ("getLogs", "getServiceLogs", "getMergedLogs", "streamEvents"):
+    for name in ("getLogs", "getMergedLogs", "streamEvents"):
         api(name, 200, headers={"Accept": "text/event-stream"})
     for name in ("getBlobContent", "getAgentBlob"):
         api(name, 206, headers={"Range": "bytes=3-"})
@@ -343,7 +348,7 @@ def follow(api, response, state="succeeded"):
 def releases(api):
     api("rollbackApplication", 409)
     second = follow(api, api("applyManifest", 200, service_manifest("2", canary=1)), "paused")
-    api("restartService", 409)
+    api("restartApplication", 409)
     api("resumeRollout", 409, id=second)
     stale = "0" * 16
     api("rollbackApplication", 412, if_plan=stale)
@@ -384,15 +389,16 @@ def services(api):
     api("putService", 409)
     exercise(api, "putService", 200, SLEEP | {"count": 0}, name="spare")
     follow(api, exercise(api, "scaleService", 200, {"count": 1}))
-    for name in ("updateService", "restartService", "reloadService"):
+    for name in ("updateService", "restartApplication", "reloadApplication"):
         follow(api, exercise(api, name, 200))
     follow(api, exercise(api, "updateSecrets", 200, {"secrets": {"DB_PASSWORD": "another"}}))
     api("updateSecrets", 409, {"secrets": {"DB_PASSWORD": None}})
-    exercise(api, "signalService", 200)
-    exercise(api, "stopService", 200, wait="true")
-    for name in ("reloadService", "signalService"):
-        api(name, 409)
-    exercise(api, "startService", 200)
+    follow(api, exercise(api, "actOnWorkloads", 200))
+    api("actOnWorkloads", 200, {"verb": "signal", "signal": "SIGCONT", "names": ["api"]})
+    exercise(api, "stopApplication", 200, wait="true")
+    api("reloadApplication", 409)
+    api("actOnWorkloads", 409, {"verb": "signal", "signal": "SIGHUP", "names": ["api"]})
+    exercise(api, "startApplication", 200)
     exercise(api, "deleteService", 202)
 
 
@@ -433,12 +439,12 @@ def whole_removals(api):
         SLEEP | {"name": "second", "count": 1, "after": {"first": "ready"}},
     ]
     api("applyManifest", 200, {"children": entries})
-    for operation_id in "stopService", "deleteService", "deleteApplication":
+    for operation_id in "stopApplication", "deleteService", "deleteApplication":
         api(operation_id, 409, name="first")
-    api("removeWorkloads", 409, {"names": ["first"]})
+    api("actOnWorkloads", 409, {"verb": "remove", "names": ["first"]})
     exercise(api, "deleteApplication", 202, name="first", abort_release=True)
-    exercise(api, "removeWorkloads", 202, {"names": ["second"]})
-    api("removeWorkloads", 404, {"names": ["second"]})
+    api("actOnWorkloads", 202, {"verb": "remove", "names": ["second"]})
+    api("actOnWorkloads", 404, {"verb": "remove", "names": ["second"]})
 
 
 def removals(api):
@@ -560,8 +566,8 @@ def servers(api):
     api("addServer", 200)
     api("addServer", 409, api.operations["addServer"].example | {"id": 1})
     exercise(api, "removeServer", 202)
-    api("getServerOutcome", 404, name="nobody")
-    api("getServerOutcome", 200, name=4, wait="removed")
+    api("getOutcome", 404, name=None, server="nobody")
+    api("getOutcome", 200, name=None, server=4, wait="removed")
     api("addServer", 201, api.operations["addServer"].example | {"id": 5})
     api("removeServer", 200, name=5, wait="true")
     api("streamEvents", 200)  # by now there are events of every topic

@@ -32,7 +32,7 @@ def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster)
         return [child["spec"]["env"]["V"] for child in cluster.children("state=running")]
 
     waited(cluster, "POST", "apply", manifest("1", reload={"signal": "SIGCONT", "settle_ms": 0}))
-    waited(cluster, "POST", "services/web/reload")
+    waited(cluster, "POST", "applications/shop/reload")
     assert cluster.child("web-1")["reload"]["state"] == "done"
     canary = waited(cluster, "POST", "apply", manifest("2", 1), 409, "awaits_promotion")
     waited(cluster, "POST", f"rollouts/{canary['rollout']}/promote")
@@ -43,10 +43,12 @@ def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster)
     changed = waited(cluster, "PATCH", "services/web", {"secrets": {"KEY": "sesame"}})
     assert changed["result"]["state"] == "succeeded", "the rollout of a secret"
     assert waited(cluster, "POST", "nodes/n1/drain")["children"] == 0, "children on n1"
-    assert waited(cluster, "POST", "services/web/stop")["state"] == "stopped", "after stop"
+    waited(cluster, "POST", "workloads", {"verb": "stop", "names": ["web"]})
+    assert cluster.api("GET", "/v1/services/web")["state"] == "stopped", "after stop"
     for _ in range(2):
         waited(cluster, "POST", "apply", manifest("3"), outcome="not_tried")
-    assert waited(cluster, "POST", "services/web/start")["state"] == "ready", "after start"
+    waited(cluster, "POST", "applications/shop/start")
+    assert cluster.api("GET", "/v1/services/web")["state"] == "ready", "after start"
     waited(cluster, "POST", "nodes/n2/drain", None, 409, "blocked")
     waited(cluster, "DELETE", "supervisors/shop?force")
     assert cluster.children() == [], "after the removal"
@@ -57,7 +59,7 @@ def test_a_killed_replica_is_reported_to_both_clients(cluster):
     for version, kills in (("1", False), ("2", True), ("2", False)):
         stubborn = manifest(version, stop_signal="SIGCONT", shutdown_ms=100)
         assert ("killed" in waited(cluster, "POST", "apply", stubborn)["detail"]) == kills
-    waited(cluster, "POST", "services/web/restart", outcome="killed")
+    waited(cluster, "POST", "applications/shop/restart", outcome="killed")
     assert cluster.run("restart", "web").returncode == 11
     waited(cluster, "DELETE", "services/web", outcome="killed")
     waited(cluster, "POST", "apply", stubborn)
@@ -98,7 +100,7 @@ def test_a_resent_request_reports_the_kill_that_the_original_caused(cluster):
     send_twice("apply", manifest("2", **stubborn))
     send_twice(f"nodes/{cluster.child('web-0')['node']}/drain")
     cluster.wait_all_running(2)
-    send_twice("services/web/stop")
+    send_twice("applications/shop/stop")
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -117,9 +119,9 @@ def test_a_restart_or_one_off_job_without_a_node_has_no_later_effect(cluster):
 @pytest.mark.cluster(servers=1, agents=0)
 def test_the_output_of_too_many_replicas_is_not_merged(cluster):
     cluster.api("POST", "/v1/apply", manifest("1", count=256))
-    assert cluster.get("/v1/services/web/logs").status == 200, "at the limit"
+    assert cluster.get("/v1/logs?about=web").status == 200, "at the limit"
     cluster.api("POST", "/v1/apply", manifest("1", name="big", count=257))
-    assert cluster.get("/v1/services/big/logs").json["code"] == "limit", "above it"
+    assert cluster.get("/v1/logs?about=big").json["code"] == "limit", "above it"
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -150,7 +150,8 @@ def test_a_rollout_keeps_discards_or_reports_the_loss_of_the_state(cluster):
     assert release("answer=ignore")["outcome"] == "succeeded"
     wait_heir(cluster, "heir-0")
     assert call(cluster, "heir-0") == 2, "the reply after the release"
-    assert act(cluster, "services/heir/restart") == "state_lost", "a declined restart"
+    restart = {"verb": "restart", "names": ["heir"]}
+    assert act(cluster, "workloads", restart) == "state_lost", "a declined restart"
     for command in ("rollback", "restart"):
         call(cluster, "heir-0")
         brood(cluster, command, "heir", "--discard-state")

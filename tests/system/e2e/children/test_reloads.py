@@ -71,7 +71,7 @@ def test_a_rolling_reload_waits_for_each_replica_across_an_agent_restart(cluster
     web = Puppets(cluster, count=2)
     web.deploy({"name": "client", "command": ["/bin/sleep", "1000"], "after": {"web": "ready"}})
     pids = [child["pid"] for child in cluster.children()]
-    response = cluster.api("POST", "/v1/services/web/reload")
+    response = cluster.api("POST", "/v1/workloads", {"verb": "reload", "names": ["web"]})
     wait_until("the first signal", web.signalled)
     web.send("web-0", "READY=1 RELOADING=1")
     wait_until("it reloads", lambda: cluster.child("web-0")["reason"] == "reloading")
@@ -156,7 +156,7 @@ def test_a_supervisor_means_its_workloads_that_can_be_reloaded(cluster):
     assert [cluster.child(name)["reload"]["state"] for name in ("single", "web-0")] == ["done"] * 2
     assert cluster.run("stop", "single", "web").returncode == 0
     done = cluster.run("reload", "application/default")
-    assert done.returncode != 0 and "no workload that can be reloaded" in done.stderr, done
+    assert done.returncode != 0 and "no workload to which" in done.stderr, done
 
 
 @pytest.mark.cluster(servers=1, agents=2)

@@ -135,6 +135,7 @@ OPERATIONS = {
     "stop": lambda stack: stack.run("stop", "shop"),
     "stop_names": lambda stack: stack.run("stop", "db", "web", "worker"),
     "restart": lambda stack: stack.run("restart", "shop"),
+    "restart_by_api": lambda stack: stack.cluster.api("POST", "/v1/applications/shop/restart"),
     "release": lambda stack: stack.run("apply", "-f", stack.manifest(release=2)),
     "scale": lambda stack: stack.run("apply", "-f", stack.manifest(count=0)),
     "prune": lambda stack: stack.run("apply", "--prune", "-f", stack.manifest(pruned=True)),

@@ -528,7 +528,7 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
         cluster.run("server", "add", "2", "--http", new.http, "--raft", new.raft).returncode == 0
     ), "brood server add"
     assert blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy"
-    outcome = "/v1/cluster/servers/2/outcome"
+    outcome = "/v1/outcome?server=2"
     wait_until("it has joined", lambda: cluster.api("GET", outcome)["outcome"] == "succeeded")
 
     new.stop()

@@ -111,7 +111,7 @@ versions  # prints 1.1 1.1 1.1
 api services | jq -r '.items[].state'  # prints ready
 api rollouts | jq -r '.items[].outcome'  # prints succeeded rolled_back succeeded succeeded
 api applications/web/releases | jq '.items[].number'  # prints 4 3 2 1
-api services/web/logs | grep -o '^web-[0-9]' | sort -u  # prints web-0 web-1 web-2
+api 'logs?about=web' | grep -o '^web-[0-9]' | sort -u  # prints web-0 web-1 web-2
 
 sed 's/"1.1"/"1.2"/' shop.py >shop.next
 push shop.next
@@ -124,7 +124,7 @@ post applications/shop/rollback  # prints succeeded
 versions  # prints 1.1 1.1 1.1
 post applications/shop/rollback '{"to": 1, "pace": {"max_parallel": 2}}'  # prints succeeded
 versions  # prints 1.0 1.0 1.0
-post services/web/restart  # prints succeeded
+post applications/web/restart  # prints succeeded
 post services/web/scale '{"count": 2}'  # prints succeeded
 versions  # prints 1.0 1.0
 

@@ -93,7 +93,7 @@ def test_a_release_to_sleepers_is_rolled_back_only_if_it_is_at_fault(cluster, tm
     assert broken.returncode != 0 and "rolled back" in broken.stderr
     assert call(cluster, "a") == ["a", "2", 2]
 
-    cluster.api("POST", "/v1/services/room/stop?wait")
+    cluster.api("POST", "/v1/workloads?wait", {"verb": "stop", "names": ["room"]})
     untried = apply("4", counter)
     assert untried.returncode == 0 and "stopped" in untried.stderr
 

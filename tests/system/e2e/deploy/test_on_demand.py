@@ -91,9 +91,9 @@ def test_each_limit_of_an_on_demand_service_is_named_in_its_refusal(cluster):
     problem = call(cluster, "x" * 129, 400)
     assert (problem["field"], problem["delivered"]) == ("/key", "no")
     deploy(cluster, status=409, count=1)
-    cluster.api("POST", "/v1/services/room/stop?wait")
+    cluster.api("POST", "/v1/workloads?wait", {"verb": "stop", "names": ["room"]})
     assert "is stopped" in call(cluster, "b", 409)["detail"]
-    cluster.api("POST", "/v1/services/room/start?wait")
+    cluster.api("POST", "/v1/workloads?wait", {"verb": "start", "names": ["room"]})
     assert call(cluster, "b") == ["b", "1", 2]
 
 

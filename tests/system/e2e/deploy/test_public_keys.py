@@ -71,7 +71,7 @@ def test_routes_show_what_a_token_may_call_and_block_until_they_change(cluster):
             "other": other["secret"],
             None: None,
         }
-        cluster.api("POST", "/v1/services/room/stop?wait")
+        cluster.api("POST", "/v1/workloads?wait", {"verb": "stop", "names": ["room"]})
         assert changed.result().json["workloads"] == [room | {"stopped": True}]
     cluster.api("DELETE", "/v1/children/other?wait")
     assert len(cluster.api("GET", ROUTES)["workloads"]) == 1

@@ -64,7 +64,7 @@ def test_no_kind_of_rollout_passes_before_its_health_check(cluster):
             entry = {"name": name, "command": ["sleep", "1000"], "health": health}
             entry["update"] = {"stable": "0s"} | update
             rollouts.append(cluster.apply([entry | fields | changes])["rollout"])
-        return [cluster.api("GET", f"/v1/rollouts/{it}/outcome?wait") for it in rollouts]
+        return [cluster.api("GET", f"/v1/outcome?rollout={it}&wait") for it in rollouts]
 
     assert {it["outcome"] for it in outcomes(env={"V": "good"})} == {"succeeded"}
     cluster.api("PUT", "/v1/services/workers/workers/alice")

@@ -20,7 +20,7 @@ def test_more_output_than_the_buffers_hold_is_merged_by_time(cluster):
     deploy(cluster, "seq 20000; printf %040000d 0", restart="temporary")
     wanted = [str(n) for n in range(1, 20001)] + ["0" * 16384] * 2 + ["0" * 7232]
     for query in ("follow&until_end", "positions"):
-        lines = cluster.get(f"/v1/services/web/logs?tail=30000&{query}").text.splitlines()
+        lines = cluster.get(f"/v1/logs?about=web&tail=30000&{query}").text.splitlines()
         for name in ("web-0", "web-1"):
             assert written_by(name, lines) == wanted, f"{query}: {name} in {len(lines)} lines"
     times = [int(line.split()[0].split(".")[1]) for line in lines]
@@ -31,7 +31,7 @@ def test_more_output_than_the_buffers_hold_is_merged_by_time(cluster):
 @pytest.mark.cluster(servers=1, agents=2, restart=False, lease_ms=20000)
 def test_an_unreachable_node_is_reported_and_hides_no_other_output(cluster):
     deploy(cluster, "echo hello; exec sleep 1000", count="per_node")
-    wait_until("both wrote", lambda: cluster.get("/v1/services/web/logs").text.count("hello") == 2)
+    wait_until("both wrote", lambda: cluster.get("/v1/logs?about=web").text.count("hello") == 2)
     cluster.kill_node("n1")
     done = cluster.run("logs", "web")
     assert done.returncode != DONE, f"incomplete output counts as success: {done}"

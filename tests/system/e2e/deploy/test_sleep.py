@@ -44,7 +44,7 @@ def deploy(cluster, version="1", wait_for_sleep_ms=0, **fields):
 
 
 def outcome(cluster, rollout):
-    return cluster.api("GET", f"/v1/rollouts/{rollout}/outcome?wait")["outcome"]
+    return cluster.api("GET", f"/v1/outcome?rollout={rollout}&wait")["outcome"]
 
 
 def connect(worker):

@@ -47,7 +47,7 @@ def test_slow_starts_do_not_wait_for_each_other_or_delay_a_quick_one(cluster):
         wait_until("all start", lambda: cluster.api("GET", "/v1/services/site")["replicas"] == 71)
         assert visit(cluster, site, "quick")[0] == 200
         assert not any(each.done() for each in slow)
-        cluster.api("POST", "/v1/services/site/stop")
+        cluster.api("POST", "/v1/workloads", {"verb": "stop", "names": ["site"]})
         assert {each.result() for each in slow} == {(503, "The service is stopped.")}
 
 
@@ -79,8 +79,8 @@ def test_a_key_on_a_drained_node_is_refused_until_the_node_is_back(cluster):
     site = Site(cluster, count="on_demand", files="local")
     site.release()
     site.wait_served(cluster.proxy_address, "a")
-    cluster.api("POST", "/v1/services/site/stop?wait")
-    cluster.api("POST", "/v1/services/site/start")
+    cluster.api("POST", "/v1/workloads?wait", {"verb": "stop", "names": ["site"]})
+    cluster.api("POST", "/v1/workloads", {"verb": "start", "names": ["site"]})
     cluster.api("POST", "/v1/nodes/n1/drain")
     refusal = (503, "No node can run the program at present.")
     wait_until("the proxy sees the start", lambda: visit(cluster, site, "a") == refusal)

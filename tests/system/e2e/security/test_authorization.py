@@ -42,14 +42,12 @@ ALLOWED = {
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
-        GET rollouts/{id}, GET names/{name}/members, GET services/{name}/logs,
+        GET rollouts/{id}, GET names/{name}/members,
         GET services/{name}, GET children/{name}/runs, GET applications/{name},
         GET applications/{name}/releases, GET applications/{name}/releases/{number},
         GET logs, GET resolve, GET services/{name}/workers, GET services/{name}/workers/{key},
-        GET groups/{group}, GET names/{name}/outcome, GET rollouts/{id}/outcome""",
-    "read operate admin": "GET blobs, GET nodes/{name}/outcome, GET rebalance/outcome, "
-    "GET machines, GET machines/{name}, GET machines/{name}/outcome, "
-    "GET cluster/servers/{name}/outcome, GET nodes/{name}/data",
+        GET groups/{group}, GET outcome""",
+    "read operate admin": "GET blobs, GET machines, GET machines/{name}, GET nodes/{name}/data",
     "elsewhere here admin": "PUT blobs/{sha256}, POST rollback",
     "call operate elsewhere here admin": "GET proxy/routes",
     "call operate here admin": """
@@ -64,14 +62,15 @@ ALLOWED = {
         GET services/{name}/workers/{key}/state, PUT services/{name}/workers/{key}/state,
         DELETE services/{name}/workers/{key}/state,
         POST children/{name}/trigger, POST children/{name}/pause, POST children/{name}/resume,
-        POST children/{name}/reload, POST services/{name}/start, POST services/{name}/stop,
-        POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload,
+        POST children/{name}/reload, POST workloads, POST applications/{name}/start,
+        POST applications/{name}/stop, POST applications/{name}/restart,
+        POST applications/{name}/reload,
         POST children/{name}/dismiss""",
     "operate admin": "POST nodes/{name}/cordon, POST nodes/{name}/uncordon, "
     "POST nodes/{name}/drain, POST rebalance",
     "here admin": """
         PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
-        DELETE applications/{name}, POST remove, PUT children/{name}/files,
+        DELETE applications/{name}, PUT children/{name}/files,
         PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,
         PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
         POST rollouts/{id}/pause, POST rollouts/{id}/resume, POST rollouts/{id}/abort,

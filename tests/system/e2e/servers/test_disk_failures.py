@@ -264,7 +264,8 @@ def test_a_server_that_waits_for_the_others_shows_no_state_and_stops_cleanly(clu
         server = servers[0]
         server.start()
         wait_until("it waits", lambda: "waiting for the initial servers" in server.log_text())
-        for path in ("children", "names/web", "names/web/outcome", "targets/children", "export"):
+        assert server.get("/v1/outcome?name=web&stale").status == 503, "a stale outcome"
+        for path in ("children", "names/web", "targets/children", "export"):
             assert server.get(f"/v1/{path}?stale").status == 503, f"a stale read of {path}"
         assert server.get("/v1/cluster?stale").status == 200, "the server's own condition"
         assert server.end(signal.SIGTERM) == 0, "exit code"

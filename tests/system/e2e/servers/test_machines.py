@@ -48,7 +48,7 @@ def test_a_machine_that_never_registered_is_listed_until_it_is_removed(cluster):
 @pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=2, agents=0)
 def test_root_removes_its_own_machine_only_without_waiting(cluster):
-    cluster.api("GET", "/v1/cluster/servers/2/outcome?wait=joined")
+    cluster.api("GET", "/v1/outcome?server=2&wait=joined")
     cluster.join(3)
     wait_until("root is logged in", lambda: cluster.on(2, "token", "ls").returncode == 0)
     arguments = ("machine", "rm", "n2", "n3")
@@ -88,7 +88,7 @@ def test_three_commands_replace_a_dead_server(cluster):
 @pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=2, agents=2)
 def test_a_running_leader_hands_over_its_children_and_is_locked_out(cluster):
-    cluster.api("GET", "/v1/cluster/servers/n2/outcome?wait=joined")
+    cluster.api("GET", "/v1/outcome?server=n2&wait=joined")
     leader = cluster.wait_leader()
     other = 3 - leader
     before = keys(cluster, other)

@@ -281,7 +281,8 @@ def test_a_server_alone_grows_to_three(cluster):
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_change_of_membership_has_taken_effect_when_its_wait_ends(cluster):
     def ask(server, method, path, body=None):
-        status, response = server.api(method, f"/v1/cluster/servers{path}", body, timeout=60)
+        prefix = "/v1/outcome?server=" if method == "GET" else "/v1/cluster/servers"
+        status, response = server.api(method, prefix + path, body, timeout=60)
         return status, response and response["outcome"]
 
     with Grown(cluster, "grown", count=1) as grown:
@@ -296,13 +297,13 @@ def test_a_change_of_membership_has_taken_effect_when_its_wait_ends(cluster):
         assert early == (504, None), "before it is started"
         assert added.result() == (201, "succeeded"), "the addition"
         assert roles(first) == {1: "voter", 2: "voter"}
-        assert ask(first, "GET", "/2/outcome?wait=removed") == (200, "conflict"), "a member"
-        assert ask(first, "GET", "/9/outcome?wait=removed") == (200, "not_found"), "no member"
+        assert ask(first, "GET", "2&wait=removed") == (200, "conflict"), "a member"
+        assert ask(first, "GET", "9&wait=removed") == (200, "not_found"), "no member"
 
         old = grown.at(wait_leader(first))
         stays = second if old is first else first
         assert ask(old, "DELETE", f"/{old.number}?wait") == (504, None), "the leader"
-        outcome = f"/{old.number}/outcome?wait="
+        outcome = f"{old.number}&wait="
         assert ask(stays, "GET", outcome + "removed") == (200, "succeeded"), "the removal"
         assert roles(stays) == {stays.number: "voter"}
         assert ask(stays, "GET", outcome + "joined") == (200, "superseded"), "a used id"
