@@ -58,7 +58,7 @@ SAMPLES = {
     "{SPEC, secrets: {A: x, B: null, C: {from_env: X}, D: {from_file: x}, E: {set: true}}}": True,
     "{SPEC, vars: {n: 2, r: transient}, count: '${n}', restart: '${r}', ports: {p: '${n}'}}": True,
     "{vars: {n: a, b: true}, children: [{name: '${n}', command: [x], channel: '${b}'}]}": True,
-    "{SPEC, vars: {b: true}, start_first: '${b}'}": True,
+    "{SPEC, vars: {b: true}, count: 1, keep_count: '${b}'}": True,
     "{SPEC, count: 2, env: {A: '${BROOD_SERVICE} ${BROOD_REPLICA}'}}": True,
     "{SPEC, vars: {k: a}, env: {'${k}': b}, ports: {'${k}': 0}}": True,
     "{SPEC, artifacts: [{from_file: /etc/passwd}]}": True,
