@@ -6,7 +6,7 @@ import {updateList} from './cluster.js';
 import {confirmAction, perform} from './dialogs.js';
 import {Drawer, note} from './drawer.js';
 import {applicationAddress, childLink, element, formatNumber, redraw, releaseLink, releaseText, setText, stateElement, tableElement, timeElement, workloadLink} from './format.js';
-import {sentenceList} from './plan.js';
+import {planList} from './plan.js';
 import {drawReleases, jobResult, rollBack} from './releases.js';
 import {readyText} from './services.js';
 
@@ -152,7 +152,7 @@ async function applicationAction(kind, name) {
     confirm: 'Remove',
     danger: true,
     dryRun: send,
-    describe: ({workloads}) => sentenceList(workloads.map((workload) => `Remove ${workload}`))
+    describe: planList
   });
   if (confirmed) await perform(() => send(confirmed.query), `${name} is being removed.`);
 }

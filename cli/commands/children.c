@@ -3,6 +3,7 @@
 #include "cli/command_names.h"
 #include "cli/commands/workers.h"
 #include "cli/manifest/manifest_set.h"
+#include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/rollout_request.h"
@@ -10,6 +11,8 @@
 #include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/manifest/manifest.h"
 #include <stdio.h>
 #include <string.h>
@@ -17,7 +20,7 @@
 static struct {
     char *node;
     char **parameters;
-    bool rebind, purge, discard_state, force, abort_release;
+    bool rebind, purge, discard_state, force, abort_release, dry_run;
 } options;
 
 static const struct cli_option move_options[] = {
@@ -230,6 +233,7 @@ static int add_target(struct api *api, const char *name, bool is_alone, const st
                        single->spec->restart != BROOD__RESTART_POLICY__TEMPORARY);
     /* --purge also applies to a workload that has been removed. */
     if (options.purge && !resource_is_worker(name)) is_workload = true;
+    if (options.dry_run && single != NULL) is_workload = true;
     g_ptr_array_add(is_workload ? targets->workloads : targets->children, g_strdup(name));
     return exit_code;
 }
@@ -291,9 +295,26 @@ static bool send_to_workloads(struct api *api, const char *verb, cJSON *body,
 {
     cJSON_AddStringToObject(body, "verb", verb);
     g_autofree char *text = cJSON_PrintUnformatted(body);
-    g_autofree char *path = confirmed_path("/v1/workloads", true);
+    g_autofree char *confirmed = confirmed_path("/v1/workloads", true);
+    const char *link = strchr(confirmed, '?') != NULL ? "&" : "?";
+    g_autofree char *path = g_strconcat(confirmed, options.dry_run ? link : NULL, "dry_run", NULL);
     return api_send(api, &(struct api_request){.method = "POST", .path = path, .body = text},
                     response);
+}
+
+/* A dry run prints each step of the plan, and a removal only what becomes of the data. */
+static void show_removal(const Brood__JsonValue *plan)
+{
+    if (plan == NULL) return;
+    g_autoptr(cJSON) items = cJSON_ParseWithLength((const char *)plan->text.data, plan->text.len);
+    JSON_EACH (item, items) {
+        message_autofree Brood__PlanStep *step =
+            json_decode_response(&brood__plan_step__descriptor, item, &(struct fault){0});
+        if (step == NULL) continue;
+        g_autofree char *text = options.dry_run ? plan_steps_text(&step, 1) : plan_data_text(step);
+        if (options.dry_run) fputs(text, stdout);
+        else if (text != NULL) printf("%s: %s\n", text_or(step->name, ""), text);
+    }
 }
 
 /* One write covers them all, so the servers finish it whatever becomes of this process. */
@@ -312,6 +333,9 @@ static int act_on_workloads(struct api *api, const target_list *targets,
     if (done == NULL) return api_fail(&response);
     for (size_t i = 0; i < done->n_skipped && output_is_for_people(); i++)
         printf("%s: skipped\n", done->skipped[i]);
+    if (action->goal == GOAL_REMOVED && output_is_for_people()) show_removal(done->plan);
+    if (options.dry_run && global_options.output == OUTPUT_JSON) show_json(response.json);
+    if (options.dry_run) return EXIT_DONE;
     if (is_rolling(action) && done->rollout != NULL)
         return rollout_follow_workloads(api, done, response.index);
     int worst = EXIT_DONE;
@@ -477,6 +501,7 @@ const struct command move_command = {
 
 static const struct cli_option remove_options[] = {
     {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
+    {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Show the plan, and change nothing"},
     {"force", 0, OPTION_FLAG(&options.force), "Ignore running dependents"},
     {"purge", 0, OPTION_FLAG(&options.purge),
      "Erase the specs, secrets, states and saved files; this cannot be undone"},
@@ -529,6 +554,9 @@ static int run_remove(const struct invocation *call)
     if (call->count > 0) exit_code = read_arguments(call, &remove_action, &targets);
     else exit_code = read_names(call->api, &targets);
     if (exit_code != EXIT_DONE) return exit_code;
+    if (options.dry_run && targets.children->len > 0)
+        return command_fail(EXIT_USAGE, "--dry-run applies only to workloads, and '%s' is not one",
+                            (char *)targets.children->pdata[0]);
     return act(call->api, &targets, &remove_action, NULL);
 }
 
@@ -540,6 +568,7 @@ const struct command remove_command = {
         "Stops children, or all replicas of a service, then removes them. If a manifest\n"
         "has deployed NAME, 'brood rollback NAME' restores it, by default for a day.\n"
         "Workloads of an application that are removed together are restored together.\n"
+        "Stored states, keys and saved files are kept as long, and return with the name.\n"
         "SERVICE/KEY deletes a key and its stored state, which cannot be undone.\n\n"
         "application/NAME means all workloads of that application. With -f, removes the\n"
         "workloads that the manifests list. Supervisors themselves are kept.",

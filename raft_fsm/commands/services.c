@@ -418,6 +418,17 @@ static bool check_dependents(const struct state *state, const Brood__WorkloadReq
     return check_no_dependents(state, interrupted, result->workloads, result);
 }
 
+static GPtrArray *plan_removal(const struct state *state, const Brood__WorkloadRequest *command,
+                               const GPtrArray *names)
+{
+    GPtrArray *plan = g_ptr_array_new_with_free_func(message_free);
+    EACH_POINTER (char, name, names)
+        change_preview(state, &(struct change){.name = name}, ROLLOUT_KIND(REMOVE), plan);
+    EACH_POINTER (Brood__PlanStep, step, plan)
+        if (command->purge && step->data != NULL) string_set(&step->data, "discarded");
+    return plan;
+}
+
 static bool check(const struct state *state, const Brood__WorkloadRequest *command,
                   struct apply_result *result, struct intent *intent)
 {
@@ -435,6 +446,7 @@ static bool check(const struct state *state, const Brood__WorkloadRequest *comma
     g_autoptr(GPtrArray) names = workloads_in_order(state, result->workloads);
     EACH_POINTER (const char, name, names)
         if (!plan_workload(state, command, name, intent, fault)) return false;
+    if (command->kind == REQUEST(REMOVE)) result->plan = plan_removal(state, command, names);
     if (intent->draft != NULL) rollout_describe(intent->draft, verb_of(intent->draft->head->kind));
     result->changed = (command->kind != REQUEST(SCALE) && command->kind != REQUEST(SECRETS)) ||
                       intent->draft != NULL || intent->change != NULL ||
@@ -447,16 +459,13 @@ bool check_workload_request(const struct state *state, const Brood__WorkloadRequ
 {
     struct intent intent = {0};
     bool is_valid = check(state, command, result, &intent);
-    if (is_valid) result->plan = g_ptr_array_new_with_free_func(message_free);
+    if (is_valid && result->plan == NULL)
+        result->plan = g_ptr_array_new_with_free_func(message_free);
     if (is_valid && intent.draft != NULL) {
         rollout_preview(state, intent.draft, result->plan);
     } else if (is_valid && intent.change != NULL) {
         struct change amended = {.name = command->names[0], .to = intent.to};
         change_preview(state, &amended, ROLLOUT_KIND(SCALE), result->plan);
-    } else if (is_valid && command->kind == REQUEST(REMOVE)) {
-        EACH_POINTER (char, name, result->workloads)
-            change_preview(state, &(struct change){.name = name}, ROLLOUT_KIND(REMOVE),
-                           result->plan);
     }
     intent_clear(&intent);
     return is_valid;
