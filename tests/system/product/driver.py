@@ -286,8 +286,8 @@ class Driver:
         return self.send_rollback(arguments, f"applications/{name}/rollback", body)
 
     def break_rollbacks(self, working, broken, name):
-        """Applies the workloads `broken` while the version that `name` has in `working` cannot start
-        either. The automatic rollback fails, and so does one on request."""
+        """Applies the workloads `broken` while the version that `name` has in `working` cannot
+        start either. The automatic rollback fails, and so does one on request."""
         marker = pathlib.Path(self.fleet.records, f"{working[name].version}.broken")
         self.fleet.note(f"$ touch {marker}")
         marker.touch()

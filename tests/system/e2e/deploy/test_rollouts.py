@@ -275,7 +275,8 @@ def test_a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
     try:
         for step in range(count):
             wait_until(
-                f"step {step} has begun", lambda: cluster.child(f"web-{step}")["release"]["number"] == 2
+                f"step {step} has begun",
+                lambda: cluster.child(f"web-{step}")["release"]["number"] == 2,
             )
             cluster.wait_ready()
             assert pipeline.poll() is None, "--wait has ended before the rollout"

@@ -48,7 +48,7 @@ ALLOWED = {
         GET logs, GET resolve, GET services/{name}/workers, GET services/{name}/workers/{key},
         GET groups/{group}, GET outcome""",
     "read operate admin": "GET blobs, GET machines, GET machines/{name}, GET nodes/{name}/data",
-    "elsewhere here admin": "PUT blobs/{sha256}, POST rollback",
+    "elsewhere here admin": "PUT blobs/{sha256}",
     "call operate elsewhere here admin": "GET proxy/routes",
     "call operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST groups/{group}/messages,
