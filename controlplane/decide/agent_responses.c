@@ -35,19 +35,22 @@ static uint64_t find_create_index(const struct state *state, const struct child_
     return replaced != NULL ? replaced->create_index : child->create_index;
 }
 
-static void collect_secrets(const struct state *state, const struct child_record *child,
-                            GTree *secrets)
+/* References to the child's Brood__SecretRecord *, or NULL if it uses none. */
+static GPtrArray *collect_secrets(const struct state *state, const struct child_record *child)
 {
     const struct spec *spec = child_assigned_spec(child);
-    if (spec->secrets == NULL) return;
+    if (spec->secrets == NULL) return NULL;
+    /* An epoch that began with the committed values must not get others by asking late. */
+    bool has_committed = child_match_secrets(state, child, 0) == SECRETS_CURRENT;
+    uint64_t rollout = has_committed ? 0 : child_secrets_rollout(state, child);
+    GPtrArray *records = g_ptr_array_new_with_free_func(secret_record_unref);
     g_autofree char *workload = child_workload_name(child);
     struct secret_scope scope = secret_scope_of(spec->application, workload);
     for (char **name = spec->secrets; *name != NULL; name++) {
-        const Brood__SecretRecord *record = state_secret(state, scope, *name);
-        if (record == NULL) continue;
-        Brood__SecretRecord *kept = secret_record_ref(record);
-        g_tree_replace(secrets, kept, kept);
+        const Brood__SecretRecord *record = state_secret_for(state, scope, *name, rollout);
+        if (record != NULL) g_ptr_array_add(records, secret_record_ref(record));
     }
+    return records;
 }
 
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
@@ -70,9 +73,11 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->releases = g_ptr_array_new_full(collected->children->len, message_free);
     EACH_POINTER (const struct child_record, child, collected->children)
         g_ptr_array_add(collected->releases, label_of_child(state, child));
-    collected->secrets = secret_set_new();
-    EACH_POINTER (const struct child_record, child, collected->children)
-        collect_secrets(state, child, collected->secrets);
+    collected->secrets = g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_ptr_array_unref);
+    EACH_POINTER (struct child_record, child, collected->children) {
+        GPtrArray *records = collect_secrets(state, child);
+        if (records != NULL) g_hash_table_insert(collected->secrets, child, records);
+    }
     collected->strays = state_strays(state, NULL, name);
 }
 
@@ -83,7 +88,7 @@ void agent_assignments_clear(struct agent_assignments *collected)
     g_clear_pointer(&collected->route_key, g_free);
     g_clear_pointer(&collected->route_secrets_key, g_free);
     g_clear_pointer(&collected->children, g_ptr_array_unref);
-    g_clear_pointer(&collected->secrets, g_tree_unref);
+    g_clear_pointer(&collected->secrets, g_hash_table_unref);
     g_clear_pointer(&collected->strays, g_ptr_array_unref);
 }
 
@@ -100,15 +105,15 @@ static void add_artifacts(Brood__Assignment *assignment, const struct child_reco
     MESSAGE_SET(assignment, fetch_index, child->prefetch->index);
 }
 
-static void add_secrets(Brood__ChildSpec *spec, const struct child_record *child, GTree *secrets)
+static void add_secrets(Brood__ChildSpec *spec, const GPtrArray *records)
 {
-    if (spec->n_secrets == 0) return;
-    g_autofree char *workload = child_workload_name(child);
-    struct secret_scope scope = secret_scope_of(spec->application, workload);
-    EACH_REPEATED (Brood__SecretEntry, entry, spec, secrets) {
-        const Brood__SecretRecord *record = secret_set_find(secrets, scope, secret_name(entry));
-        if (record != NULL) secret_copy_value(entry->value, record->value);
-    }
+    if (records == NULL) return;
+    EACH_REPEATED (Brood__SecretEntry, entry, spec, secrets)
+        EACH_POINTER (const Brood__SecretRecord, record, records)
+            if (strcmp(record->name, secret_name(entry)) == 0) {
+                secret_copy_value(entry->value, record->value);
+                break;
+            }
 }
 
 static void add_order(Brood__Assignment *assignment, const struct child_record *child)
@@ -190,7 +195,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     /* A successful exit ends the assignment, and the worker sleeps. */
     if (child->is_worker) MESSAGE_SET(assignment->spec, restart, BROOD__RESTART_POLICY__TRANSIENT);
     /* A stopping child may have the spec of its next process, which may run on another node. */
-    if (!child->want_down) add_secrets(assignment->spec, child, collected->secrets);
+    if (!child->want_down)
+        add_secrets(assignment->spec, g_hash_table_lookup(collected->secrets, child));
     MESSAGE_SET(assignment, epoch, child->epoch);
     MESSAGE_SET(assignment, want,
                 child->want_down ? BROOD__ASSIGNMENT__WANT__DOWN : BROOD__ASSIGNMENT__WANT__UP);

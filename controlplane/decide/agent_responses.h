@@ -17,7 +17,7 @@ struct agent_assignments {
     char *route_key;          /* see state_route_key */
     char *route_secrets_key;  /* see state_route_secrets_key */
     GPtrArray *children;      /* struct child_record * */
-    GTree *secrets;           /* those that the children use: see secret_set_new */
+    GHashTable *secrets;      /* child → GPtrArray of its Brood__SecretRecord * */
     GPtrArray *strays;        /* Brood__Stray * */
 };
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,

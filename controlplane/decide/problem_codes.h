@@ -80,6 +80,8 @@ ROW(LIMIT_NOT_ENFORCED, WARNING, CHILD, "A child's limit is not enforced",
     "delegate the cgroup controller to the node's agent, place the child elsewhere, or remove the "
     "limit")
 ROW(OUTDATED_CODE, WARNING, CHILD, "A child runs a replaced program or library", "brood restart {}")
+ROW(OUTDATED_SECRET, WARNING, CHILD, "A child runs with an outdated or discarded secret",
+    "brood restart {}")
 ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",
     "to spread it, move a replica with 'brood child move'")
 ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood job dismiss {}")

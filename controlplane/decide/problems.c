@@ -9,10 +9,13 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/stranded_keys.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/views/application_views.h"
@@ -393,8 +396,30 @@ static bool evaluate_child(const struct child_record *child, struct problem_sear
     return may_continue(search, child->name, 1);
 }
 
+/* A running rollout, or a restart that has been requested, is expected to replace the process. */
+static void evaluate_secrets(const struct child_record *child, struct problem_search *search)
+{
+    const struct state *state = search->state;
+    if (spec_is_job(child_assigned_spec(child)) || child_restart_waits(child)) return;
+    if (!child_has_old_secrets(state, child)) return;
+    g_autofree char *workload = child_workload_name(child);
+    for (enum layer layer = 0; layer < LAYERS; layer++) {
+        const struct change *change = state_change_in(state, layer, workload);
+        if (change != NULL && change->rollout->head->state == ROLLOUT(RUNNING)) return;
+    }
+    bool is_discarded = child_match_secrets(state, child, 0) == SECRETS_OTHER;
+    Brood__ClusterProblem *problem =
+        problem_raise_child(search->list, PROBLEM_OUTDATED_SECRET, child, "runs with %s",
+                            is_discarded ? "a secret from a release that did not succeed"
+                                         : "an outdated value of a secret");
+    problem_advise(problem, "%sbrood restart %s",
+                   is_discarded ? "apply the release again, roll it back, or run: " : "",
+                   advice_word(workload).text);
+}
+
 static bool evaluate_impaired_child(const struct child_record *child, struct problem_search *search)
 {
+    evaluate_secrets(child, search);
     g_autofree char *limits = child_unenforced_limits(child);
     if (limits != NULL)
         problem_raise_child(search->list, PROBLEM_LIMIT_NOT_ENFORCED, child,

@@ -25,6 +25,7 @@
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
@@ -536,6 +537,7 @@ void child_begin_assignment(struct state *state, struct child_record *next, cons
     next->assigned_generation = next->generation;
     next->memory_bytes = next->spec->memory_bytes;
     next->held = next->spec->partition == BROOD__PARTITION_POLICY__HOLD;
+    child_record_secrets(state, next);
     next->incarnation = 0;
     next->rare->failed_exits = 0;
     next->reported_state = BROOD__CHILD_STATE__STARTING;

@@ -214,7 +214,7 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
     if (!may_put(state, command, result)) return;
-    g_autoptr(GTree) users = secrets_store(state, result->secrets, &command->spec, 1);
+    g_autoptr(GTree) users = secrets_store(state, result->secrets, &command->spec, 1, false);
     child_put_spec(state, command->spec, result);
     if (result->secrets != NULL) deliver_secrets(state, command->spec->name, users, result);
     if (command->begins_run) {

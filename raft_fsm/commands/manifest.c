@@ -823,7 +823,7 @@ void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *comma
 {
     if (!check_apply_manifest(state, command, result)) return;
     g_autoptr(GTree) rotated =
-        secrets_store(state, result->secrets, command->children, command->n_children);
+        secrets_store(state, result->secrets, command->children, command->n_children, true);
     struct manifest_plan plan = {.rotated = rotated,
                                  .steps = result->plan,
                                  .has_changes = result->changed,

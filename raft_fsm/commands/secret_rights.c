@@ -144,7 +144,7 @@ static bool may_change(struct secret_rights *rights, struct secret_scope scope, 
     if (scope.workload[0] != '\0') return true;
     if (may_deploy_all_as_root(rights, scope)) return true;
     const Brood__SecretRecord *record = state_secret(rights->state, scope, name);
-    unsigned users = record != NULL ? present_users(rights, scope, name) : 0;
+    unsigned users = present_users(rights, scope, name);
     if (users != 0) return users == USER_OWN;
     /* A rollback would give the value to the former users. */
     if (former_users(rights, scope, name) & USER_FOREIGN) return false;

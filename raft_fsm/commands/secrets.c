@@ -472,8 +472,7 @@ static void name_new_values(const struct state *state, GTree *values, const Broo
     EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
         const char *name = secret_name(entry);
         if (!replaces_used_value(state, values, spec, name)) continue;
-        char *warning = g_strdup_printf(
-            "the secret '%.64s' gets a new value, which a rollback will keep", name);
+        char *warning = g_strdup_printf("the secret '%.64s' gets a new value", name);
         MESSAGE_APPEND(step, warnings, warning);
     }
 }
@@ -530,8 +529,24 @@ void secrets_claim(struct state *state, const Brood__ChildSpec *spec)
     }
 }
 
+/* Any other write overrules a pending value. The same value keeps its index, so that the processes
+ * that already have it are not restarted. */
+static uint64_t meet_pending(struct state *state, const Brood__SecretRecord *value, bool is_release)
+{
+    uint64_t index = state->index;
+    EACH_ACTIVE_ROLLOUT (rollout, state) {
+        const Brood__SecretRecord *other = state_secret_for(
+            state, secret_record_scope(value), value->name, rollout->head->create_index);
+        if (other == NULL || other->rollout == 0) continue;
+        if (is_change(value) && secret_has_same_value(other->value, value->value))
+            index = other->index;
+        if (!is_release) g_tree_remove(state->secrets, other);
+    }
+    return index;
+}
+
 GTree *secrets_store(struct state *state, GTree *values, Brood__ChildSpec *const *specs,
-                     size_t count)
+                     size_t count, bool is_release)
 {
     GTree *users = users_of(state, values);
     for (size_t i = 0; i < count && g_tree_nnodes(state->secrets) > 0; i++)
@@ -539,15 +554,18 @@ GTree *secrets_store(struct state *state, GTree *values, Brood__ChildSpec *const
             secrets_erase(state, secret_scope_of("default", specs[i]->name));
     if (values == NULL) return users;
     EACH_TREE_VALUE (const Brood__SecretRecord, value, values) {
-        if (!is_change(value)) continue;
-        /* A new secret of a spec is announced with that spec. */
-        if (count == 0 || state_secret(state, secret_record_scope(value), value->name) != NULL)
-            announce(state, value, "secret_set");
         Brood__SecretRecord record = *value;
-        record.index = state->index;
+        record.index = meet_pending(state, value, is_release);
+        if (!is_change(value)) continue;
+        /* No process depends on the absence of a value, so a first one is not pending. */
+        bool replaces = state_secret(state, secret_record_scope(value), value->name) != NULL;
+        if (replaces) record.rollout = state->index;
+        /* A new secret of a spec is announced with that spec. */
+        if (count == 0 || replaces) announce(state, value, "secret_set");
         secret_set_put(state->secrets, &record);
         state_record_secrets_key(state, record.value->sealed_with);
     }
+    if (!is_release) secrets_end_pending(state, state->index, true);
     for (size_t i = 0; i < count; i++)
         secrets_claim(state, specs[i]);
     if (g_tree_nnodes(users) > 0) rollouts_touch_blocked(state);
@@ -571,11 +589,17 @@ static bool check_unused(const struct state *state, const Brood__SecretRecord *r
                          struct fault *fault)
 {
     g_autoptr(GTree) users = state_secret_users(state, secret_record_scope(record), record->name);
-    if (g_tree_nnodes(users) == 0) return true;
-    return fault_set(fault, FAULT_CONFLICT, "/secrets",
-                     "the secret '%.64s' is in use: remove it from the spec of '%s' first, or "
-                     "remove that workload",
-                     record->name, (const char *)g_tree_node_key(g_tree_node_first(users)));
+    EACH_TREE_KEY (const char, user, users) {
+        const struct child_record *job = state_single_child(state, user);
+        bool has_ended = job != NULL && spec_is_job(job->spec) && !job->spec->scheduled &&
+                         job->node == NULL && !child_wants_to_run(job);
+        if (has_ended && !state_workload(state, user)->deployed) continue;
+        return fault_set(fault, FAULT_CONFLICT, "/secrets",
+                         "the secret '%.64s' is in use: remove it from the spec of '%s' first, or "
+                         "remove that workload",
+                         record->name, user);
+    }
+    return true;
 }
 
 static bool refuse_unknown_application(const struct state *state, const char *name,
@@ -643,7 +667,7 @@ void apply_put_secrets(struct state *state, const Brood__PutSecrets *command,
         announce(state, stored, "secret_removed");
         g_tree_remove(state->secrets, stored);
     }
-    g_autoptr(GTree) users = secrets_store(state, result->secrets, NULL, 0);
+    g_autoptr(GTree) users = secrets_store(state, result->secrets, NULL, 0, false);
     result->rollout = secrets_rotate(state, command->name, users, command->by);
     /* A repeated request must not succeed while the last process is still trying the value. */
     if (result->rollout == 0) result->rollout = find_rotation(state, users);

@@ -24,10 +24,11 @@ bool secrets_check_rotation(const struct state *state, GTree *values, struct fau
  * `specs`. */
 void secrets_describe(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
                       struct apply_result *result);
-/* Stores the values, before the command writes its `specs`. Returns the names of the workloads that
- * may have earlier values, as the keys of a tree that the caller unrefs. */
+/* Stores the values, before the command writes its `specs`. With `is_release`, they are pending for
+ * the command's rollout. Returns their users' names, as the keys of a tree that the caller unrefs.
+ */
 GTree *secrets_store(struct state *state, GTree *values, Brood__ChildSpec *const *specs,
-                     size_t count);
+                     size_t count, bool is_release);
 /* Records that a spec has named its secrets, which ends the time in which any token of the
  * application may do so (secret_rights.h). secrets_store calls it for its specs. */
 void secrets_claim(struct state *state, const Brood__ChildSpec *spec);

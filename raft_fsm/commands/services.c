@@ -496,7 +496,7 @@ static uint64_t amend_count(struct state *state, const char *name, struct intent
 static void apply_secrets(struct state *state, const Brood__WorkloadRequest *command,
                           struct intent *intent, struct apply_result *result)
 {
-    g_autoptr(GTree) users = secrets_store(state, intent->secrets, NULL, 0);
+    g_autoptr(GTree) users = secrets_store(state, intent->secrets, NULL, 0, false);
     secrets_claim(state, command->spec);
     const char *application = application_name(command->names[0], intent->to->spec);
     if (intent->draft != NULL)

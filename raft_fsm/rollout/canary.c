@@ -7,6 +7,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_index.h"
 
@@ -271,6 +272,8 @@ void canary_inherit(const struct state *state, struct rollout *draft)
             !spec_equal(revision_spec(older->to), revision_spec(change->to)))
             continue;
         const Brood__Rollout *head = older->rollout->head;
+        if (secrets_pending(state, head->create_index) != secrets_pending(state, state->index))
+            continue;
         if (!head->promoted) change->canary_state = canary_state_copy(&older->canary_state);
         change->canary_state.sleepers_tried = change->canary_state.keys_failed = 0;
         if (head->n_lost_nodes > draft->head->n_lost_nodes)

@@ -251,6 +251,7 @@ static bool is_release(const struct rollout *rollout)
     if (kind != ROLLOUT_KIND(APPLY)) return kind == ROLLOUT_KIND(ROLLBACK);
     for (size_t i = 0; i < rollout->change_count; i++) {
         const struct change *change = &rollout->changes[i];
+        if (change->tries_secrets) return true;
         if (!change->unchanged && !change_is_irreversible(change) &&
             (change->from == NULL || change->to == NULL ||
              !spec_equal(revision_spec(change->from), revision_spec(change->to))))
@@ -295,10 +296,11 @@ static uint64_t begin(struct state *state, struct rollout *draft, const GArray *
     rollout_name_after_releases(state, draft);
     supersede_rivals(state, draft, rivals);
     EACH_IN (struct change, change, draft->changes, draft->change_count) {
-        if (rollout_is_rollback(draft) &&
-            secrets_follow_rollback(state, change->name, revision_spec(change->from),
-                                    revision_spec(change->to)))
-            change->rotates = true;
+        const struct spec *from = revision_spec(change->from), *to = revision_spec(change->to);
+        if (from == NULL || to == NULL || to->secrets == NULL) continue;
+        if (strcmp(from->application, to->application) == 0) continue;
+        change->rotates = true; /* the names now mean the values of another application */
+        if (rollout_is_rollback(draft)) secrets_follow_rollback(state, change->name, from, to);
     }
     MESSAGE_SET(draft->head, release, is_release(draft));
     draft->progress_index = state->index;
@@ -433,6 +435,16 @@ static void set_first_release_defaults(const struct state *state, struct rollout
     }
 }
 
+static bool uses_pending_value(const struct state *state, const struct change *change)
+{
+    struct secret_scope scope = secret_scope_of(change->to->spec->application, change->name);
+    for (char **name = change->to->spec->secrets; name != NULL && *name != NULL; name++) {
+        const Brood__SecretRecord *record = state_secret_for(state, scope, *name, state->index);
+        if (record != NULL && record->rollout != 0) return true;
+    }
+    return false;
+}
+
 /* Also adds each spec to the digest, now that all are at hand in packed form. */
 static void add_changes(const struct state *state, struct rollout *draft,
                         const Brood__ApplyManifest *command, const struct manifest_plan *plan)
@@ -463,7 +475,8 @@ static void add_changes(const struct state *state, struct rollout *draft,
         }
 
         bool stays = is_stored(state, change);
-        change->rotates = workload_has_old_secrets(state, change->name);
+        change->tries_secrets = change->to != NULL && uses_pending_value(state, change);
+        change->rotates = change->tries_secrets || workload_has_old_secrets(state, change->name);
         change_derive_steps(state, change, !stays || !plan->has_changes, taken);
         keep_adopted(change);
         keep_recovered(state, change);
@@ -534,7 +547,8 @@ uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *co
     rotation_add_workloads(state, draft, plan->rotated);
     g_autoptr(GArray) rivals = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     EACH_ACTIVE_ROLLOUT (older, state)
-        if (manifest_prunes_rollout(command, older) && older->digest != draft->digest)
+        if ((manifest_prunes_rollout(command, older) && older->digest != draft->digest) ||
+            rotation_contends(state, older, plan->rotated))
             g_array_append_val(rivals, older->head->create_index);
     const struct rollout *same = newest_with_digest(state, draft->digest);
     /* Include the unchanged names too: another release may be about to change them. */
@@ -544,14 +558,14 @@ uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *co
         if (holder != NULL && holder != same && !rollout_keeps_specs(holder))
             g_array_append_val(rivals, holder->head->create_index);
     }
-    bool may_join = rivals->len == 0 && g_tree_nnodes(plan->rotated) == 0;
-    if (may_join && same != NULL && covers(state, same, draft, plan)) {
+    bool may_join =
+        rivals->len == 0 && same != NULL &&
+        secrets_pending(state, same->head->create_index) == secrets_pending(state, state->index);
+    if (may_join && covers(state, same, draft, plan)) {
+        secrets_end_pending(state, state->index, false);
         rollout_unref(draft);
         return same->head->create_index;
     }
-    /* A pipeline that is run again finishes its rotation, also outside of the manifest. */
-    if (same != NULL && g_strcmp0(same->token, draft->token) == 0)
-        rotation_inherit(state, draft, same);
     if (same != NULL) g_array_prepend_val(rivals, same->head->create_index);
     if (plan->has_changes) state->specs_index = state->index;
     begin(state, draft, rivals, NULL);

@@ -16,6 +16,7 @@ static bool restarts_any(const struct state *state, const struct change *change)
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     message_autofree Brood__ChildSpec *to = spec_unpack(revision_spec(change->to));
     EACH_POINTER (const struct child_record, child, children) {
+        if (change->rotates && change_restarts_child(state, change, child)) return true;
         if (child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
             spec_equal(child->spec, revision_spec(change->to)))
             continue;
@@ -61,26 +62,6 @@ void plan_step_add_data(const struct state *state, Brood__PlanStep *step, const 
     }
 }
 
-/* Warns of what a rollback cannot restore. `present` is NULL if the workload does not exist. */
-static void warn_of_rollback(const struct change *change, const struct spec *present,
-                             Brood__PlanStep *step)
-{
-    const struct spec *target = revision_spec(change->to);
-    if (present == NULL) {
-        bool may_have_states = target->channel || target->has_state;
-        if (may_have_states && step->data == NULL)
-            MESSAGE_APPEND(step, warnings, g_strdup("no stored state is kept for it"));
-        return;
-    }
-    /* Only a workload that becomes its own application takes its values along. */
-    bool joins_supervisor = strcmp(target->application, present->application) != 0 &&
-                            strcmp(target->application, "default") != 0;
-    if (joins_supervisor && target->secrets != NULL)
-        MESSAGE_APPEND(step, warnings,
-                       g_strdup_printf("it will use the secrets of '%s', which may be older",
-                                       target->application));
-}
-
 void change_preview(const struct state *state, const struct change *change,
                     Brood__Rollout__Kind kind, GPtrArray *plan)
 {
@@ -102,8 +83,9 @@ void change_preview(const struct state *state, const struct change *change,
     message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(change->to));
     step->privileged_field = g_strdup(spec_privileged_field(target));
     if (exists) plan_step_set_specs(step, now->wanted->spec, revision_spec(change->to));
-    if (kind == ROLLOUT_KIND(ROLLBACK))
-        warn_of_rollback(change, exists ? now->wanted->spec : NULL, step);
+    bool may_have_states = spec->channel || spec->has_state;
+    if (kind == ROLLOUT_KIND(ROLLBACK) && !exists && may_have_states && step->data == NULL)
+        MESSAGE_APPEND(step, warnings, g_strdup("no stored state is kept for it"));
     if (kind == ROLLOUT_KIND(RELOAD)) {
         MESSAGE_SET(step, reloads, true);
         return;

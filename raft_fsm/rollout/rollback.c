@@ -61,6 +61,8 @@ static bool is_in_place(const struct state *state, const struct change *change, 
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     EACH_POINTER (const struct child_record, child, children) {
         if (!spec_equal(child->spec, revision_spec(change->to))) return false;
+        if (child_match_secrets(state, child, 0) == SECRETS_OTHER && !spec_is_job(child->spec))
+            return false;
         bool should_run =
             child->desired == BROOD__DESIRED__DESIRED_RUNNING && !spec_is_job(child->spec);
         if (must_be_up && should_run && !child_is_up(child)) return false;
@@ -224,7 +226,9 @@ static struct change change_towards(const struct state *state, const struct goal
     change.was_stopped =
         now != NULL ? now->stopped
                     : (goal->latest != NULL && goal->latest->was_stopped) || change_is_job(&change);
-    change.unchanged = is_in_place(state, &change, goal->part->retries);
+    change.rotates = workload_has_old_secrets(state, goal->name);
+    bool has_tried = goal->undone != NULL && goal->undone->tries_secrets;
+    change.unchanged = is_in_place(state, &change, goal->part->retries || has_tried);
     return change;
 }
 
@@ -273,7 +277,7 @@ static bool add_workload(const struct state *state, struct rollback *rollback,
         return fault_set(fault, FAULT_CONFLICT, "",
                          "cannot restore '%s': another workload has taken its name", goal->name);
     if (is_certain) {
-        change.has_no_fallback = to != NULL &&
+        change.has_no_fallback = to != NULL && !goal->undone->tries_secrets &&
                                  spec_equal(revision_spec(goal->undone->to), to->spec) &&
                                  change_has_step(goal->undone, STEPS_FAILED);
     } else if (!check_target(state, &change, fault)) {
@@ -492,6 +496,7 @@ uint64_t rollback_begin(struct state *state, struct rollback *rollback)
             rollout_restart_siblings(state, undone);
         }
         rollout_withdraw_runs(state, undone);
+        rotation_inherit(state, draft, undone);
     }
     uint64_t number = rollout_begin_instead(state, draft, rollback->undone, rollback->targets);
     rollout_restore_supervisors(state, settings);

@@ -33,6 +33,7 @@
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/tokens.h"
@@ -303,7 +304,7 @@ static void begin_restart(struct state *state, struct step *step, const struct c
     bool rotates = step->change->rollout->head->kind != ROLLOUT_KIND(RESTART);
     /* The process may be newer than the request, as it is after a suspension. */
     if (!rotates && child->epoch > step->change->rollout->head->create_index) retry(state, step);
-    else if (rotates && !rotation_restarts_child(state, child)) retry(state, step);
+    else if (rotates && !change_restarts_child(state, step->change, child)) retry(state, step);
     else if (rotates && child_is_in_doubt(child))
         step_fail(state, step, NULL, "its recovered spec may be out of date: apply its manifest");
     else rollout_request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RESTART);
@@ -335,6 +336,15 @@ static bool is_stranded_already(const struct step *step, const struct child_reco
     return child->no_node_fits &&
            (child->has_run || rollout_is_rollback(change->rollout) ||
             (change->from != NULL && spec_equal(child->spec, revision_spec(change->from))));
+}
+
+/* Whether the process has adopted its new spec without the restart that its secrets need. */
+static bool keeps_old_secrets(const struct state *state, const struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    return step->disrupts && step->change->rotates && child != NULL && child->node != NULL &&
+           child->assigned_generation == child->generation &&
+           change_restarts_child(state, step->change, child);
 }
 
 static void step_begin(struct state *state, struct step *step)
@@ -375,6 +385,8 @@ static void step_begin(struct state *state, struct step *step)
         if (step->action != STEP_ACTION(NONE)) {
             child_change_spec(state, child, step->change->to);
             adoption_confirm(state, state_child(state, name));
+            if (keeps_old_secrets(state, step))
+                rollout_request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
         }
         if (!change_starts_no_run(step->change)) retry(state, step);
     }
@@ -515,6 +527,7 @@ static void remove_emptied_workloads(struct state *state, const struct rollout *
 void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__State end,
                  const char *reason)
 {
+    secrets_end_pending(state, rollout->head->create_index, end == ROLLOUT(SUCCEEDED));
     record_outcome(state, rollout, end);
     worker_steps_stop_waiting(state, rollout);
     EACH_IN (struct step, step, rollout->steps, rollout->step_count) {
@@ -623,6 +636,7 @@ static void end_stranded(struct state *state, struct rollout *rollout)
         "all other children are done, but '%s' cannot run at present (%s); it starts with its new "
         "spec as soon as it can",
         last->name, last->reason);
+    secrets_end_pending(state, head->create_index, true);
     rollout_end(state, rollout, ROLLOUT(FAILED), reason);
 }
 
@@ -713,11 +727,11 @@ static void handle_failure(struct state *state, struct rollout *rollout, bool ha
     const Brood__Rollout *head = rollout->head;
     bool returns = rollout_is_rollback(rollout);
     const char *prefix = returns ? "the rollback has stopped, because " : "";
-    if (!returns && head->kind != ROLLOUT_KIND(RESTART) && rotation_has_failed(rollout))
+    if (!returns && head->kind != ROLLOUT_KIND(RESTART) && rotation_has_failed(state, rollout))
         prefix = "the new secrets remain stored, but ";
     g_autofree char *reason = rollout_last_failure(rollout, prefix);
     Brood__UpdatePolicy__OnFailure on_failure = failure_action(rollout);
-    bool keeps_specs = rollout_keeps_specs(rollout) || rotation_has_failed(rollout);
+    bool keeps_specs = rollout_keeps_specs(rollout) || rotation_has_failed(state, rollout);
     bool has_no_way_back = returns || (keeps_specs && on_failure != ON_FAILURE(PAUSE));
     if (has_no_way_back || (on_failure == ON_FAILURE(CONTINUE) && !has_open_steps)) {
         rollout_end(state, rollout, ROLLOUT(FAILED), reason);

@@ -9,10 +9,35 @@
 #include "raft_fsm/store/step_index.h"
 #include <string.h>
 
+static bool is_restartable(const struct child_record *child)
+{
+    return !spec_is_job(child_assigned_spec(child)) && !spec_is_job(child->spec);
+}
+
 bool rotation_restarts_child(const struct state *state, const struct child_record *child)
 {
-    return child_has_old_secrets(state, child) && !spec_is_job(child_assigned_spec(child)) &&
-           !spec_is_job(child->spec);
+    return child_has_old_secrets(state, child) && is_restartable(child);
+}
+
+/* A rollback only takes back what a release has given. A rollout that has no values of its own
+ * leaves a child with those of another release. */
+static bool lacks_values(const struct state *state, const struct change *change,
+                         const struct child_record *child)
+{
+    uint64_t number = change->rollout->head->create_index;
+    bool returns = rollout_is_rollback(change->rollout);
+    bool decides =
+        !change->unchanged && (returns || change->rollout->head->kind == ROLLOUT_KIND(APPLY));
+    if (!decides && secrets_pending(state, number) == 0)
+        number = child_secrets_rollout(state, child);
+    enum secrets_match match = child_match_secrets(state, child, number);
+    return returns ? match == SECRETS_OTHER : match != SECRETS_CURRENT;
+}
+
+bool change_restarts_child(const struct state *state, const struct change *change,
+                           const struct child_record *child)
+{
+    return is_restartable(child) && lacks_values(state, change, child);
 }
 
 /* ---------------------------------------------------------------- beginning */
@@ -34,10 +59,12 @@ void rotation_add_workloads(const struct state *state, struct rollout *draft, GT
         g_hash_table_add(listed, change->name);
         if (g_tree_lookup_node(workloads, change->name) != NULL) change->rotates = true;
     }
+    /* A child that starts before the values are committed gets the earlier ones. */
+    bool has_pending = secrets_pending(state, draft->head->create_index) != 0;
     EACH_TREE_KEY (char, name, workloads) {
         const struct workload *workload = state_workload(state, name);
-        if (g_hash_table_contains(listed, name) || !workload_has_old_secrets(state, name)) continue;
-        if (workload == NULL) continue;
+        if (g_hash_table_contains(listed, name) || workload == NULL) continue;
+        if (!has_pending && !workload_has_old_secrets(state, name)) continue;
         struct change waiting = {.name = name, .unchanged = true, .rotates = true};
         follow_workload(rollout_add_change(draft, &waiting), workload);
     }
@@ -52,14 +79,25 @@ void rotation_inherit(const struct state *state, struct rollout *draft, const st
     rotation_add_workloads(state, draft, workloads);
 }
 
+static bool changes_any(const struct rollout *older, GTree *workloads)
+{
+    EACH_IN (const struct change, change, older->changes, older->change_count)
+        if (g_tree_lookup_node(workloads, change->name) != NULL) return true;
+    return false;
+}
+
+bool rotation_contends(const struct state *state, const struct rollout *older, GTree *workloads)
+{
+    uint64_t pending = secrets_pending(state, older->head->create_index);
+    return pending != 0 && pending != secrets_pending(state, state->index) &&
+           changes_any(older, workloads);
+}
+
 static bool is_rival(const struct rollout *older, GTree *workloads)
 {
     /* The restart or reload of one workload may have paused because of the old value. */
     bool is_redundant = rollout_keeps_specs(older) && older->change_count == 1;
-    if (!is_redundant && !rollout_only_rotates(older)) return false;
-    EACH_IN (const struct change, change, older->changes, older->change_count)
-        if (g_tree_lookup_node(workloads, change->name) != NULL) return true;
-    return false;
+    return (is_redundant || rollout_only_rotates(older)) && changes_any(older, workloads);
 }
 
 /* The rollout that holds the workload may be waiting for children that the old value keeps down. */
@@ -120,7 +158,7 @@ static char *describe_wait(const struct state *state, const struct change *chang
 {
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     EACH_POINTER (const struct child_record, child, children) {
-        if (!child_has_old_secrets(state, child)) continue;
+        if (!lacks_values(state, change, child)) continue;
         if (child_is_left_to_finish(child))
             return g_strdup_printf("waiting for the current run of '%s' to start", child->name);
         const struct rollout *holder = other_holder(state, change, child);
@@ -143,7 +181,7 @@ static bool can_restart_any(const struct state *state, const struct change *chan
         bool was_tried = step != NULL && step->action == STEP_ACTION(RESTART) &&
                          step->since_index == state->index &&
                          (step->state == STEP(DONE) || step->excused);
-        if (!was_tried && rotation_restarts_child(state, child)) found = true;
+        if (!was_tried && change_restarts_child(state, change, child)) found = true;
     }
     return found;
 }
@@ -175,11 +213,8 @@ static bool add_restarts(struct state *state, struct rollout *rollout, bool wait
 struct pacer_conclusion rotation_advance(struct state *state, struct rollout *rollout)
 {
     g_autofree char *reason = NULL;
-    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        /* A child has failed with its old spec, so the new value is probably wrong. */
-        if (change->has_no_fallback) return (struct pacer_conclusion){.outcome = PACER_SUCCEEDED};
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
         if (change->rotates && reason == NULL) reason = describe_wait(state, change);
-    }
     bool has_steps = add_restarts(state, rollout, reason != NULL);
     if (has_steps) return (struct pacer_conclusion){.outcome = PACER_CONTINUES};
     if (reason == NULL) return (struct pacer_conclusion){.outcome = PACER_SUCCEEDED};
@@ -188,8 +223,9 @@ struct pacer_conclusion rotation_advance(struct state *state, struct rollout *ro
         .outcome = PACER_CONTINUES, .blocked_by = blocked_by, .reason = g_steal_pointer(&reason)};
 }
 
-bool rotation_has_failed(const struct rollout *rollout)
+bool rotation_has_failed(const struct state *state, const struct rollout *rollout)
 {
+    if (secrets_pending(state, rollout->head->create_index) != 0) return false;
     EACH_STEP (step, rollout, STEPS_FAILED) {
         if (step->change->only_rotates) continue;
         if (step->action != STEP_ACTION(RESTART) || rollout->head->release) return false;

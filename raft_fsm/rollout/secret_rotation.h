@@ -20,10 +20,17 @@ void rotation_inherit(const struct state *state, struct rollout *draft,
 uint64_t rotation_begin(struct state *state, struct rollout *draft, GTree *workloads);
 /* Whether the child needs a restart to get the current values. A job is never restarted. */
 bool rotation_restarts_child(const struct state *state, const struct child_record *child);
+/* The same for the values that the change's rollout gives. A rollback restarts only the children
+ * that have a value which was never committed. */
+bool change_restarts_child(const struct state *state, const struct change *change,
+                           const struct child_record *child);
+/* Whether `older` has other pending values than the current command for one of the workloads. Each
+ * would wait for the other. */
+bool rotation_contends(const struct state *state, const struct rollout *older, GTree *workloads);
 /* Called when an active rollout has no open steps. Adds the restarts that are still necessary, or
  * says what they wait for. The outcome is PACER_SUCCEEDED if nothing is left to do. */
 struct pacer_conclusion rotation_advance(struct state *state, struct rollout *rollout);
-/* Whether only restarts have failed, and no change of a spec can be the cause. */
-bool rotation_has_failed(const struct rollout *rollout);
+/* Whether only restarts have failed, and no new spec or pending value can be the cause. */
+bool rotation_has_failed(const struct state *state, const struct rollout *rollout);
 
 #endif

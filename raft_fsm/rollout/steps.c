@@ -63,15 +63,12 @@ static bool needs_watching(const struct derivation *derivation, const struct chi
     return is_on_trial || (derivation->watches && !child_is_up(child));
 }
 
-/* A rollback restores the specs first, and leaves working children to rotation_advance. */
 static bool restarts_for_secrets(const struct derivation *derivation,
                                  const struct child_record *child)
 {
     const struct change *change = derivation->change;
-    if (!change->rotates || !spec_equal(child->spec, revision_spec(change->to))) return false;
-    if (child->prefetch != NULL || child_is_in_doubt(child)) return false;
-    if (rollout_is_rollback(change->rollout) && child_is_up(child)) return false;
-    return rotation_restarts_child(derivation->state, child);
+    if (!change->rotates || child->prefetch != NULL || child_is_in_doubt(child)) return false;
+    return change_restarts_child(derivation->state, change, child);
 }
 
 /* Sets `action`, `disrupts` and `trusted` for a child that should exist. False: it needs no step.
@@ -88,10 +85,12 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
                          stray->live->spec_digest != spec_digest(revision_spec(change->to));
         return !change_starts_no_run(change);
     }
-    if (change->only_rotates || restarts_for_secrets(derivation, child)) {
+    bool lacks_secrets = restarts_for_secrets(derivation, child);
+    if (change->only_rotates ||
+        (lacks_secrets && spec_equal(child->spec, revision_spec(change->to)))) {
         step->action = STEP_ACTION(RESTART);
         step->disrupts = true;
-        return rotation_restarts_child(derivation->state, child);
+        return change_restarts_child(derivation->state, change, child);
     }
     if (rollout->head->kind == ROLLOUT_KIND(RELOAD)) {
         step->action = STEP_ACTION(RELOAD);
@@ -118,7 +117,8 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     if (!spec_equal(child->spec, revision_spec(change->to)) &&
         rollout->head->kind != ROLLOUT_KIND(SCALE)) {
         step->action = STEP_ACTION(UPDATE);
-        step->disrupts = child->prefetch != NULL || disrupts(derivation, child->spec);
+        step->disrupts =
+            lacks_secrets || child->prefetch != NULL || disrupts(derivation, child->spec);
         step->trusted = !step->disrupts && child_ran_well(derivation->state, child);
         return true;
     }
@@ -415,7 +415,7 @@ static void add_restarts(struct replacement *replacement, struct change *change)
     g_autoptr(GPtrArray) children = workload_children(replacement->state, change->name);
     EACH_POINTER (const struct child_record, child, children) {
         struct step step = {.name = child->name, .action = STEP_ACTION(RESTART), .disrupts = true};
-        if (rotation_restarts_child(replacement->state, child))
+        if (change_restarts_child(replacement->state, change, child))
             append_new(&derivation, &step, NULL);
     }
     for (size_t i = 0; i < count; i++)

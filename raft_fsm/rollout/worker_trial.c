@@ -129,9 +129,9 @@ static bool awaits_proof(const struct change *change)
 {
     if (revision_count(change->to) != COUNT_ON_DEMAND || change->canary_state.has_passed)
         return false;
-    return change->canary_state.keys_failed > 0 ||
-           (change->from != NULL &&
-            spec_change_disrupts(change->from->spec, revision_spec(change->to)));
+    if (change->canary_state.keys_failed > 0) return true;
+    return change->from != NULL &&
+           (change->tries_secrets || spec_change_disrupts(change->from->spec, change->to->spec));
 }
 
 static bool can_start(const struct state *state, const struct change *change,

@@ -410,6 +410,7 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     MESSAGE_SET(message, since_ms, child->since_ms);
     if (child->memory_bytes != 0) MESSAGE_SET(message, memory_bytes, child->memory_bytes);
     if (child->files != NULL) MESSAGE_SET(message, versions, saved_files_bytes(child->files));
+    if (child->secrets_digest != 0) MESSAGE_SET(message, secrets_digest, child->secrets_digest);
     if (child->copy_epoch != 0) MESSAGE_SET(message, copy_epoch, child->copy_epoch);
     message->assigned = child->assigned;
     message->rare = child->rare;

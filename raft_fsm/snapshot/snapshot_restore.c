@@ -232,6 +232,7 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     shared_string_set(&child->previous_node, message->previous_node);
     if (message->stored != NULL) child->stored = stored_state_apply(NULL, message->stored);
     child->files = saved_files_from_bytes(message->versions);
+    child->secrets_digest = message->secrets_digest;
     child->copy_epoch = message->copy_epoch;
     if (message->status != NULL) child_copy_status(child, message->status);
     /* Last, because the call above sets these too. */

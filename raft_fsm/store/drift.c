@@ -6,6 +6,7 @@
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/workloads_internal.h"
 
@@ -125,9 +126,10 @@ char *child_unenforced_limits(const struct child_record *child)
     return names != NULL ? g_string_free(names, FALSE) : NULL;
 }
 
-bool child_is_impaired(const struct child_record *child)
+bool child_is_impaired(const struct state *state, const struct child_record *child)
 {
     if (child->node == NULL) return false;
+    if (!child->rare->surge && child_match_secrets(state, child, 0) != SECRETS_CURRENT) return true;
     g_autofree char *limits = child_unenforced_limits(child);
     return limits != NULL || child->assigned->replaced_file != NULL;
 }
@@ -147,7 +149,7 @@ void drift_index(struct state *state, const struct child_record *child)
     if (child_is_unconverged(child, state->steady_ms))
         child_map_put(state->unconverged, child_ref(child));
     else name_set_remove(state->unconverged, child->name);
-    if (child_is_impaired(child)) child_map_put(state->impaired, child_ref(child));
+    if (child_is_impaired(state, child)) child_map_put(state->impaired, child_ref(child));
     else name_set_remove(state->impaired, child->name);
 }
 

@@ -120,8 +120,9 @@ static bool audit_child(const struct child_record *child, struct audit *audit)
     } else if (child_is_unconverged(child, state->steady_ms) &&
                child_map_get(state->unconverged, child->name) != child) {
         audit->broken = "an unconverged child is missing from its index";
-    } else if (child_map_get(state->impaired, child->name) !=
-               (child_is_impaired(child) ? child : NULL)) {
+    } else if ((child_map_get(state->impaired, child->name) ?: child) != child ||
+               (child_is_impaired(state, child) &&
+                child_map_get(state->impaired, child->name) == NULL)) {
         audit->broken = "the index of impaired children is wrong";
     } else if (supervisor == NULL) {
         audit->broken = "a child belongs to an application that does not exist";

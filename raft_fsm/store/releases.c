@@ -234,6 +234,7 @@ static bool alters_workload(const struct state *state, const struct change *chan
     if (to == NULL || workload == NULL || !spec_equal(workload->wanted->spec, to->spec))
         return true;
     if (change->rollout->head->kind == ROLLOUT_KIND(SECRETS)) return false;
+    if (change->tries_secrets) return true;
     if (workload->wanted->count != to->count || !revision_has_policy_of(workload->wanted, to))
         return true;
     const struct application *application =

@@ -1,15 +1,19 @@
 #include "raft_fsm/store/secret_store.h"
 #include "lib/base/compare.h"
+#include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workloads.h"
 #include <string.h>
+
+#define NO_SCOPE ((struct secret_scope){"", ""})
 
 /* ------------------------------------------------------------------- scopes */
 
@@ -72,6 +76,7 @@ void secret_record_unref(void *record)
 static int compare_records(const void *a, const void *b, void *data G_GNUC_UNUSED)
 {
     const Brood__SecretRecord *left = a, *right = b;
+    if (left->rollout != right->rollout) return left->rollout < right->rollout ? -1 : 1;
     int order = compare_scopes(secret_record_scope(left), secret_record_scope(right));
     return order != 0 ? order : strcmp(left->name, right->name);
 }
@@ -99,6 +104,7 @@ void secret_set_put(GTree *set, const Brood__SecretRecord *record)
     copy->value = message_copy(&record->value->base);
     copy->index = record->index;
     if (record->unclaimed) MESSAGE_SET(copy, unclaimed, true);
+    if (record->rollout != 0) MESSAGE_SET(copy, rollout, record->rollout);
     g_tree_replace(set, copy, copy);
 }
 
@@ -114,38 +120,94 @@ const Brood__SecretRecord *state_secret(const struct state *state, struct secret
     return secret_set_find(state->secrets, scope, name);
 }
 
-GPtrArray *state_secrets(const struct state *state, struct secret_scope scope)
+const Brood__SecretRecord *state_secret_for(const struct state *state, struct secret_scope scope,
+                                            const char *name, uint64_t rollout)
+{
+    Brood__SecretRecord key = search_key(scope, name);
+    key.rollout = rollout;
+    return g_tree_lookup(state->secrets, &key) ?: state_secret(state, scope, name);
+}
+
+/* The pending records of a rollout; or, if that is 0, the committed ones of the scope. */
+static GPtrArray *find_records(const struct state *state, struct secret_scope scope,
+                               uint64_t rollout)
 {
     GPtrArray *records = g_ptr_array_new();
     Brood__SecretRecord key = search_key(scope, "");
+    key.rollout = rollout;
     for (GTreeNode *at = g_tree_lower_bound(state->secrets, &key); at != NULL;
          at = g_tree_node_next(at)) {
-        if (compare_scopes(secret_record_scope(g_tree_node_value(at)), scope) != 0) break;
-        g_ptr_array_add(records, g_tree_node_value(at));
+        Brood__SecretRecord *record = g_tree_node_value(at);
+        if (record->rollout != rollout) break;
+        if (rollout == 0 && compare_scopes(secret_record_scope(record), scope) != 0) break;
+        g_ptr_array_add(records, record);
     }
     return records;
 }
 
-bool secrets_follow_rollback(struct state *state, const char *workload, const struct spec *present,
+GPtrArray *state_secrets(const struct state *state, struct secret_scope scope)
+{
+    return find_records(state, scope, 0);
+}
+
+uint64_t secrets_pending(const struct state *state, uint64_t rollout)
+{
+    uint64_t digest = 0;
+    g_autoptr(GPtrArray) records = find_records(state, NO_SCOPE, rollout);
+    EACH_POINTER (const Brood__SecretRecord, record, records)
+        digest = hash_string(digest + record->index, record->name) | 1;
+    return digest;
+}
+
+static void index_children(struct state *state, struct secret_scope scope)
+{
+    g_autoptr(GPtrArray) children = scope.workload[0] != '\0'
+                                        ? workload_children(state, scope.workload)
+                                        : state_supervised(state, scope.application);
+    EACH_POINTER (const struct child_record, child, children)
+        if (child_assigned_spec(child)->secrets != NULL) drift_index(state, child);
+}
+
+void secrets_end_pending(struct state *state, uint64_t rollout, bool commits)
+{
+    g_autoptr(GPtrArray) records = find_records(state, NO_SCOPE, rollout);
+    for (guint i = 0; i < records->len; i++) {
+        Brood__SecretRecord record = *(Brood__SecretRecord *)records->pdata[i];
+        struct secret_scope scope = secret_record_scope(&record);
+        record.rollout = 0;
+        if (commits && state_secret(state, scope, record.name) != NULL)
+            secret_set_put(state->secrets, &record);
+        bool ends_scope = i + 1 == records->len ||
+                          compare_scopes(secret_record_scope(records->pdata[i + 1]), scope) != 0;
+        if (commits && ends_scope) index_children(state, scope);
+        g_tree_remove(state->secrets, records->pdata[i]);
+    }
+}
+
+void secrets_follow_rollback(struct state *state, const char *workload, const struct spec *present,
                              const struct spec *target)
 {
-    if (present == NULL || target == NULL || target->secrets == NULL) return false;
     struct secret_scope from = secret_scope_of(present->application, workload);
     struct secret_scope to = secret_scope_of(target->application, workload);
-    if (to.workload[0] == '\0') return false;
-    bool changed = false;
     for (char **name = target->secrets; *name != NULL; name++) {
         const Brood__SecretRecord *newer = state_secret(state, from, *name);
         const Brood__SecretRecord *older = state_secret(state, to, *name);
         if (newer == NULL || older == NULL || !spec_uses_secret(present, *name)) continue;
-        if (secret_has_same_value(newer->value, older->value)) continue;
+        if (newer->index <= older->index || secret_has_same_value(newer->value, older->value))
+            continue;
+        /* An application's first value is never pending, even if its release fails. */
+        const struct rollout *origin = state_rollout(state, newer->index);
+        if (origin != NULL && origin->head->release && origin->head->state != ROLLOUT(SUCCEEDED))
+            continue;
+        g_autoptr(GTree) users = state_secret_users(state, to, *name);
+        if (to.workload[0] == '\0' && g_tree_nnodes(users) > 0) continue;
         Brood__SecretRecord record = *older;
         record.value = newer->value;
-        record.index = state->index;
+        record.index = newer->index;
+        record.rollout = state->index;
         secret_set_put(state->secrets, &record);
-        changed = true;
     }
-    return changed;
+    secrets_end_pending(state, state->index, true);
 }
 
 void secrets_erase(struct state *state, struct secret_scope scope)
@@ -292,19 +354,70 @@ static bool depends_on_epoch(const struct child_record *child)
                        child->state == BROOD__CHILD_STATE__BACKOFF);
 }
 
-/* An agent keeps the values with which an epoch began, and an epoch is an index of the state. */
-bool child_has_old_secrets(const struct state *state, const struct child_record *child)
+uint64_t child_secrets_rollout(const struct state *state, const struct child_record *child)
 {
-    if (child == NULL) return false;
     const struct spec *spec = child_assigned_spec(child);
-    if (spec->secrets == NULL || !depends_on_epoch(child)) return false;
+    if (spec->secrets == NULL) return 0;
+    const struct step *step = state_step_in(state, LAYER_RELEASE, child->name);
+    g_autofree char *workload = child_workload_name(child);
+    const struct change *change = state_change_in(state, LAYER_RELEASE, workload);
+    if (change == NULL || !spec_equal(spec, revision_spec(change->to))) return 0;
+    const Brood__Rollout *head = change->rollout->head;
+    if (!spec_equal(spec, revision_spec(change->from))) return head->create_index;
+    bool is_reached;
+    if (step == NULL) /* without this, the rollout would never catch up with the keys that wake */
+        is_reached =
+            child->is_worker && change->canary_state.has_passed && head->state == ROLLOUT(RUNNING);
+    else if (child->rare->surge) is_reached = step->surge != SURGE_NONE;
+    else
+        is_reached = step->state != STEP(WAITING) && step->state != STEP(SKIPPED) &&
+                     step->surge != SURGE_STARTING && step->action != STEP_ACTION(DELETE);
+    return is_reached ? head->create_index : 0;
+}
+
+struct values {
+    uint32_t digest; /* of the indexes of those that existed when the child's epoch began */
+    bool has_newer;  /* one has been given since */
+};
+
+/* An agent keeps the values with which an epoch began, and an epoch is an index of the state. */
+static struct values values_of(const struct state *state, const struct child_record *child,
+                               uint64_t rollout)
+{
+    struct values values = {0};
+    const struct spec *spec = child_assigned_spec(child);
     g_autofree char *workload = child_workload_name(child);
     struct secret_scope scope = secret_scope_of(spec->application, workload);
     for (char **name = spec->secrets; *name != NULL; name++) {
-        const Brood__SecretRecord *record = state_secret(state, scope, *name);
-        if (record != NULL && record->index > child->epoch) return true;
+        const Brood__SecretRecord *record = state_secret_for(state, scope, *name, rollout);
+        if (record == NULL) return (struct values){.digest = child->secrets_digest}; /* deleted */
+        if (record->index > child->epoch) values.has_newer = true;
+        else values.digest = values.digest * UINT32_C(2654435761) + (uint32_t)record->index;
     }
-    return false;
+    return values;
+}
+
+void child_record_secrets(const struct state *state, struct child_record *next)
+{
+    if (next->spec->secrets != NULL)
+        next->secrets_digest = values_of(state, next, child_secrets_rollout(state, next)).digest;
+}
+
+enum secrets_match child_match_secrets(const struct state *state, const struct child_record *child,
+                                       uint64_t rollout)
+{
+    if (child_assigned_spec(child)->secrets == NULL || !depends_on_epoch(child))
+        return SECRETS_CURRENT;
+    struct values values = values_of(state, child, rollout);
+    if (values.has_newer) return SECRETS_OUTDATED;
+    return values.digest == child->secrets_digest ? SECRETS_CURRENT : SECRETS_OTHER;
+}
+
+bool child_has_old_secrets(const struct state *state, const struct child_record *child)
+{
+    return child != NULL &&
+           child_match_secrets(state, child, child_secrets_rollout(state, child)) !=
+               SECRETS_CURRENT;
 }
 
 bool workload_has_old_secrets(const struct state *state, const char *name)
@@ -312,6 +425,6 @@ bool workload_has_old_secrets(const struct state *state, const char *name)
     if (g_tree_nnodes(state->secrets) == 0) return false;
     g_autoptr(GPtrArray) children = workload_children(state, name);
     EACH_POINTER (const struct child_record, child, children)
-        if (child_has_old_secrets(state, child)) return true;
+        if (child_match_secrets(state, child, 0) != SECRETS_CURRENT) return true;
     return false;
 }

@@ -117,6 +117,7 @@ struct child_record {
     /* The assignment. node == NULL: none. */
     bool want_down;
     bool held; /* its process outlives the lease, even if the spec has changed since */
+    uint32_t secrets_digest; /* of the values with which its last epoch began: see secret_store.h */
     Brood__ChildAssigned *assigned; /* never NULL; its defaults are shared like those of `rare` */
     const char *node;
     const char *previous_node; /* where it ran last: sticky */

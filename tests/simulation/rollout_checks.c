@@ -611,8 +611,13 @@ static void check_rotated(const struct state *state, const Brood__Rollout *head,
             continue;
         const Brood__SecretRecord *token =
             state_secret(state, secret_scope_of(spec->application, name), "TOKEN");
-        if (token == NULL || replica->epoch < token->index)
+        /* A rollback only takes back the values that were not committed. */
+        bool may_be_old = head->kind == ROLLOUT_KIND(ROLLBACK);
+        if (token == NULL || (replica->epoch < token->index && !may_be_old))
             world_fail("%s has ended well, and %s has an old secret", head->id, replica->name);
+        if (child_match_secrets(state, replica, 0) == SECRETS_OTHER &&
+            child_has_old_secrets(state, replica))
+            world_fail("%s has ended well, and %s has a discarded secret", head->id, replica->name);
     }
 }
 
@@ -640,6 +645,8 @@ static void check_end(const struct state *state, const struct rollout *rollout)
         if (!succeeded && !has_stopped_at_recovered_spec(state, rollout))
             world_fail("the rollback %s has not succeeded: %s", head->id, head->reason);
     }
+    if (secrets_pending(state, head->create_index) != 0)
+        world_fail("%s has ended, and still has pending secrets", head->id);
     if (!succeeded) return;
     coverage_count(head->automatic ? COVERED_ROLLED_BACK : COVERED_ROLLED_OUT);
     if (head->promoted) coverage_count(COVERED_PROMOTED);

@@ -11,10 +11,8 @@ from tests.system.product.model import BLOCKED, TIMER, WEB
 KNOWN_FAULTS = {}  # by name
 
 STATUS = "every_visit_succeeds_if_the_status_reports_no_problem"
-SUCCESS = "a_successful_command_or_rollback_stops_nothing_else"
 VISITS = "every_visit_succeeds_unless_a_fault_excuses_it"
 REQUESTS = "no_request_fails_needlessly"
-PROCESSES = "the_processes_are_those_requested"
 
 
 class KnownFault(typing.NamedTuple):
@@ -55,29 +53,6 @@ def a_low_disk_on_the_leader_stops_all_workers(violation, seen):
 def a_blocked_port_is_all_well(violation, seen):
     """No problem is reported when the proxies cannot connect to a node's children."""
     return seen.users.excuse(seen.after, violation.target) == BLOCKED
-
-
-# ---------------------------------------------------------------- releases
-
-
-@known_fault(
-    *(PROCESSES, "no_process_is_stopped_needlessly", REQUESTS, VISITS, STATUS, SUCCESS),
-    example="release_with_a_refused_password",
-)
-def a_rollback_spreads_a_wrong_secret(violation, seen):
-    """The rollback of a failed release restarts the healthy processes with its new secret."""
-    journal = seen.journal
-    replaced, replacements = (
-        journal.alive_before - journal.alive,
-        journal.alive - journal.alive_before,
-    )
-    return (
-        violation.target in (None, WEB)
-        and seen.step.outcome == "rolled_back"
-        and bool(replacements)
-        and all(each.secret.startswith("refused") for each in replacements)
-        and {each.name for each in replaced} == {each.name for each in replacements}
-    )
 
 
 # ---------------------------------------------------------------- keys

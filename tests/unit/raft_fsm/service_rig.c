@@ -41,10 +41,11 @@ static char *describe_key(const struct child_record *child)
 {
     if (!spec_uses_secret(child->spec, "KEY")) return g_strdup("");
     g_autofree char *workload = child_workload_name(child);
+    struct secret_scope scope = secret_scope_of(child->spec->application, workload);
     const Brood__SecretRecord *key =
-        state_secret(state, secret_scope_of(child->spec->application, workload), "KEY");
+        state_secret_for(state, scope, "KEY", child_secrets_rollout(state, child));
     ck_assert_ptr_nonnull(key);
-    bool is_old = child->node != NULL && !child->want_down && child->epoch < key->index;
+    bool is_old = child->node != NULL && child_has_old_secrets(state, child);
     return is_old ? g_strdup("(old)") : secret_text(key->value);
 }
 

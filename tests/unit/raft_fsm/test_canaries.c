@@ -265,8 +265,7 @@ START_TEST(a_one_off_job_inherits_from_a_revision_only_after_its_promotion)
     MESSAGE_SET(run->put_child->spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
     run->put_child->like = g_strdup("web");
     DO(run);
-    expect_children(_i == 1 ? "job=jnew web-0=2new web-1=2new"
-                            : "job=jnew web-0=2new web-1=1(old)");
+    expect_children(_i == 1 ? "job=jold web-0=2new web-1=2new" : "job=jold web-0=2new web-1=1old");
     message_autofree Brood__ChildSpec *job = spec_unpack(state_child(state, "job")->spec);
     ck_assert_str_eq(job->cwd, _i == 1 ? "/new" : "/old");
 }

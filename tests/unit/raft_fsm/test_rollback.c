@@ -136,12 +136,11 @@ static void expect_warning(const char *application, const char *text)
     apply_result_clear(&result);
 }
 
-START_TEST(the_plan_warns_of_other_secrets_and_of_missing_states)
+START_TEST(the_plan_warns_of_missing_states)
 {
     const char *entry = "{'name':'db','command':['1'],'channel':true,'secrets':{'KEY':'a'}}";
     deploy(apply_manifest("{'application':'old','children':[%s]}", entry));
     deploy(apply_manifest("{'application':'shop','adopt':true,'children':[%s]}", entry));
-    expect_warning("shop", "the secrets of 'old'");
     deploy(CHILD("db", REMOVE));
     expect_warning("shop", "no stored state");
 }
@@ -254,7 +253,7 @@ Suite *suite_rollback(void)
                         2);
     tcase_add_test(tests, after_an_automatic_rollback_only_a_named_target_goes_further_back);
     tcase_add_test(tests, a_reviewed_plan_survives_the_end_of_its_rollout_but_no_new_release);
-    tcase_add_test(tests, the_plan_warns_of_other_secrets_and_of_missing_states);
+    tcase_add_test(tests, the_plan_warns_of_missing_states);
     tcase_add_test(tests, an_interrupted_rollback_is_finished_by_the_next);
     tcase_add_loop_test(tests, a_release_of_only_settings_or_a_policy_is_rolled_back, 0, 2);
     tcase_add_test(tests, a_rollback_keeps_the_children_that_no_release_created);

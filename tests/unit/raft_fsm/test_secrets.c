@@ -1,5 +1,6 @@
 /* The secrets of applications, and their rotation. */
 #include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/secret_store.h"
@@ -49,7 +50,7 @@ static void expect_state(Brood__Rollout__State expected)
     ck_assert_msg(state_rollout(state, current)->head->state == expected, "%s", picture());
 }
 
-START_TEST(a_new_value_restarts_exactly_its_users_and_is_no_release)
+START_TEST(a_new_value_restarts_exactly_its_users)
 {
     DO(child_with("other", "default", "'a'"));
     bring_up("other");
@@ -62,7 +63,8 @@ START_TEST(a_new_value_restarts_exactly_its_users_and_is_no_release)
     expect_state(ROLLOUT(SUCCEEDED));
     expect_children("other=xa web-0=1b web-1=1b worker=xb");
     ck_assert_uint_eq(state_child(state, "other")->epoch, epoch);
-    ck_assert_uint_eq(application_newest(state_application(state, "shop"))->number, 1);
+    ck_assert_uint_eq(application_newest(state_application(state, "shop"))->number,
+                      _i == 1 ? 2 : 1);
     DO(rotation(_i));
     ck_assert(child_is_up(state_child(state, "web-0")));
 }
@@ -70,7 +72,7 @@ END_TEST
 
 START_TEST(a_wrong_value_stops_at_the_first_replica_until_it_is_corrected)
 {
-    DO(rotation(_i));
+    DO(rotation(2 * _i));
     bring_up("web-0");
     crash("web-0");
     expect_state(ROLLOUT(FAILED));
@@ -90,16 +92,145 @@ START_TEST(the_same_request_finishes_an_aborted_rotation)
 }
 END_TEST
 
-START_TEST(no_rollback_changes_a_value)
+/* The words of a script:
+ *     2b, 2-    apply the program 2 with the value "b", or with none. A third letter is a policy:
+ *               c for a canary, p to pause, g to go on after a failure, s for start_first
+ *     =b        set the value                        .     everything passes
+ *     +N, !N    web-N passes, or crashes             !w    the worker crashes
+ *     ~N        web-N is placed again                abort, back, promote, resume */
+static const struct {
+    const char *script, *children, *committed;
+    bool keeps_web_1; /* its process from before the script */
+} releases[] = {
+    {"2b", "web-0=2b web-1=1a worker=xa", "a", true},
+    {"2b .", "web-0=2b web-1=2b worker=xb", "b", false},
+    {"2b !0 .", "web-0=1a web-1=1a worker=xa", "a", true},
+    {"2b +0 back .", "web-0=1a web-1=1a worker=xa", "a", false},
+    {"2b +0 +1 !w .", "web-0=1a web-1=1a worker=xa", "a", false},
+    {"2b . back .", "web-0=1b web-1=1b worker=xb", "b", false},
+    {"2bc . ~1 ~0", "web-0=2b web-1=1a worker=xa", "a", false},
+    {"2bc . promote .", "web-0=2b web-1=2b worker=xb", "b", false},
+    {"2bc . abort", "web-0=2(old) web-1=1a worker=xa", "a", true},
+    {"2bp !0", "web-0=2b web-1=1a worker=xa", "a", true},
+    {"2bp !0 resume .", "web-0=2b web-1=2b worker=xb", "b", false},
+    {"2bg !0 .", "web-0=2(old) web-1=2(old) worker=xa", "a", false},
+    /* Only the value changes. */
+    {"1b", "web-0=1b web-1=1a worker=xa", "a", true},
+    {"1b !0 .", "web-0=1a web-1=1a worker=xa", "a", true},
+    {"1b +0 +1 !w .", "web-0=1a web-1=1a worker=xa", "a", false},
+    {"1bs", "web-0=1a web-0.next=1b web-1=1a worker=xa", "a", true},
+    {"1bc . ~1", "web-0=1b web-1=1a worker=xa", "a", false},
+    {"1bc . back .", "web-0=1a web-1=1a worker=xa", "a", true},
+    {"1bc . abort back .", "web-0=1a web-1=1a worker=xa", "a", true},
+    /* A later request. */
+    {"2bc . 2bc promote .", "web-0=2b web-1=2b worker=xb", "b", false},
+    {"2bc . 3b .", "web-0=3b web-1=3b worker=xb", "b", false},
+    {"2bc . 3c .", "web-0=3c web-1=3c worker=xc", "c", false},
+    {"2bc . 3- .", "web-0=3a web-1=3a worker=xa", "a", false},
+    {"1bc . 1a .", "web-0=1a web-1=1a worker=xa", "a", false},
+    {"2bc . 3c !0 .", "web-0=1a web-1=1a worker=xa", "a", true},
+    {"2b =c . .", "web-0=2c web-1=2c worker=xc", "c", false},
+    {"2b =a . .", "web-0=2a web-1=2a worker=xa", "a", false},
+    /* A rollback does not spread a value that has failed in a rotation. */
+    {"=b !0 2- !0 .", "web-0=1b web-1=1(old) worker=x(old)", "b", true},
+};
+
+static Brood__Command *release_of_word(const char *word)
 {
-    DO(shop(2, "'b'", ""));
-    bring_up("web-0");
-    if (_i == 2) settle();
-    if (_i == 0) crash("web-0");
-    else DO(rollback_request("web", 0));
+    const char *update = "";
+    if (word[2] == 'c') update = "'canary':1";
+    if (word[2] == 'p') update = "'on_failure':'pause'";
+    if (word[2] == 'g') update = "'on_failure':'continue'";
+    if (word[2] == 's') update = "'start_first':true";
+    char value[] = {'\'', word[1], '\'', '\0'};
+    return shop(word[0] - '0', word[1] == '-' ? NAMED : value, update);
+}
+
+/* Lets all running rollouts proceed, the oldest first. */
+static void settle_all(void)
+{
+    g_autoptr(GArray) numbers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    EACH_ACTIVE_ROLLOUT (rollout, state)
+        g_array_append_val(numbers, rollout->head->create_index);
+    EACH_ELEMENT (const uint64_t, number, numbers) {
+        current = *number;
+        settle();
+    }
+}
+
+static void perform(const char *word)
+{
+    g_autofree char *child =
+        word[1] == 'w' ? g_strdup("worker") : g_strconcat("web-", word + 1, NULL);
+    g_autofree char *entry = g_strdup_printf("'KEY':'%s'", word + 1);
+    if (g_ascii_isdigit(word[0])) DO(release_of_word(word));
+    else if (word[0] == '=') DO(put_secrets("shop", entry));
+    else if (word[0] == '.') settle_all();
+    else if (word[0] == '+') pass(child);
+    else if (word[0] == '~') DO(CHILD(child, RESTART));
+    else if (strcmp(word, "back") == 0) DO(rollback_request("shop", 0));
+    else if (strcmp(word, "abort") == 0) DO(rollout_request(current, REQUEST(ABORT)));
+    else if (strcmp(word, "promote") == 0) DO(rollout_request(current, REQUEST(PROMOTE)));
+    else if (strcmp(word, "resume") == 0) DO(rollout_request(current, REQUEST(RESUME)));
+    if (word[0] == '~' || word[0] == '!') bring_up(child);
+    if (word[0] == '!') crash(child);
+}
+
+START_TEST(only_the_success_of_a_release_commits_its_value)
+{
+    uint64_t epoch = state_child(state, "web-1")->epoch;
+    g_auto(GStrv) words = g_strsplit(releases[_i].script, " ", 0);
+    for (char **word = words; *word != NULL; word++)
+        perform(*word);
+    expect_children(releases[_i].children);
+    g_autofree char *committed =
+        secret_text(state_secret(state, secret_scope_of("shop", ""), "KEY")->value);
+    ck_assert_str_eq(committed, releases[_i].committed);
+    const struct child_record *other = state_child(state, "web-1");
+    if (releases[_i].keeps_web_1) ck_assert(other->epoch == epoch && child_is_up(other));
+    EACH_ROLLOUT (rollout, state, UINT64_MAX) {
+        ck_assert(rollout_is_active(rollout) ||
+                  secrets_pending(state, rollout->head->create_index) == 0);
+        if (rollout_is_rollback(rollout))
+            ck_assert_int_eq(rollout->head->state, ROLLOUT(SUCCEEDED));
+    }
+}
+END_TEST
+
+START_TEST(a_repeated_apply_joins_the_release_that_has_its_value)
+{
+    DO(shop(1 + _i, "'b'", "'canary':1"));
     settle();
-    expect_state(ROLLOUT(SUCCEEDED));
-    expect_children("web-0=1b web-1=1b worker=xb");
+    uint64_t first = current;
+    DO(shop(1 + _i, "'b'", "'canary':1"));
+    ck_assert(rollout_is_active(state_rollout(state, first)));
+    ck_assert_uint_eq(secrets_pending(state, state_index(state)), 0);
+}
+END_TEST
+
+static Brood__Command *database(const char *application, int number, const char *value)
+{
+    return apply_manifest("{'application':'%s','adopt':true,'update':{},'children':[{'name':'db',"
+                          "'command':['%d'],'secrets':{'KEY':'%s'}}]}",
+                          application, number, value);
+}
+
+START_TEST(the_rollback_of_a_renamed_application_keeps_only_a_value_that_was_accepted)
+{
+    deploy(database("old", 1, "a"));
+    DO(database("new", 2, "b"));
+    if (_i == 0) {
+        bring_up("db");
+        crash("db");
+    } else {
+        settle();
+        uint64_t renaming = current;
+        deploy(put_secrets("new", "'KEY':'c'"));
+        DO(rollout_request(renaming, REQUEST(ROLLBACK)));
+    }
+    settle();
+    expect_children(_i == 0 ? "db=1a web-0=1a web-1=1a worker=xa"
+                            : "db=1c web-0=1a web-1=1a worker=xa");
 }
 END_TEST
 
@@ -336,11 +467,15 @@ Suite *suite_secrets(void)
     TCase *tests = tcase_create("secrets");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up_shop, tear_down);
-    tcase_add_loop_test(tests, a_new_value_restarts_exactly_its_users_and_is_no_release, 0, 4);
+    tcase_add_loop_test(tests, a_new_value_restarts_exactly_its_users, 0, 4);
     tcase_add_loop_test(tests, a_wrong_value_stops_at_the_first_replica_until_it_is_corrected, 0,
-                        3);
+                        2);
     tcase_add_loop_test(tests, the_same_request_finishes_an_aborted_rotation, 0, 3);
-    tcase_add_loop_test(tests, no_rollback_changes_a_value, 0, 3);
+    tcase_add_loop_test(tests, only_the_success_of_a_release_commits_its_value, 0,
+                        G_N_ELEMENTS(releases));
+    tcase_add_loop_test(tests, a_repeated_apply_joins_the_release_that_has_its_value, 0, 2);
+    tcase_add_loop_test(
+        tests, the_rollback_of_a_renamed_application_keeps_only_a_value_that_was_accepted, 0, 2);
     tcase_add_loop_test(tests, a_rotation_beside_a_canary_lasts_however_that_ends, 0, 3);
     tcase_add_test(tests, a_replica_that_is_down_does_not_wait_for_the_release);
     tcase_add_loop_test(tests, a_rollout_that_supersedes_a_rotation_finishes_it, 0, 2);

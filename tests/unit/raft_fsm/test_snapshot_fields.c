@@ -265,6 +265,14 @@ START_TEST(values_that_no_other_suite_sets_are_restored)
     run_child(state, "api", "n1");
     add_sleeper(state);
     add_prefetch(state);
+    for (int i = 0; i < 2; i++) { /* the second value is pending */
+        apply_entry(
+            state,
+            apply_manifest("{'children':[{'name':'vault','command':['x'],'secrets':{'KEY':'%d'}}]}",
+                           i),
+            8);
+        if (i == 0) apply_entry(state, assign(state, "vault", "n1"), 8);
+    }
     for (int i = 0; i < 2; i++) /* the second release lists "kept" without changing it */
         apply_entry(state,
                     apply_manifest("{'application':'idle','children':["

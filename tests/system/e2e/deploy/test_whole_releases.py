@@ -110,12 +110,12 @@ def test_a_removal_does_not_abort_a_change_of_secrets_unnoticed(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_the_plan_of_a_reversal_includes_the_restarts_for_a_new_secret(cluster):
+def test_the_plan_of_a_reversal_restarts_only_what_got_a_new_secret(cluster):
     mailer = web(1, None, name="mailer", secrets=["PASSWORD"])
     apply(cluster, DONE, *shop(1, secrets={"PASSWORD": "old"}), mailer)
     apply(cluster, AWAITS_PROMOTION, *shop(2, secrets={"PASSWORD": "new"}), mailer, canary=1)
     plan = cluster.api("POST", "/v1/applications/shop/rollback?dry_run", {})["plan"]
-    assert {step["name"] for step in plan if step["restarts"]} == {"web", "worker", "mailer"}
-    before = {child["pid"] for child in cluster.children()}
+    assert {step["name"] for step in plan if step["restarts"]} == {"web"}
+    before = cluster.child("mailer")["pid"]
     says(cluster, DONE, "shop: undoing release 2", "rollback", "shop")
-    assert before.isdisjoint(child["pid"] for child in cluster.children())
+    assert cluster.child("mailer")["pid"] == before

@@ -58,6 +58,45 @@ def test_a_value_reaches_the_workloads_that_name_it_and_survives_a_rollback(clus
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
+def test_a_release_that_does_not_succeed_leaves_the_earlier_value(cluster):
+    def release(version, value, **update):
+        common = {"env": {"VERSION": version}, "secrets": {"KEY": value}}
+        migrate = {"name": "migrate", "restart": "temporary"}
+        migrate["command"] = ["/bin/sh", "-c", 'test "$KEY" != wrong']
+        web = {"name": "web", "count": 2, "after": {"migrate": "completed"}}
+        web |= {"command": ["/bin/sleep", "600"], "update": {"stable_ms": 0} | update}
+        return json.dumps({"application": "shop", "children": [common | migrate, common | web]})
+
+    def values():
+        return sorted(variables_of(cluster, f"web-{i}")["KEY"] for i in range(2))
+
+    brood(cluster, "apply -f -", release("1", "first"))
+    pid = cluster.child("web-0")["pid"]
+    brood(cluster, "apply -f -", release("2", "wrong"), code=10)
+    assert cluster.child("web-0")["pid"] == pid
+    brood(cluster, "restart web")
+    assert values() == ["first", "first"]
+
+    brood(cluster, "apply -f -", release("1", "second", canary=1), code=12)
+    assert values() == ["first", "second"]
+    assert "outdated_secret" not in cluster.problems()
+    brood(cluster, "rollout abort shop@4")
+    assert "outdated_secret" in cluster.problems()
+    brood(cluster, "restart web")
+    assert values() == ["first", "first"]
+    assert "outdated_secret" not in cluster.problems()
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
+def test_a_job_that_has_ended_does_not_keep_a_secret_in_use(cluster):
+    brood(cluster, "apply -f -", manifest(web={"KEY": "first"}))
+    brood(cluster, "run once --like web --wait -- /bin/true")
+    brood(cluster, "apply -f -", manifest(web=[]))
+    brood(cluster, "secret rm shop KEY")
+    assert stored_secrets(cluster, "shop") == {}
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
 def test_a_plan_needs_no_values_and_a_mistake_stores_none(cluster):
     text = manifest(web={"KEY": {"from_env": "SOURCE"}}, worker=["KEY"])
     plan = json.loads(cluster.run("diff", "-f", "-", "-o", "json", stdin=text).stdout)
