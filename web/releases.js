@@ -54,7 +54,7 @@ function summaryOf(name, release, {isOffered, isTarget}) {
     element('div', {class: 'card-line'}, element('strong', {}, `Release ${number}`),
         commitElement(release.git_sha), stateElement(release.status.replace('_', ' ')),
         tag(release.current && 'current'), tag(isTarget && 'rollback target'),
-        tag(returns_to && `${release.partial ? 'partly ' : ''}back to release ${returns_to}`),
+        tag(returns_to && `${release.partial ? 'partial ' : ''}rollback to release ${returns_to}`),
         tag(release.automatic && 'automatic'),
         tag(release.kind === 'remove' && 'removal'), isOffered ? button : null),
     element('p', {}, message),

@@ -23,7 +23,7 @@ static const struct cli_option logs_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.follow),
      "Keep printing, across restarts and moves, until the child completes, fails or is removed"},
     {"tail", 'n', OPTION_NUMBER(&options.tail, "N"),
-     "Number of most recent lines to show per child (default: 100; with --run or --since, all)"},
+     "Number of last lines to show per child (default: 100; with --run, --epoch or --since, all)"},
     {"since", 0, OPTION_TEXT(&options.since, "TIME"), SINCE_HELP},
     {"timestamps", 0, OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
@@ -237,8 +237,8 @@ static int run_logs(const struct invocation *call)
     int selections = options.previous + (options.epoch != ANY_EPOCH) + (options.run != ANY_RUN);
     if (selections > 1)
         return command_fail(EXIT_USAGE, "--previous, --epoch and --run cannot be used together");
-    if (options.tail == TAIL_NOT_GIVEN)
-        options.tail = options.run != ANY_RUN || options.since != NULL ? LOG_TAIL_ALL : 100;
+    bool has_start = options.run != ANY_RUN || options.epoch != ANY_EPOCH || options.since != NULL;
+    if (options.tail == TAIL_NOT_GIVEN) options.tail = has_start ? LOG_TAIL_ALL : 100;
     /* Output can be read while the cluster has no leader. */
     message_autofree Brood__Selection *meaning = NULL;
     const char *text = call->arguments[0];

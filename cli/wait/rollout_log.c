@@ -23,6 +23,7 @@
 /* What has been printed about a step, or about the rollout as a whole. */
 struct subject {
     char *result, *reason;     /* as last printed; or NULL */
+    int64_t since_ms;          /* when it began to wait */
     int64_t due_ms;            /* when a new reason may be printed; 0: it is not waiting */
     struct job_output *output; /* NULL: it is not a job whose output is printed */
 };
@@ -161,15 +162,18 @@ static bool is_summarized(const Brood__Rollout *rollout)
     return rollout->n_children > WAIT_LISTED_MAX;
 }
 
-/* Whether to print why the subject waits: once it has waited for long, and again only if the reason
- * is another one much later. */
+/* Whether to print why the subject waits: once it has waited for long, and again only for another
+ * reason, at growing intervals. */
 static bool should_explain(struct subject *subject, const char *reason)
 {
     int64_t now_ms = monotonic_ms();
-    if (subject->due_ms == 0) subject->due_ms = now_ms + PATIENCE_MS;
+    if (subject->due_ms == 0) {
+        subject->since_ms = now_ms;
+        subject->due_ms = now_ms + PATIENCE_MS;
+    }
     if (now_ms < subject->due_ms || *reason == '\0') return false;
     if (!store_if_changed(&subject->reason, reason)) return false;
-    subject->due_ms = now_ms + SILENCE_MS;
+    subject->due_ms = now_ms + MIN(now_ms - subject->since_ms, SILENCE_MS);
     return true;
 }
 

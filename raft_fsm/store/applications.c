@@ -335,30 +335,13 @@ char *release_name(const Brood__ReleaseRecord *release)
     return g_strdup_printf("%s@%" G_GUINT64_FORMAT, release->application, release->number);
 }
 
-/* A workload that a release only lists keeps its earlier number until that release succeeds, or
- * starts a process for it. `epoch` is that of the process, or 0. */
+/* A workload that a release only lists keeps its earlier number until that release succeeds. */
 static bool has_taken_effect(const struct application *application,
-                             const struct release_entry *entry, uint64_t epoch)
+                             const struct release_entry *entry)
 {
     const Brood__ReleaseRecord *release = application_release(application, entry->release);
     if (entry->changed || release == NULL) return true;
-    if (release->status == RELEASE_STATUS(RUNNING)) return epoch >= release->create_index;
     return release->status == RELEASE_STATUS(SUCCEEDED) && release->rolled_back_by == 0;
-}
-
-static struct release_label find_label(const struct application *application, const char *workload,
-                                       const struct spec *spec, uint64_t epoch)
-{
-    struct release_label fallback = {0};
-    for (GTreeNode *at = find_last_node(application, workload, RELEASE_NOW);
-         is_node_of(at, workload); at = g_tree_node_previous(at)) {
-        const struct release_entry *entry = g_tree_node_key(at);
-        if (entry->revision == NULL || !spec_equal(entry_spec(entry), spec)) continue;
-        struct release_label label = {entry->release, entry->git_sha};
-        if (has_taken_effect(application, entry, epoch)) return label;
-        if (fallback.number == 0) fallback = label;
-    }
-    return fallback;
 }
 
 struct release_label workload_release(const struct state *state, const char *workload,
@@ -367,17 +350,24 @@ struct release_label workload_release(const struct state *state, const char *wor
     const struct application *application =
         state_application(state, application_name(workload, spec));
     if (application == NULL) return (struct release_label){.number = 1};
-    return find_label(application, workload, spec, 0);
+    struct release_label fallback = {0};
+    for (GTreeNode *at = find_last_node(application, workload, RELEASE_NOW);
+         is_node_of(at, workload); at = g_tree_node_previous(at)) {
+        const struct release_entry *entry = g_tree_node_key(at);
+        if (entry->revision == NULL || !spec_equal(entry_spec(entry), spec)) continue;
+        struct release_label label = {entry->release, entry->git_sha};
+        if (has_taken_effect(application, entry)) return label;
+        if (fallback.number == 0) fallback = label;
+    }
+    return fallback;
 }
 
 struct release_label child_release_label(const struct state *state,
                                          const struct child_record *child)
 {
-    const struct spec *spec = child_assigned_spec(child);
-    g_autofree char *name = child_workload_name(child);
-    struct release_label label = find_label(state_application(state, application_name(name, spec)),
-                                            name, spec, child->epoch);
-    if (label.number == 0) label.number = child_assigned_release(child);
+    g_autofree char *workload = child_workload_name(child);
+    struct release_label label = workload_release(state, workload, child_assigned_spec(child));
+    label.number = MAX(label.number, child_assigned_release(child)); /* if it has no entry */
     return label;
 }
 

@@ -41,9 +41,7 @@ bool state_set_route_secrets_key(struct state *state, const char *id)
 char *child_workload_name(const struct child_record *child)
 {
     if (child->spec->service != NULL) return g_strdup(child->spec->service);
-    if (child->rare->surge && g_str_has_suffix(child->name, SURGE_SUFFIX))
-        return g_strndup(child->name, strlen(child->name) - strlen(SURGE_SUFFIX));
-    return g_strdup(child->name);
+    return child->rare->surge ? surge_original_name(child->name) : g_strdup(child->name);
 }
 
 /* ---------------------------------------------------------------- the index */

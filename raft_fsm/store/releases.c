@@ -295,9 +295,8 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
                                       .changed = alters_workload(state, change),
                                       .was_stopped = change->to == NULL && change->was_stopped};
         parts_add_workload(state, parts, entry);
-        if (!entry.changed && change_has_new_commit(state, change))
-            part_named(parts, application_name(entry.name, change->to->spec), false)->is_release =
-                true;
+        if (entry.changed || !change_has_new_commit(state, change)) continue;
+        part_named(parts, application_name(entry.name, change->to->spec), false)->is_release = true;
     }
     EACH_POINTER (const Brood__SupervisorSpec, settings, draft->supervisors_before) {
         if (strcmp(settings->name, "default") != 0)

@@ -21,7 +21,7 @@ static void check_service(const struct state *state, const struct workload *serv
         if (replica->modify_index != state_index(state)) continue;
         struct release_label label = child_release_label(state, replica);
         /* A replica that every rollout has failed to reach can be older than the history. */
-        if (label.number == 0 && newest->number > LIMIT_KEPT_RELEASES) continue;
+        if (label.git_sha == NULL && newest->number > LIMIT_KEPT_RELEASES) continue;
         check_commit(replica->name, child_assigned_spec(replica), label.git_sha);
     }
     if (service->modify_index != state_index(state)) return;

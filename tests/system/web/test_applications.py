@@ -78,7 +78,7 @@ def test_the_running_commit_is_found_and_the_application_is_rolled_back(cluster,
         page.wait_text("#dialog[open]", "Neither run again nor undone: shop-migrate")
         page.shot("application-rollback")
         page.confirm("Update shop-worker")
-        page.wait_text('[data-release="3"]', f"{FIRST}succeededcurrentback to release 1")
+        page.wait_text('[data-release="3"]', f"{FIRST}succeededcurrentrollback to release 1")
         page.wait_text(".drawer-reason", f"At release 3 (commit {FIRST})")
         wait_processes("shop", FIRST)
         wait_processes("staging", SECOND)

@@ -832,7 +832,7 @@ def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(view):
     view.click("#tab-releases")
     press("rollback", within='[data-release="1"]')
     view.confirm()
-    view.wait_text("[data-release]", "back to release 1")
+    view.wait_text("[data-release]", "rollback to release 1")
     view.wait_text("#rollout-list .rollout-title", "succeededrollback")
     assert scripts_of_replicas(view) == ["echo 1"] * 2, f"{scripts_of_replicas(view)}"
 
@@ -858,7 +858,7 @@ def test_a_child_without_a_count_leads_to_its_releases_and_is_rolled_back(view):
     view.api.ask("POST", "/v1/apply?wait", {"update": {"stable_ms": 0}, "children": [entry]})
     view.click("#dialog button[value=yes]")
     view.confirm("The plan has changed")
-    view.wait_text("[data-release]", "back to release 1")
+    view.wait_text("[data-release]", "rollback to release 1")
     assert view.api.child("dash-single")["spec"]["command"][1] == "1001", "it is rolled back"
     view.go("#/workload/dash-single")
     view.wait_text(".replicas", "dash-single")

@@ -419,12 +419,40 @@ START_TEST(a_snapshot_holds_a_spec_once_for_all_releases_that_repeat_it)
 }
 END_TEST
 
+static void apply_commit(int commit)
+{
+    DO(apply_manifest("{'application':'site','git_sha':'c%d','update':{},'children':["
+                      "{'name':'page','count':1,'command':['1']}]}",
+                      commit));
+}
+
+START_TEST(a_new_commit_is_a_release_that_restarts_nothing)
+{
+    apply_commit(1);
+    apply_commit(2); /* while the first is in progress */
+    settle();
+    expect_label("page-0", 2, "c2");
+    uint64_t epoch = state_child(state, "page-0")->epoch;
+    apply_commit(3);
+    apply_commit(3);
+    expect_label("page-0", 3, "c3");
+    DO(rollback_request("site", 2));
+    expect_label("page-0", 4, "c2");
+    apply_commit(3);
+    expect_label("page-0", 5, "c3");
+    ck_assert_uint_eq(application_newest(state_application(state, "site"))->number, 5);
+    ck_assert_uint_eq(state_child(state, "page-0")->epoch, epoch);
+    ck_assert(release_has_spec_of(state, 4, state_child(state, "page-0")));
+}
+END_TEST
+
 Suite *suite_applications(void)
 {
     Suite *suite = suite_create("applications");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 60);
+    tcase_add_test(tests, a_new_commit_is_a_release_that_restarts_nothing);
     tcase_add_test(tests, each_child_reports_the_commit_that_it_runs);
     tcase_add_test(tests, a_repeated_apply_a_restart_and_scaling_are_not_releases);
     tcase_add_test(tests, a_failed_release_leaves_only_the_migration_that_it_ran);
