@@ -163,7 +163,7 @@ int rollout_follow(struct api *api, const char *id)
     return follow_id(api, id, GOAL_DEPLOYED, NULL);
 }
 
-/* Waits until the workload runs its newest revision, and shows it. */
+/* Waits until the workload runs its newest release, and shows it. */
 static int await_workload(struct api *api, const struct wait *wait)
 {
     int exit_code = wait_await(api, wait);

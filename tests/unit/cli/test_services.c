@@ -59,8 +59,8 @@ END_TEST
 
 START_TEST(canaries_that_await_promotion_are_neither_success_nor_failure)
 {
-    g_autofree char *next = advice_for_paused_rollout("d-4", true);
-    ck_assert_str_eq(next, "brood rollout promote d-4, or brood rollback d-4");
+    g_autofree char *next = advice_for_paused_rollout("shop@4", true);
+    ck_assert_str_eq(next, "brood rollout promote shop@4, or brood rollback shop@4");
     ck_assert_int_eq(exit_code_worse(EXIT_DONE, EXIT_AWAITS_PROMOTION), EXIT_AWAITS_PROMOTION);
     ck_assert_int_eq(exit_code_worse(EXIT_AWAITS_PROMOTION, EXIT_ROLLED_BACK), EXIT_ROLLED_BACK);
     ck_assert_int_eq(exit_code_worse(EXIT_ROLLED_BACK, EXIT_AWAITS_PROMOTION), EXIT_ROLLED_BACK);
