@@ -230,7 +230,8 @@ static void fail_keys(struct state *state, struct change *change)
     change->canary_state.keys_failed = change->canary_state.sleepers_tried = 0;
     size_t kept = 0;
     EACH_REPEATED (Brood__FailingChild, failure, head, failed_keys) {
-        struct step *step = (struct step *)state_step(state, failure->name);
+        struct step *step =
+            (struct step *)state_step_in(state, rollout_layer(change->rollout), failure->name);
         if (step == NULL || step->change != change || !step->has_failed) {
             head->failed_keys[kept++] = failure;
             continue;

@@ -26,6 +26,7 @@ static struct {
     GHashTable *targets;  /* rollout's id → the release that was requested, if that is known */
     GHashTable *begun;    /* rollout's id → moment of its creation */
     GHashTable *reloaded; /* child's name → moment of its last successful reload */
+    GHashTable *beside;   /* ids of the operations that have begun beside a release */
     uint64_t calm_index;  /* later rollouts must succeed */
 } checks;
 
@@ -38,6 +39,7 @@ void rollout_checks_open(void)
     checks.targets = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.begun = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.reloaded = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    checks.beside = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     canary_checks_open();
     checks.calm_index = UINT64_MAX;
 }
@@ -51,6 +53,7 @@ void rollout_checks_close(void)
     g_hash_table_unref(checks.targets);
     g_hash_table_unref(checks.begun);
     g_hash_table_unref(checks.reloaded);
+    g_hash_table_unref(checks.beside);
     canary_checks_close();
 }
 
@@ -545,10 +548,31 @@ static void check_step(const struct state *state, const struct step *step)
     if (passes && step->action == STEP_ACTION(RELOAD) && child != NULL) check_reloaded(step, child);
 }
 
+/* A restart or reload leaves it to the release to reach the count of its manifest. */
+static bool must_reach_count(const Brood__Rollout *head)
+{
+    return head->kind == ROLLOUT_KIND(SCALE) || !g_hash_table_contains(checks.beside, head->id);
+}
+
+/* Scaling must not spread a release that has been paused all the while. */
+static void check_added(const struct state *state, const Brood__Rollout *head,
+                        const struct child_record *replica)
+{
+    const struct change *release = state_change_in(state, LAYER_RELEASE, replica->spec->service);
+    if (release == NULL || release->from == NULL || replica->create_index < head->create_index ||
+        canary_includes(release, replica->name))
+        return;
+    const struct rollout *held = release->rollout;
+    if (held->head->kind == ROLLOUT_KIND(APPLY) && held->head->state == ROLLOUT(PAUSED) &&
+        held->progress_index <= head->create_index &&
+        !is_same_spec(replica->spec, release->from->spec))
+        world_fail("%s has given %s a release that is not accepted", head->id, replica->name);
+}
+
 static void check_replica(const Brood__Rollout *head, const struct workload *service,
                           const struct child_record *replica)
 {
-    if (is_beyond_count(service, replica))
+    if (must_reach_count(head) && is_beyond_count(service, replica))
         world_fail("%s has ended well, and %s is beyond the count", head->id, replica->name);
     if (head->kind == ROLLOUT_KIND(SCALE) || head->kind == ROLLOUT_KIND(RELOAD))
         return; /* it leaves the revisions as they are */
@@ -592,13 +616,15 @@ static void check_target(const struct state *state, const Brood__Rollout *head,
         (release != 0 && release_of(service->wanted->spec) != release))
         world_fail("%s has ended well, and %s has the release %u", head->id, service->name,
                    release_of(service->wanted->spec));
-    if (service->wanted->count >= 0 && replicas->len != (guint)service->wanted->count)
+    if (must_reach_count(head) && service->wanted->count >= 0 &&
+        replicas->len != (guint)service->wanted->count)
         world_fail("%s has ended well, and %s has %u replicas instead of %d", head->id,
                    service->name, replicas->len, service->wanted->count);
     EACH_POINTER (const struct child_record, replica, replicas) {
         bool is_excused = replica->is_worker && is_not_awaited(state, replica) &&
                           replica->want_down && is_same_spec(replica->spec, service->wanted->spec);
         if (!is_excused) check_replica(head, service, replica);
+        if (head->kind == ROLLOUT_KIND(SCALE)) check_added(state, head, replica);
     }
 }
 
@@ -682,6 +708,10 @@ static void check_rollout(const struct rollout *rollout, const struct entry *ent
     if (head->create_index == state_index(state)) {
         for (size_t i = 0; i < rollout->change_count; i++)
             check_policy(state, &rollout->changes[i], entry->command);
+        EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+            if (rollout_layer(rollout) == LAYER_OPERATION &&
+                state_change_in(state, LAYER_RELEASE, change->name) != NULL)
+                g_hash_table_add(checks.beside, g_strdup(head->id));
         record_moment(checks.begun, head->id);
         g_hash_table_insert(checks.targets, g_strdup(head->id),
                             GUINT_TO_POINTER(requested_release(entry->command)));

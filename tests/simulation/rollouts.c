@@ -386,13 +386,14 @@ void rollouts_begin(moment until, moment deadly_lease)
 
 /* ---- after the last fault */
 
-/* A rotation of secrets does not overrule the operator. */
+/* A rotation of secrets does not overrule the operator, but never waits for a paused release. */
 static bool waits_for_paused_rollout(const struct state *state, const struct rollout *rollout)
 {
     EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
         if (step_is_open(step)) return false;
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        const struct change *holder = change->rotates ? state_change(state, change->name) : NULL;
+        const struct change *holder =
+            change->rotates ? state_change_in(state, rollout_layer(rollout), change->name) : NULL;
         if (holder != NULL && holder->rollout->head->state == ROLLOUT(PAUSED)) return true;
     }
     return false;

@@ -533,6 +533,21 @@ START_TEST(a_service_that_runs_nowhere_is_incomplete)
 }
 END_TEST
 
+START_TEST(a_paused_rollout_does_not_hide_missing_replicas)
+{
+    submit(apply_manifest("{'children':[{'name':'lb','count':1,'command':['/bin/a']}]}"));
+    uint64_t number = state_index(state);
+    submit(assign(state, "lb-0", "n1"));
+    submit(start("lb-0", CHILD(RUNNING)));
+    submit(rollout_timeout(number, state_index(state), 0));
+    submit(service_request("{'name':'lb','kind':'restart'}"));
+    submit(rollout_request(state_index(state), BROOD__ROLLOUT_REQUEST__KIND__PAUSE));
+    ck_assert_int_eq(convergence_of_service(state, state_service(state, "lb")), SERVICE_CONVERGED);
+    submit(service_request("{'name':'lb','kind':'scale','count':2}"));
+    ck_assert_int_eq(convergence_of_service(state, state_service(state, "lb")), SERVICE_INCOMPLETE);
+}
+END_TEST
+
 START_TEST(a_drain_must_make_progress)
 {
     lowest = SEVERITY(WARNING);
@@ -784,6 +799,7 @@ TCase *problem_tests(void)
                         G_N_ELEMENTS(allowances));
     tcase_add_test(tests, a_schedule_whose_run_hangs_is_overdue);
     tcase_add_test(tests, a_service_that_runs_nowhere_is_incomplete);
+    tcase_add_test(tests, a_paused_rollout_does_not_hide_missing_replicas);
     tcase_add_test(tests, a_drain_must_make_progress);
     tcase_add_test(tests, a_shutdown_must_end_even_if_the_node_is_empty);
     tcase_add_test(tests, a_server_must_vote_and_store_the_log);
