@@ -127,7 +127,10 @@ static bool plan_rollout(const struct state *state, const struct workload *workl
                          const Brood__WorkloadRequest *command, Brood__Rollout__Kind kind,
                          struct intent *intent, struct fault *fault)
 {
-    if (!check_rollout_capacity(state, state_change(state, workload->name), fault)) return false;
+    const struct change *replaced = kind == ROLLOUT_KIND(SECRETS)
+                                        ? state_change(state, workload->name)
+                                        : state_change_in(state, LAYER_OPERATION, workload->name);
+    if (!check_rollout_capacity(state, replaced, fault)) return false;
     if (intent->draft == NULL) intent->draft = rollout_draft(state, kind, command->pace);
     struct change *change = rollout_add_workload(intent->draft, workload);
     revision_set(&change->to, intent->to ?: workload->wanted);

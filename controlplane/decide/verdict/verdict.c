@@ -1,5 +1,6 @@
 #include "controlplane/decide/verdict/evaluation.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/rollouts.h"
 
 #define NOTES_MAX 50
 
@@ -46,6 +47,14 @@ void evaluation_warn(struct evaluation *evaluation, const char *format, ...)
     va_end(arguments);
 }
 
+/* Whether a paused release has yet to create the single child of this name. */
+static bool awaits_creation(const struct state *state, const char *name)
+{
+    const struct step *step = state_step(state, name);
+    return step != NULL && state_child(state, name) == NULL && step->state == STEP(WAITING) &&
+           step->change->rollout->head->state == ROLLOUT(PAUSED);
+}
+
 static void evaluate(struct evaluation *evaluation)
 {
     const struct expectation *expected = evaluation->expected;
@@ -57,7 +66,9 @@ static void evaluate(struct evaluation *evaluation)
         evaluation->expected = &one;
         EACH_POINTER (const char, name, expected->names) {
             one.name = name;
-            evaluate_name(evaluation);
+            if (expected->goal != GOAL_REMOVED && awaits_creation(evaluation->state, name))
+                evaluation_note(evaluation, "%s is created only when its release continues", name);
+            else evaluate_name(evaluation);
         }
         evaluation->expected = expected;
     } else if (expected->goal == GOAL_DRAINED) {
