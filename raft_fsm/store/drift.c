@@ -129,7 +129,8 @@ char *child_unenforced_limits(const struct child_record *child)
 bool child_is_impaired(const struct state *state, const struct child_record *child)
 {
     if (child->node == NULL) return false;
-    if (!child->rare->surge && child_match_secrets(state, child, 0) != SECRETS_CURRENT) return true;
+    bool lasts = !child->rare->surge && !spec_is_job(child_assigned_spec(child));
+    if (lasts && child_match_secrets(state, child, 0) != SECRETS_CURRENT) return true;
     g_autofree char *limits = child_unenforced_limits(child);
     return limits != NULL || child->assigned->replaced_file != NULL;
 }
