@@ -43,8 +43,7 @@ bool worker_step_counts(const struct state *state, const struct step *step)
     bool is_new = worker->create_index > begun_index ||
                   (worker->rare->worked_spec == 0 && worker->modify_index > begun_index);
     if (is_new && !worker_has_served_for(worker, WORKER_SETTLE_MS, state->steady_ms)) return false;
-    return !worker_is_failing(worker, state->steady_ms) &&
-           (child_serves(worker) || worker->rare->worked_spec != 0);
+    return child_serves(worker) || worker_is_healthy(worker, state->steady_ms);
 }
 
 /* -------------------------------------------------------- waiting for sleep */

@@ -1,7 +1,7 @@
 /* worker_trial.h — which workers decide whether a release to an on-demand service works
  * (docs/design/workers.md#trials). Pure; private to raft_fsm/rollout/.
  *
- * A step *counts* unless its worker was failing when the step began. A step that fails is
+ * A step *counts* if its worker served or was healthy when it began. A step that fails is
  * *excused* until too many that count have failed. If no awake worker counts, an additional step
  * *wakes* a sleeper. Changes and steps that are not const come from rollout_edit. */
 #ifndef BROOD_RAFT_FSM_ROLLOUT_WORKER_TRIAL_H

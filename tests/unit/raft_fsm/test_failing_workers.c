@@ -487,6 +487,7 @@ END_TEST
 START_TEST(an_only_key_that_was_failing_does_not_fail_the_release)
 {
     crash_only_key(3);
+    DO(report_spent(state, name_of('c')));
     broken = "c";
     DO(web_with(GOOD, ON_DEMAND));
     FINISH(SUCCEEDED);
@@ -499,7 +500,7 @@ static const struct {
     int max_parallel;
     bool succeeds;
 } votes[] = {
-    {"a", "a", 1, true},     {"abcd", "a", 1, true},     {"abcd", "d", 1, true},
+    {"a", "a", 1, true},     {"abcd", "a", 1, true},     {"abcd", "d", 9, true},
     {"abcd", "ab", 1, true}, {"abcd", "abc", 9, true},   {"", "ab", 1, false},
     {"a", "ab", 1, false},   {"abcd", "abcd", 1, false}, {"abcd", "abcd", 9, false},
 };
@@ -527,7 +528,8 @@ START_TEST(a_canary_that_breaks_before_the_promotion_is_replaced_by_another_key)
     FINISH(PAUSED);
     broken = _i == 0 ? "b" : "ab";
     run('b');
-    ck_assert_int_eq(finish(), _i == 0 ? ROLLOUT(PAUSED) : ROLLOUT(FAILED));
+    ck_assert_int_eq(finish() == ROLLOUT(PAUSED), _i == 0);
+    ck_assert_int_eq(rollout_is_rollback(state_rollout(state, current)), _i == 1);
 }
 END_TEST
 
