@@ -690,7 +690,8 @@ END_TEST
 static void save(char key, const char *text)
 {
     Brood__Command *command = report(state, name_of(key), STATE(RUNNING), false);
-    MESSAGE_SET(command->report->report->children[0], started_at, worker(key)->epoch);
+    message_free(command->report->report->children[0]);
+    command->report->report->n_children = 0;
     g_autofree char *request =
         g_strdup_printf("{'name':'%s','epoch':%" G_GUINT64_FORMAT ",'change':{'text':'%s'}}",
                         name_of(key), worker(key)->epoch, text);
@@ -776,7 +777,7 @@ START_TEST(a_key_does_not_prove_a_release_of_another_application_with_the_same_n
 {
     uint32_t release = state_service(state, "web")->wanted->release;
     DO(WEB("'stop'"));
-    DO(apply_manifest("{'application':'shop','children':[{'name':'web','command':['3']," ON_DEMAND
+    DO(apply_manifest("{'application':'blog','children':[{'name':'web','command':['3']," ON_DEMAND
                       "}]}"));
     const struct workload *moved = state_service(state, "web");
     ck_assert_uint_eq(moved->wanted->release, release);
