@@ -777,8 +777,9 @@ START_TEST(a_key_does_not_prove_a_release_of_another_application_with_the_same_n
 {
     uint32_t release = state_service(state, "web")->wanted->release;
     DO(WEB("'stop'"));
-    DO(apply_manifest("{'application':'blog','children':[{'name':'web','command':['3']," ON_DEMAND
-                      "}]}"));
+    DO(apply_manifest(
+        "{'application':'blog','adopt':true,'children':[{'name':'web','command':['3']," ON_DEMAND
+        "}]}"));
     const struct workload *moved = state_service(state, "web");
     ck_assert_uint_eq(moved->wanted->release, release);
     ck_assert(!workload_ran_well(state, moved));

@@ -5,7 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.lib.cluster import child_path
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_on_demand import COUNTER, call, deploy, path, wait_asleep
@@ -155,7 +154,7 @@ def test_a_failed_trial_leaves_states_and_files_as_they_were(cluster, tmp_path):
 
 def test_a_rollback_discards_only_what_a_child_has_stored_before_it_served(cluster, tmp_path):
     def count():
-        return cluster.api("POST", child_path("room") + "/call?timeout_ms=30000", b"1")
+        return cluster.api("POST", "/v1/names/room/call?timeout_ms=30000", b"1")
 
     assert apply_ledger(cluster, tmp_path, "1", update={"stable_ms": 0}).returncode == 0
     assert count() == [1, "x"]
