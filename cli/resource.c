@@ -34,15 +34,39 @@ bool resource_is_workload(const Brood__Selection *meaning)
 
 int resource_strip_kind(struct api *api, const char **name)
 {
-    const char *slash = strchr(*name, '/');
-    if (slash == NULL || resource_is_worker(*name)) return EXIT_DONE;
+    message_autofree Brood__Selection *meaning = NULL;
+    int exit_code = resource_identify(api, *name, false, &meaning);
+    if (exit_code != EXIT_DONE || strcmp(meaning->name, *name) == 0) return exit_code;
+    if (!resource_is_workload(meaning))
+        return command_fail(EXIT_NOT_FOUND, "'%s' is not a service or child", *name);
+    *name = strchr(*name, '/') + 1;
+    return EXIT_DONE;
+}
+
+/* In the paths of applications, an application hides another's workload of the same name. */
+static int check_not_hidden(struct api *api, const Brood__Selection *workload)
+{
+    if (workload->application == NULL || strcmp(workload->application, workload->name) == 0)
+        return EXIT_DONE;
+    g_auto(api_response) response = {0};
+    if (api_read(api, "/v1/resolve?about=application/{}", workload->name, &response))
+        return command_fail(EXIT_CONFLICT,
+                            "another application is also called '%s'; write application/%s",
+                            workload->name, workload->application);
+    return EXIT_DONE;
+}
+
+int resource_find_application(struct api *api, const char **name, bool *is_workload)
+{
     message_autofree Brood__Selection *meaning = NULL;
     int exit_code = resource_identify(api, *name, false, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (!resource_is_workload(meaning))
-        return command_fail(EXIT_NOT_FOUND, "'%s' is not a service or child", *name);
-    if (strcmp(meaning->name, *name) != 0) *name = slash + 1; /* unless it is a worker's name */
-    return EXIT_DONE;
+    *is_workload = resource_is_workload(meaning);
+    if (strcmp(meaning->name, *name) == 0) return EXIT_DONE;
+    if (!*is_workload && meaning->kind != BROOD__SELECTION__KIND__APPLICATION)
+        return command_fail(EXIT_NOT_FOUND, "'%s' is not an application or workload", *name);
+    *name = strchr(*name, '/') + 1;
+    return check_not_hidden(api, meaning);
 }
 
 void resource_clear(struct resource *resource)
@@ -55,7 +79,8 @@ void resource_clear(struct resource *resource)
 static int read_workload(struct api *api, struct resource *resource, struct api_response *response)
 {
     resource_clear(resource);
-    int exit_code = resource_strip_kind(api, &resource->name);
+    int exit_code = resource->is_exact ? EXIT_DONE : resource_strip_kind(api, &resource->name);
+    resource->is_exact = true;
     if (exit_code != EXIT_DONE || resource_is_worker(resource->name)) return exit_code;
     Brood__Service *workload =
         api_fetch(api, "/v1/services/{}", resource->name, &brood__service__descriptor, response);

@@ -10,8 +10,8 @@
 
 /* For the description of a command that accepts any name. */
 #define ANY_NAME_HELP                                                                              \
-    "\n\nNAME is a service, child, rollout, application or node, looked up in that order.\n"       \
-    "Write KIND/NAME, such as node/db, to select one kind, and SERVICE/KEY for a worker."
+    "\n\nNAME is a service, child, rollout, application or node. If several have that\n"           \
+    "name, write KIND/NAME, such as node/db. A worker is called SERVICE/KEY."
 
 /* Pure. Whether the text has the form SERVICE/KEY, and not KIND/NAME. The key need not exist. */
 bool resource_is_worker(const char *text);
@@ -24,12 +24,16 @@ int resource_identify(struct api *api, const char *text, bool stale, Brood__Sele
 /* Pure. Whether that response describes a service or a child. */
 bool resource_is_workload(const Brood__Selection *meaning);
 
-/* If `*name` has the form KIND/NAME, checks that it means a service or a child, and advances it to
- * NAME. Returns the exit code; an error has been printed. */
+/* For a command that takes only a service or a child. Refuses an ambiguous name, and advances
+ * KIND/NAME to NAME. Returns the exit code; an error has been printed. */
 int resource_strip_kind(struct api *api, const char **name);
+/* The same for a command that takes an application or one of its workloads, and says which it is.
+ * `*name` can then be used in the paths of applications. */
+int resource_find_application(struct api *api, const char **name, bool *is_workload);
 
 struct resource {
     const char *name; /* borrowed */
+    bool is_exact;    /* it is known to mean a service or a child, and has no KIND/ */
     /* As it was when the name was resolved, or NULL if the name is not that of a service. */
     Brood__Service *service;
     Brood__Service *single; /* the same for a workload without a count */

@@ -644,10 +644,10 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
-          description: "The supervisor does not exist"
+          description: "The application does not exist"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
-          description: "`exists`: the name is taken (see `child`); `limit`: the supervisor has reached max_children; `conflict`: the child cannot start (see the reason)"
+          description: "`exists`: the name is taken (see `child`); `limit`: the application has reached max_children; `conflict`: the child cannot start (see the reason)"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "504": {"$ref": "#/components/responses/Timeout"}
         default: {"$ref": "#/components/responses/Other"}
@@ -689,7 +689,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
-          description: "The supervisor does not exist"
+          description: "The application does not exist"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
           description: "`limit`; or `conflict`: the name belongs to a service or a replica, or the child cannot reach the state in `wait`"
@@ -779,7 +779,7 @@ paths:
           schema: {"type": "boolean"}
         - name: application
           in: query
-          description: "Only children of this supervisor; 404 if there is no such supervisor"
+          description: "Only children of this application; 404 if there is no such supervisor"
           schema: {"type": "string", "example": "shop"}
         - name: service
           in: query
@@ -827,7 +827,7 @@ paths:
         - {"$ref": "#/components/parameters/specs"}
         - name: q
           in: query
-          description: "Words, separated by spaces, that must all occur in the name, supervisor, node, reason, description, pid, key or groups. The case of ASCII letters is ignored. At most 256 bytes"
+          description: "Words, separated by spaces, that must all occur in the name, application, node, reason, description, pid, key or groups. The case of ASCII letters is ignored. At most 256 bytes"
           schema: {"type": "string"}
         - name: names
           in: query
@@ -1569,10 +1569,10 @@ paths:
       operationId: listApplications
       tags: ["applications"]
       summary: "List applications"
-      description: "An application is a supervisor, or one workload of the default supervisor."
+      description: "An application consists of the workloads that name it, or of one that names none."
       parameters:
-        - {"name": "application", "in": "query", "description": "Only workloads of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
-        - {"name": "jobs", "in": "query", "description": "Include the jobs of the default supervisor that have no schedule", "schema": {"type": "boolean", "default": true}}
+        - {"name": "application", "in": "query", "description": "Only workloads of this application; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "jobs", "in": "query", "description": "Include the jobs that have neither an application nor a schedule", "schema": {"type": "boolean", "default": true}}
         - {"name": "removed", "in": "query", "description": "Include removed applications that a rollback can restore", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
@@ -1623,7 +1623,7 @@ paths:
       operationId: deleteApplication
       tags: ["apply"]
       summary: "Remove all workloads of an application"
-      description: "The removal is one release. For the cluster's `retention_ms`, a rollback of the application restores the deployed workloads and their states. The supervisor is kept."
+      description: "The removal is one release. For the cluster's `retention_ms`, a rollback of the application restores the deployed workloads and their states. Its restart strategy is kept."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/abort_release"}
@@ -1833,7 +1833,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
-        - {"name": "application", "in": "query", "description": "Only services of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "application", "in": "query", "description": "Only services of this application; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
         - {"$ref": "#/components/parameters/specs"}
       responses:
         "200":
@@ -2619,7 +2619,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
-          description: "A child names a supervisor that does not exist"
+          description: "A child names an application that does not exist"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
           description: "`limit` or `conflict`"
@@ -2632,7 +2632,7 @@ paths:
       operationId: exportManifests
       tags: ["apply"]
       summary: "Export workloads as manifests"
-      description: "Returns a body for `POST /v1/apply`, with all supervisors and workloads that the caller may read. Fields with default values are omitted, and secrets appear as placeholders. A workload that is stopped, paused or finished has an `initial_state`; a failed job counts as stopped."
+      description: "Returns a body for `POST /v1/apply`, with all applications and workloads that the caller may read. Fields with default values are omitted, and secrets appear as placeholders. A workload that is stopped, paused or finished has an `initial_state`; a failed job counts as stopped."
       parameters:
         - {"name": "application", "in": "query", "description": "Only this supervisor", "schema": {"type": "string"}}
         - {"name": "name", "in": "query", "description": "Only this workload, without the settings of its supervisor", "schema": {"type": "string"}}
@@ -3128,7 +3128,7 @@ paths:
       operationId: resolveName
       tags: ["cluster"]
       summary: "Find out what a name means"
-      description: "A name means the first of these that exists: a service, a child, a rollout, a supervisor, a node. `KIND/NAME`, such as `node/db`, selects one kind."
+      description: "A name means the service, child, rollout, application or node that has it; 409 if several do. `KIND/NAME`, such as `node/db`, selects one kind."
       x-try-query: "about=api"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
@@ -4335,7 +4335,7 @@ paths:
           schema: {"type": "integer", "format": "int64", "minimum": 0}
         - name: topic
           in: query
-          description: "Comma-separated topics: child, service, node, cluster, supervisor, rollout, name, token, blob"
+          description: "Comma-separated topics: child, service, node, cluster, application, rollout, name, token, blob"
           schema: {"type": "string", "example": "child,rollout"}
         - name: name
           in: query
@@ -4567,7 +4567,7 @@ components:
     about:
       name: about
       in: query
-      description: "Only what belongs to this service, child, rollout, supervisor or node; see `/v1/resolve`"
+      description: "Only what belongs to this service, child, rollout, application or node; see `/v1/resolve`"
       schema: {"type": "string", "example": "api"}
     since_time:
       name: since_time
@@ -4593,7 +4593,7 @@ components:
     specs:
       name: specs
       in: query
-      description: "Include whole specs. By default, `spec` has only name, supervisor, service, description, groups, restart, schedule and, if it has at most 256 bytes, env"
+      description: "Include whole specs. By default, `spec` has only name, application, service, description, groups, restart, schedule and, if it has at most 256 bytes, env"
       schema: {"type": "boolean"}
     limit:
       name: limit
@@ -4654,13 +4654,13 @@ components:
       description: "Timed out; the problem document includes the state and its reason"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Other:
-      description: "Any other problem: 401 (a bad certificate), 403 (a foreign Host or Origin), 405, 409 (the outcome of a `wait`; an index that a recovery has lost), 413, 415, 429, 500, 503 (no_leader, unavailable), 504 (timeout; unknown_outcome: repeat the request)"
+      description: "Any other problem: 401 (a bad certificate), 403 (a foreign Host or Origin), 405, 409 (the outcome of a `wait`; an ambiguous name; an index that a recovery has lost), 413, 415, 429, 500, 503 (no_leader, unavailable), 504 (timeout; unknown_outcome: repeat the request)"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Redirect:
       description: "With `redirect`, from a server that is not the leader"
       headers: {"Location": {"description": "The URL of the same request on the leader", "schema": {"type": "string"}}}
     NotModified:
-      description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`, a service's `rollout` and numbers of replicas"
+      description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, an application's `counts`, a service's `rollout` and numbers of replicas"
   schemas:
     SearchResult:
       type: "object"

@@ -14,6 +14,8 @@
 #include "lib/base/message.h"
 #include "lib/base/metric_label.h"
 #include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
@@ -381,7 +383,7 @@ static void write_service(const Brood__Service *service, struct service_writer *
         if (service_metrics[i].only_on_demand && !service->on_demand) continue;
         g_string_append_printf(
             writer->lines[i], "%s{name=\"%s\",application=\"%s\"} %" G_GUINT64_FORMAT "\n",
-            service_metrics[i].name, service->name, service->spec->application, values[i]);
+            service_metrics[i].name, service->name, spec_application(service->spec), values[i]);
     }
 }
 
@@ -492,8 +494,9 @@ static void append_child(GString *out, enum child_metric metric, const struct ch
     if (metric == CHILD_UP && !is_wanted(child)) return;
     if (metric == JOB_FAILED && !spec_is_job(child->spec)) return;
     g_autofree char *name = metric_label_escape(child->name);
+    g_autofree char *application = child_application_name(child);
     g_string_append_printf(out, "%s{name=\"%s\",application=\"%s\"} %" G_GUINT64_FORMAT "\n",
-                           child_metrics[metric].name, name, child->spec->application,
+                           child_metrics[metric].name, name, application,
                            child_value(metric, child));
 }
 

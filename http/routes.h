@@ -48,7 +48,7 @@ enum route_scope {
     SCOPE_ANY,         /* anything: the response belongs to no scope */
     SCOPE_EACH,        /* each object that is listed or written; any scope passes here */
     SCOPE_CHILD,       /* the service, child or registered name in the path */
-    SCOPE_APPLICATION, /* the supervisor in the path */
+    SCOPE_APPLICATION, /* the application in the path */
     SCOPE_GROUP,       /* the group in the path, or all of its members */
     SCOPE_ROLLOUT,     /* all that the rollout in the path changes */
 };

@@ -1,7 +1,7 @@
 // access.js — signing in and out, and what the token allows. The token is exchanged for a session
 // and then forgotten: see docs/design/security.md#browser-sessions.
 
-import {element, setText} from './format.js';
+import {applicationOf, element, setText} from './format.js';
 import {fetchWithRetries} from './overload.js';
 
 // Each includes those before it. The rights `call`, `metrics` and `backup` allow nothing on this
@@ -67,7 +67,7 @@ export const mayAnywhere = (right) =>
 function covers(scope, child) {
   const [kind, value] = scope.split(':');
   if (kind === 'all' || !child) return kind === 'all';
-  if (kind === 'application') return child.spec.application === value;
+  if (kind === 'application') return applicationOf(child.spec) === value;
   if (kind === 'group') return (child.groups ?? child.spec.groups ?? []).includes(value);
   return kind === 'prefix' && child.spec.name.startsWith(value);
 }

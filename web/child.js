@@ -5,7 +5,7 @@ import {childPath, request} from './api.js';
 import {Drawer, fieldItems, note} from './drawer.js';
 import {eventItem} from './events.js';
 import {FilesView} from './files.js';
-import {childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, parameterRows, plural, releaseLink, timeElement, workloadAddress} from './format.js';
+import {applicationOf, childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, parameterRows, plural, releaseLink, timeElement, workloadAddress} from './format.js';
 import {describeSchedule} from './jobs.js';
 import {LogView} from './logs.js';
 import {describeRun, runList} from './runs.js';
@@ -200,8 +200,8 @@ export class ChildDrawer extends Drawer {
       child.reload ? ['Last reload', child.reload.reason || child.reload.state] : null,
       [
         'Application',
-        element('a', {href: `#/children?application=${encodeURIComponent(spec.application)}`},
-            spec.application)
+        element('a', {href: `#/children?application=${encodeURIComponent(applicationOf(spec))}`},
+            applicationOf(spec))
       ],
       spec.description ? ['Description', spec.description] : null,
       ['Command', element('code', {class: 'command'}, commandText(spec.command))],

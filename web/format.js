@@ -26,6 +26,9 @@ export function redraw(node, facts, content) {
 // For commands that the user copies. It includes the sub-path of a reverse proxy.
 export const serverUrl = new URL('.', location).href.slice(0, -1);
 
+// A workload that names no application is its own.
+export const applicationOf = (spec) =>
+    spec.application ?? spec.service ?? spec.name.replace(/\.next$/, '');
 export const applicationAddress = (name) => `#/application/${encodeURIComponent(name)}`;
 export const workloadAddress = (name, tab) =>
     `#/workload/${encodeURIComponent(name)}${tab ? `/${tab}` : ''}`;

@@ -3,7 +3,9 @@
 #include "lib/base/each.h"
 #include "lib/base/utc.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/expansion.h"
+#include "lib/model/spec/spec.h"
 #include <stdbool.h>
 #include <string.h>
 
@@ -47,6 +49,13 @@ bool environment_is_reserved(const char *name)
     return g_str_has_prefix(name, PREFIX) || is_of_notify(name);
 }
 
+char *environment_application(const Brood__ChildSpec *spec)
+{
+    const char *application = spec_application(spec);
+    bool is_surge = application == spec->name && is_surge_name(spec->name);
+    return g_strndup(application, strlen(application) - (is_surge ? strlen(SURGE_SUFFIX) : 0));
+}
+
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts)
 {
     GPtrArray *variables = g_ptr_array_new_with_free_func(g_free);
@@ -61,7 +70,8 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     if (facts->git_sha != NULL) add(variables, PREFIX "GIT_SHA=%s", facts->git_sha);
     add(variables, PREFIX "NODE=%s", facts->node);
     if (facts->address != NULL) add(variables, PREFIX "ADDRESS=%s", facts->address);
-    add(variables, PREFIX "APPLICATION=%s", spec->application);
+    g_autofree char *application = environment_application(spec);
+    add(variables, PREFIX "APPLICATION=%s", application);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
     if (facts->key != NULL) add(variables, PREFIX "KEY=%s", facts->key);
     EACH_REPEATED (const Brood__KeyParameter, declared, spec_on_demand(spec), parameters) {

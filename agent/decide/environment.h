@@ -44,4 +44,7 @@ char *environment_directory(const Brood__ChildSpec *spec, char *const *variables
 /* The command, expanded by expansion_apply. A NULL-terminated vector, for g_strfreev. */
 char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables);
 
+/* The name of the application of a child with this spec, for g_free. */
+char *environment_application(const Brood__ChildSpec *spec);
+
 #endif

@@ -178,7 +178,7 @@ static int act_on_children(struct api *api, char **names, int count, const struc
     g_array_set_clear_func(all, pending_clear);
     if (!wait_options.no_wait && count > 0) api_learn_servers(api);
     for (int i = 0; i < count; i++) {
-        struct pending pending = {.resource.name = names[i]};
+        struct pending pending = {.resource = {.name = names[i], .is_exact = true}};
         pending.exit_code = send_action(api, &pending, action, body);
         if (worst == EXIT_DONE) worst = pending.exit_code;
         g_array_append_val(all, pending);
@@ -223,7 +223,7 @@ static bool is_rolling(const struct action *action)
 static int add_target(struct api *api, const char *name, bool is_alone, const struct action *action,
                       target_list *targets)
 {
-    resource_autoclear struct resource resource = {.name = name};
+    resource_autoclear struct resource resource = {.name = name, .is_exact = true};
     int exit_code = resource_resolve(api, &resource);
     const Brood__Service *single = resource.single;
     bool is_workload = resource_workload(&resource) != NULL;
@@ -271,8 +271,7 @@ static int read_arguments(const struct invocation *call, const struct action *ac
                 EXIT_NOT_FOUND,
                 "'%s' is the name of a %s, not of a service or child; see 'brood %s --help'", *text,
                 kind, kind);
-        /* Otherwise, repeating the removal of the service "shop" would empty the supervisor "shop".
-         */
+        /* Otherwise, repeating the removal of the service "shop" would empty the application. */
         if (action->goal == GOAL_REMOVED && strchr(*text, '/') == NULL)
             return command_fail(
                 EXIT_NOT_FOUND,
@@ -341,7 +340,8 @@ static int act_on_workloads(struct api *api, const target_list *targets,
     int worst = EXIT_DONE;
     int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
     EACH_REPEATED (const char, name, done, workloads) {
-        struct pending pending = {.resource.name = name, .response.index = response.index};
+        struct pending pending = {.resource = {.name = name, .is_exact = true},
+                                  .response.index = response.index};
         int exit_code = EXIT_DONE;
         if (action->goal != GOAL_REMOVED) exit_code = resource_resolve(api, &pending.resource);
         if (exit_code == EXIT_DONE) exit_code = await_action(api, &pending, action, deadline_ms);
@@ -511,7 +511,7 @@ static const struct cli_option remove_options[] = {
 /* Refuses an entry of a manifest if the workload of its name belongs to another application. */
 static int check_entry(struct api *api, const Brood__ChildSpec *entry)
 {
-    resource_autoclear struct resource resource = {.name = entry->name};
+    resource_autoclear struct resource resource = {.name = entry->name, .is_exact = true};
     int exit_code = resource_resolve(api, &resource);
     const Brood__Service *workload = resource_workload(&resource);
     if (workload == NULL) return exit_code;
@@ -571,7 +571,7 @@ const struct command remove_command = {
         "Stored states, keys and saved files are kept as long, and return with the name.\n"
         "SERVICE/KEY deletes a key and its stored state, which cannot be undone.\n\n"
         "application/NAME means all workloads of that application. With -f, removes the\n"
-        "workloads that the manifests list. Supervisors themselves are kept.",
+        "workloads that the manifests list. Restart strategies are kept.",
     .arguments = {0, UNLIMITED},
     .options = {remove_options, manifest_file_options, action_options},
     .run = run_remove,

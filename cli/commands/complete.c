@@ -60,7 +60,7 @@ static const struct name_list {
     {"NODE", "/v1/nodes", &brood__node__descriptor},
     {"MACHINE", "/v1/machines", &brood__cluster_machine__descriptor},
     {"ROLLOUT", "/v1/rollouts", &brood__rollout__descriptor},
-    {"APPLICATION", "/v1/supervisors", &brood__supervisor__descriptor},
+    {"APPLICATION", "/v1/applications", &brood__application__descriptor},
     {"GROUP", "/v1/groups", &brood__group__descriptor},
 };
 

@@ -16,10 +16,17 @@ static const struct cli_option export_options[] = {
 /* `name` is NULL for all workloads. */
 static int get_manifests(struct api *api, const char *name, cJSON *manifests)
 {
-    int exit_code = EXIT_DONE;
-    if (name != NULL) exit_code = resource_strip_kind(api, &name);
-    if (exit_code != EXIT_DONE) return exit_code;
-    const struct api_filter filters[] = {{"name", name}, {"application", application}, {0}};
+    struct api_filter filters[] = {{"name", NULL}, {"application", application}, {0}};
+    message_autofree Brood__Selection *meaning = NULL;
+    if (name != NULL) {
+        int exit_code = resource_identify(api, name, false, &meaning);
+        if (exit_code != EXIT_DONE) return exit_code;
+        if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION && application == NULL)
+            filters[1] = (struct api_filter){"application", meaning->name};
+        else if (resource_is_workload(meaning))
+            filters[0] = (struct api_filter){"name", meaning->name};
+        else return command_fail(EXIT_NOT_FOUND, "'%s' is not a service or child", name);
+    }
     g_autofree char *path = api_list_path("/v1/export", filters);
     g_auto(api_response) response = {0};
     if (!api_get(api, path, &response)) return api_fail(&response);
@@ -55,7 +62,7 @@ static int run_export(const struct invocation *call)
 
 const struct command export_command = {
     .name = "export",
-    .summary = "Print supervisors, services and children as manifests",
+    .summary = "Print applications and workloads as manifests",
     .usage = "[NAME...]",
     .description =
         "Prints the named services and children, or everything, as manifests for 'brood\n"

@@ -17,32 +17,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Removes the kind from KIND/NAME, once the server has confirmed it. Returns the exit code. */
-static int strip_kind(struct api *api, const char **name)
-{
-    const char *slash = strchr(*name, '/');
-    if (slash == NULL || resource_is_worker(*name)) return EXIT_DONE; /* the server refuses it */
-    g_auto(api_response) response = {0};
-    message_autofree Brood__Selection *meaning =
-        api_fetch(api, "/v1/resolve?about={}", *name, &brood__selection__descriptor, &response);
-    if (meaning == NULL) return api_fail(&response);
-    if (meaning->kind == BROOD__SELECTION__KIND__NODE ||
-        meaning->kind == BROOD__SELECTION__KIND__ROLLOUT)
-        return command_fail(EXIT_NOT_FOUND, "'%s' is not an application or workload", *name);
-    *name = slash + 1;
-    if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION) return EXIT_DONE;
-
-    /* In the paths of applications, a supervisor hides a workload of the same name. */
-    message_autofree Brood__Selection *supervisor = api_fetch(
-        api, "/v1/resolve?about=application/{}", *name, &brood__selection__descriptor, &response);
-    if (supervisor == NULL) return EXIT_DONE;
-    EACH_REPEATED (const Brood__Selection__Workload, workload, supervisor, workloads)
-        if (strcmp(workload->name, *name) == 0) return EXIT_DONE;
-    return command_fail(
-        EXIT_CONFLICT,
-        "another application is also called '%s'; specify the application of the workload", *name);
-}
-
 static bool parse_release(const char *text, uint64_t *number)
 {
     if (g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT64, number, NULL)) return true;
@@ -139,7 +113,7 @@ static int run_history(const struct invocation *call)
     const char *name = call->arguments[0];
     uint64_t number = 0;
     if (call->count > 1 && !parse_release(call->arguments[1], &number)) return EXIT_USAGE;
-    int exit_code = strip_kind(call->api, &name);
+    int exit_code = resource_find_application(call->api, &name, &(bool){false});
     if (exit_code != EXIT_DONE) return exit_code;
     if (number == 0) return print_history(call->api, name);
     return print_release(call->api, name, number);
@@ -269,7 +243,7 @@ static int diff_releases(struct api *api, const struct invocation *call,
 {
     const char *name = call->arguments[0];
     uint64_t numbers[2] = {0};
-    int exit_code = strip_kind(api, &name);
+    int exit_code = resource_find_application(api, &name, &(bool){false});
     if (exit_code == EXIT_DONE) exit_code = choose_releases(api, call, name, numbers);
     if (exit_code != EXIT_DONE) return exit_code;
     g_auto(api_response) from = {0}, to = {0};

@@ -325,7 +325,7 @@ static int import_check(const struct import *import)
     sigaction(SIGTERM, &action, NULL);
     for (guint i = 0; i < import->children->len && !interrupted; i++) {
         const struct draft *child = import->children->pdata[i];
-        resource_autoclear struct resource resource = {.name = child->name};
+        resource_autoclear struct resource resource = {.name = child->name, .is_exact = true};
         int resolved = resource_resolve(api, &resource);
         if (resolved != EXIT_DONE) return resolved;
         g_auto(api_response) response = {0};

@@ -9,6 +9,7 @@
 #include "cli/resource.h"
 #include "lib/model/advice.h"
 #include "lib/model/json/yaml.h"
+#include "lib/model/spec/spec.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -137,7 +138,7 @@ static void add_wide_cells(struct table *table, const Brood__Child *child,
     cell_pairs(table, child->parameters, child->n_parameters);
     table_add(table, child->address);
     cell_ports(table, child->ports, child->n_ports);
-    table_add(table, spec->application);
+    table_add(table, spec_application(spec));
     cell_words(table, spec->groups, spec->n_groups);
     cell_pairs(table, spec->meta, spec->n_meta);
     cell_words(table, spec->command, spec->n_command);
@@ -338,13 +339,17 @@ static int print_rest(struct api *api, struct pass *pass)
     return EXIT_DONE;
 }
 
-/* Whether the name means an on-demand service. An error is left to the request for the list. */
-static bool is_on_demand(struct api *api, const char *name)
+/* Returns the name of the on-demand service that `text` means, for g_free; or NULL. An error is
+ * left to the request for the list. */
+static char *find_on_demand(struct api *api, const char *text)
 {
     g_auto(api_response) response = {0};
+    message_autofree Brood__Selection *meaning =
+        api_fetch(api, "/v1/resolve?about={}", text, &brood__selection__descriptor, &response);
+    if (meaning == NULL || meaning->kind != BROOD__SELECTION__KIND__SERVICE) return NULL;
     message_autofree Brood__Service *service =
-        api_fetch(api, "/v1/services/{}", name, &brood__service__descriptor, &response);
-    return service != NULL && service->on_demand;
+        api_fetch(api, "/v1/services/{}", meaning->name, &brood__service__descriptor, &response);
+    return service != NULL && service->on_demand ? g_strdup(service->name) : NULL;
 }
 
 /* Whether only the keys of options.service are asked for, in a form that can be streamed. */
@@ -358,11 +363,11 @@ static bool lists_only_keys(void)
 static int run_ps(const struct invocation *call)
 {
     options.about = call->arguments[0];
-    const char *name = options.about;
-    if (name != NULL && g_str_has_prefix(name, "service/")) name += strlen("service/");
-    if (name != NULL && options.service == NULL && strchr(name, '/') == NULL &&
-        is_on_demand(call->api, name)) {
-        options.service = (char *)name; /* unlike `about`, this filter includes the sleepers */
+    g_autofree char *name = NULL;
+    if (options.about != NULL && options.service == NULL)
+        name = find_on_demand(call->api, options.about);
+    if (name != NULL) {
+        options.service = name; /* unlike `about`, this filter includes the sleepers */
         options.about = NULL;
         if (lists_only_keys()) return workers_list(call->api, name);
     }
@@ -436,7 +441,7 @@ static int print_service(struct api *api, const struct resource *resource)
     return EXIT_DONE;
 }
 
-/* Prints the row that a node or supervisor has in its list, and then its children. */
+/* Prints the row that a node or application has in its list, and then its children. */
 static int show_with_children(const struct invocation *call, const struct listing *listing,
                               const char *name)
 {
@@ -451,7 +456,7 @@ static int show_with_children(const struct invocation *call, const struct listin
     return run_ps(call);
 }
 
-/* The default supervisor is not an application, and neither is one that never had a workload. */
+/* Shows an application, and then its restart strategy and children. */
 static int show_supervisor(const struct invocation *call, const char *name)
 {
     g_auto(api_response) application = {0}, supervisor = {0};
@@ -518,7 +523,7 @@ static int run_show(const struct invocation *call)
         return show_with_children(call, nodes_command.data, meaning->name);
     if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION)
         return show_supervisor(call, meaning->name);
-    resource_autoclear struct resource resource = {.name = meaning->name};
+    resource_autoclear struct resource resource = {.name = meaning->name, .is_exact = true};
     g_auto(api_response) response = {0};
     exit_code = resource_get(call->api, &resource, &response);
     if (exit_code != EXIT_DONE) return exit_code;

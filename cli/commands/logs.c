@@ -252,7 +252,7 @@ static int run_logs(const struct invocation *call)
                             text);
     if (of_one || meaning->kind == BROOD__SELECTION__KIND__CHILD)
         return print_output(call->api, meaning->name, false, true);
-    /* If a service is removed, a resumed request must not find a supervisor of the same name. */
+    /* If a service is removed, a resumed request must not find an application of the same name. */
     g_autofree char *exact = g_strconcat(ENUM_TEXT(meaning, kind), "/", meaning->name, NULL);
     return print_output(call->api, exact, true, meaning->kind != BROOD__SELECTION__KIND__NODE);
 }

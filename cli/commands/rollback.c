@@ -69,23 +69,6 @@ static void print_plan(const Brood__RollbackResponse *plan)
     fflush(stdout);
 }
 
-/* In the API, a supervisor hides another application's workload of the same name. On the command
- * line the workload usually wins, and a guess could roll back the wrong application. */
-static int check_unambiguous(struct api *api, const char *name)
-{
-    g_auto(api_response) response = {0};
-    if (!api_read(api, "/v1/supervisors/{}", name, &response)) return EXIT_DONE;
-    message_autofree Brood__Service *workload =
-        api_fetch(api, "/v1/services/{}", name, &brood__service__descriptor, &response);
-    if (workload == NULL) return EXIT_DONE;
-    const char *own = workload->spec->application;
-    if (strcmp(own, name) == 0 || strcmp(own, "default") == 0) return EXIT_DONE;
-    return command_fail(EXIT_USAGE,
-                        "'%s' is both an application and a workload of '%s'; specify "
-                        "application/%s or application/%s",
-                        name, own, name, own);
-}
-
 /* Sets `*path`, for g_free, and adds the selection to the body. Returns the exit code. */
 static int select_subject(const struct invocation *call, cJSON *body, char **path)
 {
@@ -96,18 +79,14 @@ static int select_subject(const struct invocation *call, cJSON *body, char **pat
         *path = api_path("/v1/rollouts/", word, "/rollback");
         return EXIT_DONE;
     }
-    message_autofree Brood__Selection *meaning = NULL;
-    int exit_code = resource_identify(call->api, word, false, &meaning);
+    int exit_code = resource_find_application(call->api, &word, &(bool){false});
     if (exit_code != EXIT_DONE) return exit_code;
-    bool is_workload = resource_is_workload(meaning);
-    if (is_workload || meaning->kind == BROOD__SELECTION__KIND__APPLICATION) word = meaning->name;
     *path = api_path("/v1/applications/", word, "/rollback");
     if (options.to != NOT_GIVEN) cJSON_AddNumberToObject(body, "to", (double)options.to);
     if (options.only != NULL)
         json_put(body, "only",
                  cJSON_CreateStringArray((const char *const *)options.only,
                                          (int)g_strv_length(options.only)));
-    if (is_workload) return check_unambiguous(call->api, word);
     return EXIT_DONE;
 }
 

@@ -73,7 +73,7 @@ static bool put_child(struct api *api, const cJSON *spec, bool begins_run,
                                   .body = body,
                                   .retries_conflict = !options.dry_run};
     if (options.timeout_ms < 0) return api_send(api, &request, response);
-    /* The wait for a supervisor that is being removed counts towards --timeout. */
+    /* The wait for an application that is being removed counts towards --timeout. */
     request.conflict_deadline_ms = monotonic_ms() + options.timeout_ms;
     bool sent = api_send(api, &request, response);
     options.timeout_ms = MAX(request.conflict_deadline_ms - monotonic_ms(), 0);

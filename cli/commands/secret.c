@@ -12,14 +12,13 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Resolves the name of an application, a workload or a replica. For an application that is no
- * workload, resource_workload then returns NULL. Returns the exit code. */
+/* Resolves the name of an application, a workload or a replica. For an application,
+ * resource_workload then returns NULL. Returns the exit code. */
 static int resolve(struct api *api, struct resource *resource)
 {
-    static const char prefix[] = "application/";
-    if (!g_str_has_prefix(resource->name, prefix)) return resource_resolve(api, resource);
-    resource->name += strlen(prefix);
-    return EXIT_DONE;
+    int exit_code = resource_find_application(api, &resource->name, &resource->is_exact);
+    if (exit_code != EXIT_DONE || !resource->is_exact) return exit_code;
+    return resource_resolve(api, resource);
 }
 
 static void add_secret_row(struct table *table, const void *item)

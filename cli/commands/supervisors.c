@@ -51,9 +51,10 @@ static const struct columns supervisor_columns = {
 
 const struct command supervisors_command = {
     .name = "ls supervisors",
-    .summary = "List the supervisors",
+    .summary = "List the restart strategies of the applications",
     .usage = "[OPTION...]",
-    .description = "Lists the supervisors and counts their children.",
+    .description = "Lists the restart strategy and limits of each application, and counts its\n"
+                   "children. The row 'default' applies to all workloads that name no application.",
     .run = run_listing,
     .data = &(const struct listing){.path = "/v1/supervisors", .columns = &supervisor_columns},
 };

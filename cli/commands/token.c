@@ -26,7 +26,7 @@ static const struct cli_option file_options[] = {
 
 /* ------------------------------------------------------------------ showing */
 
-/* "deploy supervisor:shop as www-data, read all" */
+/* "deploy application:shop as www-data, read all" */
 static void cell_rights(struct table *table, const Brood__Token *token)
 {
     g_autoptr(GString) text = g_string_new(NULL);

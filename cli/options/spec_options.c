@@ -162,7 +162,7 @@ const struct cli_option spec_options[] = {
     {"files", 0, SPEC(field_text, "files", "MODE"),
      "What happens to the child's files: saved, local (they bind it to its node) or disposable"},
     {"application", 0, SPEC(field_text, "application", "NAME"),
-     "Supervisor of the child (default: 'default')"},
+     "Application of the child (default: it is its own)"},
     {"group", 'g', SPEC(field_texts, "groups", "NAME"), "Add the child to this group (repeatable)"},
     {"meta", 0, SPEC(field_pairs, "meta", "KEY=VALUE"), "Metadata entry (repeatable)"},
     {"description", 0, SPEC(field_text, "description", "TEXT"), "Free-form description"},

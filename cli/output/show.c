@@ -9,6 +9,7 @@
 #include "lib/base/exit_text.h"
 #include "lib/model/advice.h"
 #include "lib/model/human.h"
+#include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -337,7 +338,7 @@ static void show_spec(const Brood__ChildSpec *spec, const char *user)
     text_field("cwd", spec->cwd);
     text_field("user", text_or(user, spec->user));
     text_field("description", spec->description);
-    text_field("application", spec->application);
+    text_field("application", spec_application(spec));
     words_field("groups", spec->groups, spec->n_groups);
     pairs_field("meta", spec->meta, spec->n_meta);
     settings_field("limited to", spec->limits);

@@ -39,14 +39,14 @@ static bool has_all_children(const struct state *state, const char *application)
     return state_supervisor_counts(state, application).specs == state_child_count(state);
 }
 
-/* Evidence from a single supervisor does not count; otherwise one team could make a node
+/* Evidence from a single application does not count; otherwise one team could make a node
  * unavailable to all others. */
 static unsigned count_evidence(const struct evaluation *evaluation, const struct node_record *node)
 {
     const struct state *state = evaluation->state;
     unsigned children = 0;
     const char *application = NULL; /* of the first of them */
-    bool is_shared = false;         /* their supervisors differ */
+    bool is_shared = false;         /* their applications differ */
     for (struct penalty_cursor at = {0};
          state_next_penalty(state, node->name, evaluation->at_ms, &at);) {
         const struct child_record *child = state_child(state, at.child);

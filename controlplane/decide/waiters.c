@@ -1,6 +1,7 @@
 #include "controlplane/decide/waiters.h"
 
 #include "lib/model/manifest/replica.h"
+#include "lib/model/spec/spec.h"
 
 #include <string.h>
 
@@ -104,8 +105,9 @@ static bool changes_supervisor(const char *name, const struct event *event)
     if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
     /* Its counts by state. */
     bool moves = event->previous_application != NULL;
-    return (is_same_name(name, event->application) &&
-            (moves || event->state != event->previous_state)) ||
+    /* An event does not say whether its application is a workload of the default supervisor. */
+    bool may_be_own = !application_is_named(name) || is_same_name(name, event->application);
+    return (may_be_own && (moves || event->state != event->previous_state)) ||
            is_same_name(name, event->previous_application);
 }
 
@@ -286,6 +288,7 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
     wake_list(waiters, WAITER_SUPERVISOR, event->name, event, groups, woken);
     wake_list(waiters, WAITER_SUPERVISOR, event->application, event, groups, woken);
     wake_list(waiters, WAITER_SUPERVISOR, event->previous_application, event, groups, woken);
+    wake_list(waiters, WAITER_SUPERVISOR, NO_APPLICATION, event, groups, woken);
     wake_list(waiters, WAITER_NODE, event->name, event, groups, woken);
     wake_list(waiters, WAITER_NODE, event->node, event, groups, woken);
     wake_list(waiters, WAITER_NODE, event->previous_node, event, groups, woken);

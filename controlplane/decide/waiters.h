@@ -22,7 +22,7 @@ enum waiter_kind {
     WAITER_ASSIGNMENTS, /* what the node `name` is to run */
     WAITER_CHILDREN,    /* a list of children: the filters below */
     WAITER_GROUP,       /* the members of `group` in `state`, and whatever has that name */
-    WAITER_SERVICES,    /* `service` with its replicas, or all services of `supervisor`, or all */
+    WAITER_SERVICES,    /* `service` with its replicas, or all services of `application`, or all */
     WAITER_NODES,       /* the list of nodes */
     WAITER_SUPERVISORS, /* the list of supervisors */
     WAITER_CLUSTER,     /* the cluster's settings and members */

@@ -44,8 +44,7 @@ static bool read_filter(struct request *request, struct filter *filter)
 static Brood__Application *describe_listed(const struct application_view *view,
                                            const struct filter *filter)
 {
-    const char *application = view->is_supervisor ? view->name : "default";
-    if (filter->application != NULL && strcmp(filter->application, application) != 0) return NULL;
+    if (filter->application != NULL && strcmp(filter->application, view->name) != 0) return NULL;
     message_autofree Brood__Application *shown =
         application_describe(view, &(struct application_query){0});
     if (shown->n_workloads == 0)
@@ -78,7 +77,7 @@ static bool list_next(struct request *request)
 
 void applications_list(struct request *request)
 {
-    if (children_check_supervisor(request)) list_run(request, list_next);
+    if (children_check_application(request)) list_run(request, list_next);
 }
 
 /* ------------------------------------------------------------------ one application */

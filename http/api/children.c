@@ -15,6 +15,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/keys.h"
 
 #include <string.h>
@@ -72,8 +73,7 @@ static bool passes_filter(const struct waiter_interest *filter, const struct chi
     return (filter->prefix == NULL || g_str_has_prefix(child->name, filter->prefix)) &&
            (filter->state < 0 || (int)child->state == filter->state) &&
            (filter->node == NULL || g_strcmp0(child->node, filter->node) == 0) &&
-           (filter->application == NULL ||
-            strcmp(child->spec->application, filter->application) == 0) &&
+           (filter->application == NULL || child_in_application(child, filter->application)) &&
            (filter->group == NULL || child_in_group(child, filter->group));
 }
 
@@ -108,12 +108,14 @@ bool children_interest(struct request *request, struct waiter_interest *interest
     return true;
 }
 
-/* An empty list for a misspelt supervisor would pass any check that all children are running. */
-bool children_check_supervisor(struct request *request)
+/* An empty list for a misspelt application would pass any check that all children are running. */
+bool children_check_application(struct request *request)
 {
     const char *application = request_parameter(request, "application");
     if (application == NULL) return true;
-    bool known = state_supervisor(request_read_lock(request), application) != NULL;
+    const struct state *state = request_read_lock(request);
+    bool known = application_has_supervisor(state, application) ||
+                 application_lone_workload(state, application) != NULL;
     request_read_unlock(request);
     if (known) return true;
     return response_problem(request, FAULT_NOT_FOUND, "/application", "application '%s' not found",
@@ -239,7 +241,7 @@ void children_list(struct request *request)
     listing->found = child_views_new();
     request_set_data(request, listing, listing_free);
     if (!children_interest(request, filter)) return;
-    if (!children_check_supervisor(request)) return;
+    if (!children_check_application(request)) return;
     if (!name_filter_read(request, ABOUT_OPTIONAL)) return;
     if (!request_flag(request, "failed_run", &listing->failed_run)) return;
     if (!request_flag(request, "specs", &listing->with_specs)) return;
@@ -296,7 +298,7 @@ static void put_done(struct request *request, struct apply_result *result)
     else respond_written(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
 }
 
-/* Must come before spec_canonicalise, after which an explicit "default" looks like no supervisor.
+/* Must come before spec_canonicalise, after which an explicit "default" looks like no application.
  */
 static bool check_supervisor(const Brood__ChildSpec *spec, const char *application,
                              struct fault *fault)

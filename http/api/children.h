@@ -12,8 +12,8 @@ void children_respond_written(struct request *request, unsigned status,
 /* Reads ?state into `*state`: a Brood__ChildState, or -1 for any. False after responding with a
  * problem. */
 bool children_parse_state(struct request *request, int *state);
-/* Responds with 404 and returns false if ?supervisor names one that does not exist. */
-bool children_check_supervisor(struct request *request);
+/* Responds with 404 and returns false if ?application names one that does not exist. */
+bool children_check_application(struct request *request);
 /* Validates the name of a signal, which may be NULL. False after responding with a problem. */
 bool children_check_signal(struct request *request, const char *signal);
 /* Refuses a valid spec whose schedule names a time zone that this server does not have. `at` is the

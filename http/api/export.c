@@ -14,7 +14,9 @@
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/manifest/readable.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"
+#include "raft_fsm/child/supervision.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/records.h"
@@ -112,17 +114,30 @@ static void add_entry(const struct export *export, struct section *section,
                              NULL);
 }
 
-/* Finds or adds the supervisor's section. Returns NULL if the supervisor is not exported. */
-static struct section *section_of(struct export *export, const char *name)
+/* Lone workloads share a supervisor, which a manifest names only to give it settings. */
+static bool has_settings_to_export(const struct export *export,
+                                   const struct supervisor_record *supervisor)
+{
+    Brood__SupervisorSpec plain = BROOD__SUPERVISOR_SPEC__INIT;
+    plain.name = supervisor->name;
+    if (!application_is_named(supervisor->name) &&
+        (export->application != NULL || supervisor_has_spec(supervisor, &plain)))
+        return false;
+    return access_supervisor(export->token, BROOD__RULE__RIGHT__READ, supervisor->name, NULL);
+}
+
+/* Finds or adds the section of the supervisor `name`, for the sake of `application`. Returns NULL
+ * if that is not exported. */
+static struct section *section_of(struct export *export, const char *name, const char *application)
 {
     const struct supervisor_record *supervisor = state_supervisor(export->state, name);
     if (supervisor == NULL || supervisor->removing ||
-        (export->application != NULL && strcmp(export->application, name) != 0))
+        (export->application != NULL && strcmp(export->application, application) != 0))
         return NULL;
     struct section *section = g_tree_lookup(export->sections, name);
     if (section != NULL) return section;
     section = add_section(export, name);
-    if (access_supervisor(export->token, BROOD__RULE__RIGHT__READ, name, NULL))
+    if (has_settings_to_export(export, supervisor))
         section->supervisor = message_copy(&supervisor->spec->base);
     return section;
 }
@@ -139,8 +154,9 @@ static bool is_one_off(const struct workload *workload)
 static void visit_workload(struct export *export, const struct workload *workload)
 {
     if (is_one_off(workload)) return;
+    const struct spec *spec = canary_accepted(export->state, workload)->spec;
     struct section *section =
-        section_of(export, canary_accepted(export->state, workload)->spec->application);
+        section_of(export, spec->application, application_name(workload->name, spec));
     if (section != NULL &&
         access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, workload->name, NULL))
         add_entry(export, section, workload);
@@ -193,12 +209,12 @@ static bool collect_unrecorded(struct export *export, const char *name, bool is_
 {
     if (!is_supervisor) return collect_one(export, name, fault);
     export->application = name;
-    section_of(export, name);
+    section_of(export, name, name);
     return true;
 }
 
-/* Collects an application, or one workload, as it was in a release. If it sets `supervisor`, the
- * workloads of that supervisor remain to be collected. */
+/* Collects an application, or one workload, as it was in a release. If it sets `application`, the
+ * workloads of that application remain to be collected. */
 static bool collect_release(struct export *export, const char *name, uint64_t number,
                             struct fault *fault)
 {
@@ -354,7 +370,7 @@ static void end_manifest(struct export *export, GString *out)
     export->manifest_size = 0;
 }
 
-/* Writes and removes the section's first entry. A large supervisor needs several manifests. */
+/* Writes and removes the section's first entry. A large application needs several manifests. */
 static void write_entry(struct export *export, struct section *section, GString *out)
 {
     GSequenceIter *first = g_sequence_get_begin_iter(section->entries);
@@ -407,7 +423,7 @@ void export_get(struct request *request)
     struct fault fault = {.code = FAULT_NONE};
     uint64_t release = 0;
     if (!request_number(request, "release", 1, UINT64_MAX, &release)) return;
-    if (!children_check_supervisor(request)) return;
+    if (!children_check_application(request)) return;
     struct export *export = g_new0(struct export, 1);
     export->token = request->caller.rules;
     export->application = request_parameter(request, "application");
@@ -427,7 +443,7 @@ void export_get(struct request *request)
         fault_set(&fault, FAULT_INVALID, "/release", "query parameter 'release' requires 'name'");
     else
         EACH_SUPERVISOR (supervisor, export->state, NULL)
-            section_of(export, supervisor->name);
+            section_of(export, supervisor->name, supervisor->name);
     request_read_unlock(request);
     if (fault.code != FAULT_NONE) response_fault(request, &fault);
     else if (name != NULL && export->application == NULL) respond(request);

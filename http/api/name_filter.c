@@ -4,6 +4,7 @@
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/workloads.h"
 
 bool name_filter_read(struct request *request, enum about_need need)
@@ -16,7 +17,8 @@ bool name_filter_read(struct request *request, enum about_need need)
     const struct state *state = request_read_lock(request);
     selection_free(request->about);
     request->about = selection_new(state, text);
-    if (selection_is_readable(request->about, state, request->caller.rules, &fault) &&
+    if (selection_check_unambiguous(request->about, &fault) &&
+        selection_is_readable(request->about, state, request->caller.rules, &fault) &&
         need != ABOUT_HISTORY && !selection_exists(request->about, state))
         fault_set(&fault, FAULT_NOT_FOUND, "",
                   "service, child, rollout, application or node '%s' not found", text);
@@ -25,7 +27,7 @@ bool name_filter_read(struct request *request, enum about_need need)
     return response_fault(request, &fault);
 }
 
-/* The workloads of a supervisor, while they are written: first those without a count. */
+/* The workloads of an application, while they are written: first those without a count. */
 struct workloads {
     GPtrArray *children;
     guint next_child;
@@ -89,6 +91,22 @@ static bool write_supervisor(struct request *request, GString *out)
     return more;
 }
 
+/* The application of the selected service or child, for g_free; NULL for other kinds. */
+static char *find_application(struct request *request)
+{
+    const struct selection *about = request->about;
+    if (about->kind != SELECTS(SERVICE) && about->kind != SELECTS(CHILD)) return NULL;
+    const struct state *state = request_read_lock(request);
+    const struct workload *workload = state_workload(state, about->name);
+    const struct child_record *child = state_child(state, about->name);
+    char *application = NULL;
+    if (workload != NULL)
+        application = g_strdup(application_name(about->name, workload->wanted->spec));
+    else if (child != NULL) application = child_application_name(child);
+    request_read_unlock(request);
+    return application;
+}
+
 void name_filter_resolve(struct request *request)
 {
     if (!name_filter_read(request, ABOUT_REQUIRED)) return;
@@ -96,6 +114,8 @@ void name_filter_resolve(struct request *request)
         Brood__Selection response = BROOD__SELECTION__INIT;
         response.kind = request->about->kind;
         response.name = (char *)request->about->name;
+        g_autofree char *application = find_application(request);
+        response.application = application;
         response_message(request, MHD_HTTP_OK, &response.base);
         return;
     }

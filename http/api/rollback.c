@@ -7,9 +7,40 @@
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/access.h"
 #include "raft_fsm/store/rollouts.h"
 
 #define ONLY_MAX 100 /* as in RollbackRequest */
+
+/* Deletes the names of the application's workloads that the caller may not read. */
+static void hide_siblings(struct request *request, const char *application, char **names,
+                          size_t *count)
+{
+    const Brood__Token *token = request->caller.rules;
+    const Brood__Rule__Right right = BROOD__RULE__RIGHT__READ;
+    const struct state *state = request_read_lock(request);
+    size_t shown = 0;
+    for (size_t i = 0; i < *count; i++) {
+        struct subject subject = {.name = names[i], .application = application};
+        bool is_readable = token_allows(token, right, &subject) ||
+                           (state_workload(state, names[i]) != NULL &&
+                            access_name(state, token, right, names[i], NULL));
+        if (is_readable) names[shown++] = names[i];
+        else g_free(names[i]);
+    }
+    request_read_unlock(request);
+    *count = shown;
+}
+
+/* For message_free. */
+static Brood__RollbackTarget *render_target(struct request *request,
+                                            const Brood__RollbackTarget *target)
+{
+    Brood__RollbackTarget *shown = message_copy(&target->base);
+    hide_siblings(request, target->application, shown->kept, &shown->n_kept);
+    hide_siblings(request, target->application, shown->jobs, &shown->n_jobs);
+    return shown;
+}
 
 static void rollback_done(struct request *request, struct apply_result *result)
 {
@@ -22,7 +53,7 @@ static void rollback_done(struct request *request, struct apply_result *result)
     /* The result of a resent request has no plan. */
     if (result->plan != NULL) {
         EACH_POINTER (const Brood__RollbackTarget, target, result->targets)
-            MESSAGE_APPEND(response, targets, message_copy(&target->base));
+            MESSAGE_APPEND(response, targets, render_target(request, target));
         EACH_POINTER (const Brood__PlanStep, step, result->plan)
             MESSAGE_APPEND(response, plan, render_plan_step(step));
     }

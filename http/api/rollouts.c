@@ -305,7 +305,7 @@ static bool read_target(struct request *request, Brood__RolloutRequest *command)
     command->rollout = rollout_number(state, request->arguments[0]);
     struct selection *selection = selection_new(state, request->arguments[0]);
     bool is_found = command->rollout != 0 ||
-                    find_release(state, request->caller.rules, selection, command, &fault);
+                    (selection_check_unambiguous(selection, &fault) && find_release(state, request->caller.rules, selection, command, &fault));
     selection_free(selection);
     request_read_unlock(request);
     return is_found || response_fault(request, &fault);

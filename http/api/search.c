@@ -6,6 +6,7 @@
 #include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
@@ -103,8 +104,9 @@ static bool has_words(const struct child_record *child, char **words)
     g_autoptr(GString) text = g_string_new(NULL);
     if (child->pid != 0) g_string_printf(text, "%d", (int)child->pid);
     g_autoptr(GPtrArray) fields = child_groups(child);
-    const char *const others[] = {child->name,   child->spec->application, child->node,
-                                  child->reason, spec->description,        child_key(child)};
+    const char *const others[] = {child->name,       application_name(child->name, child->spec),
+                                  child->node,       child->reason,
+                                  spec->description, child_key(child)};
     for (size_t i = 0; i < G_N_ELEMENTS(others); i++)
         if (others[i] != NULL) g_ptr_array_add(fields, (char *)others[i]);
     EACH_POINTER (const char, field, fields) {
@@ -123,7 +125,7 @@ static bool matches(const struct search *search, const struct child_record *chil
     const struct spec *spec = child->spec;
     if (search->kind == KIND_JOB && !spec_is_job(spec) && !spec->scheduled) return false;
     if (search->kind == KIND_KEYLESS && child->is_worker) return false;
-    if (search->application != NULL && strcmp(spec->application, search->application) != 0)
+    if (search->application != NULL && !child_in_application(child, search->application))
         return false;
     const char *workload = spec->service != NULL ? spec->service : child->name;
     if (search->workload != NULL && strcmp(workload, search->workload) != 0) return false;

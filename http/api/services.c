@@ -14,6 +14,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/workloads.h"
 #include "raft_fsm/views/application_views.h"
@@ -77,7 +78,8 @@ static Brood__Service *describe_next(struct request *request, const char *after)
     Brood__Service *found = NULL;
     const struct state *state = request_read_lock_again(request);
     EACH_SERVICE (service, state, after) {
-        if ((application == NULL || strcmp(application, service->wanted->spec->application) == 0) &&
+        if ((application == NULL ||
+             strcmp(application, application_name(service->name, service->wanted->spec)) == 0) &&
             access_service(request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL)) {
             found = workload_describe(state, service);
             break;
@@ -103,7 +105,7 @@ static bool list_next(struct request *request)
 
 void services_list(struct request *request)
 {
-    if (children_check_supervisor(request)) list_run(request, list_next);
+    if (children_check_application(request)) list_run(request, list_next);
 }
 
 /* ------------------------------------------------------------------ removal */

@@ -2,6 +2,7 @@
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/parameters.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workloads.h"
@@ -86,45 +87,35 @@ bool check_name_free(const struct state *state, const char *name, const char *fi
                      record->spec->address);
 }
 
-/* Whether the default supervisor has a workload of this name, or a rollout may give it one. */
-static bool is_single_workload(const struct state *state, const char *name)
+bool check_workload_name(const struct state *state, const char *name, const char *application,
+                         bool is_created, const char *field, struct fault *fault)
 {
-    const struct workload *workload = state_workload(state, name);
-    const struct change *change = state_change(state, name);
-    const struct spec *specs[] = {workload != NULL ? workload->wanted->spec : NULL,
-                                  change != NULL &&
-                                          change->rollout->head->kind != ROLLOUT_KIND(REMOVE)
-                                      ? revision_spec(change->from)
-                                      : NULL};
-    for (size_t i = 0; i < G_N_ELEMENTS(specs); i++)
-        if (specs[i] != NULL && strcmp(specs[i]->application, "default") == 0) return true;
-    return false;
-}
-
-bool check_application_name(const struct state *state, const Brood__ChildSpec *spec,
-                            bool creates_supervisor, const char *field, struct fault *fault)
-{
-    if (strcmp(spec->application, "default") != 0 || strcmp(spec->name, "default") == 0)
+    if (strcmp(name, application) == 0) return true;
+    if (!is_created && !application_has_supervisor(state, name)) return true;
+    /* A failed release may have moved it into that application and back. */
+    const struct workload *present = state_workload(state, name);
+    if (!is_created && present != NULL &&
+        strcmp(present->wanted->spec->application, application) == 0)
         return true;
-    if (!creates_supervisor && state_supervisor(state, spec->name) == NULL) return true;
-    /* It was to move into that supervisor, and the release has been rolled back. */
-    if (is_single_workload(state, spec->name)) return true;
-    return fault_set(
-        fault, FAULT_EXISTS, field,
-        "'%s' is the name of an application, so a workload without an application cannot "
-        "use it: choose another name, or set 'application'",
-        spec->name);
+    return fault_set(fault, FAULT_EXISTS, field,
+                     "'%s' is the name of an application, so a workload outside that application "
+                     "cannot have it",
+                     name);
 }
 
-bool check_supervisor_name(const struct state *state, const char *name, const char *field,
-                           struct fault *fault)
+bool check_application_name(const struct state *state, const char *name, const char *field,
+                            struct fault *fault)
 {
-    if (state_supervisor(state, name) != NULL || !is_single_workload(state, name)) return true;
-    return fault_set(
-        fault, FAULT_EXISTS, field,
-        "'%s' is the name of a workload without an application: choose another name, or "
-        "apply a manifest that adopts that workload into the new application",
-        name);
+    if (state_supervisor(state, name) != NULL) return true;
+    /* An automatic rollback would restore a workload that a running release has pruned. */
+    const struct change *change = state_change(state, name);
+    bool may_return = change != NULL && change->from != NULL &&
+                      change->rollout->head->kind != ROLLOUT_KIND(REMOVE);
+    if (state_workload(state, name) == NULL && !may_return) return true;
+    return fault_set(fault, FAULT_EXISTS, field,
+                     "'%s' is the name of a workload: choose another name, or apply a manifest "
+                     "that adopts that workload into the new application",
+                     name);
 }
 
 bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,

@@ -39,12 +39,12 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
 /* Whether a child or service may be created with this name. Does not check existing children. */
 bool check_name_free(const struct state *state, const char *name, const char *field,
                      struct fault *fault);
-/* A workload of the default supervisor is an application, and so is every other supervisor. These
- * two refuse a new one that would have the name of one of the other kind. With
- * `creates_supervisor`, the same command creates a supervisor with the workload's name. */
-bool check_application_name(const struct state *state, const Brood__ChildSpec *spec,
-                            bool creates_supervisor, const char *field, struct fault *fault);
-bool check_supervisor_name(const struct state *state, const char *name, const char *field,
-                           struct fault *fault);
+/* Only an application's own workload may have its name. The first refuses a workload with this
+ * `application`; with `is_created`, the same command creates an application called `name`. The
+ * second refuses a new application. */
+bool check_workload_name(const struct state *state, const char *name, const char *application,
+                         bool is_created, const char *field, struct fault *fault);
+bool check_application_name(const struct state *state, const char *name, const char *field,
+                            struct fault *fault);
 
 #endif

@@ -19,7 +19,7 @@ char *capacity_describe_shortage(const struct state *state)
     GString *text = g_string_new(NULL);
     check(text, "children", state_child_count(state), LIMIT_CHILDREN);
     check(text, "services", state_service_count(state), LIMIT_SERVICES);
-    check(text, "supervisors", (size_t)g_tree_nnodes(state->supervisors), LIMIT_SUPERVISORS);
+    check(text, "applications", (size_t)g_tree_nnodes(state->supervisors), LIMIT_SUPERVISORS);
     check(text, "nodes", state_node_count(state), LIMIT_NODES);
     check(text, "servers", state_server_count(state), LIMIT_SERVERS);
     check(text, "registered names", state_name_count(state), LIMIT_NAMES);

@@ -4,8 +4,8 @@
 
 #include "raft_fsm/store/state.h"
 
-/* "812 of 1000 supervisors, …" for each limit that is at least 80 % used. For g_free; NULL if there
- * is none. Cost: O(active rollouts). */
+/* "812 of 1000 applications, …" for each limit that is at least 80 % used. For g_free; NULL if
+ * there is none. Cost: O(active rollouts). */
 char *capacity_describe_shortage(const struct state *state);
 
 #endif

@@ -125,7 +125,8 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         return fault_set(
             fault, FAULT_INVALID, "/service",
             "this field is set by the servers; to create a service, set 'count' in a manifest");
-    if (!check_application_name(state, spec, false, "/name", fault)) return false;
+    if (!check_workload_name(state, spec->name, spec->application, false, "/name", fault))
+        return false;
     bool changes_secrets = secrets_change_spec(state, result->secrets, spec);
     struct capacity_request room = {
         .application = spec->application,

@@ -1,6 +1,7 @@
 #include "raft_fsm/commands/directory_rights.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/workloads.h"
 #include <string.h>
@@ -37,7 +38,8 @@ void directories_confine(const struct state *state, const Brood__Token *token,
                          Brood__ChildSpec *spec)
 {
     if (spec->n_directories == 0) return;
-    struct subject subject = {spec->name, spec->application, spec->groups, spec->n_groups, NULL, 0};
+    struct subject subject = {spec->name, spec_application(spec), spec->groups,
+                              .group_count = spec->n_groups};
     bool allows_root = token_allows_user(token, &subject, "root");
     g_autoptr(GPtrArray) specs = stored_specs(state, spec->name);
     EACH_REPEATED (Brood__Directory, directory, spec, directories) {

@@ -30,10 +30,10 @@ struct checking {
     struct apply_result *result;
     GHashTable *rules;   /* name → Brood__EntryRule */
     GHashTable *named;   /* its entries, the children that they adopt, and what it prunes */
-    GHashTable *joining; /* supervisor → how many children it gains */
-    GHashTable *leaving; /* supervisor → how many it loses */
+    GHashTable *joining; /* application → how many children it gains */
+    GHashTable *leaving; /* application → how many it loses */
     const Brood__ApplyManifest__Part *part; /* whose omissions are being searched */
-    const char *emptied; /* a supervisor that is pruned without the necessary confirmation */
+    const char *emptied; /* an application that is pruned without the necessary confirmation */
     size_t new_children, new_services;
     size_t pruned_replicas; /* other than workers */
 };
@@ -353,7 +353,7 @@ static void find_omitted(struct checking *checking, bool prune)
     EACH_REPEATED (const Brood__ApplyManifest__Part, part, checking->command, parts) {
         char *name = part->application;
         if ((part->prune != 0) != prune || name == NULL) continue;
-        if (strcmp(name, NO_APPLICATION) == 0 || !g_hash_table_add(searched, name)) continue;
+        if (!application_is_named(name) || !g_hash_table_add(searched, name)) continue;
         checking->part = part;
         EACH_WORKLOAD (workload, walk_workloads_of(checking->state, name, NULL))
             if (!record_omitted(checking, workload)) return;
@@ -481,7 +481,7 @@ static bool plan_supervisors(const struct state *state, const Brood__ApplyManife
         if (inner.created) count += 1;
         if (fits && inner.created && count > LIMIT_SUPERVISORS)
             fits = fault_set(&inner.fault, FAULT_LIMIT, "",
-                             "the cluster would exceed the limit of %d supervisors",
+                             "the cluster would exceed the limit of %d applications",
                              LIMIT_SUPERVISORS);
         Brood__SupervisorStep *step = message_new(&brood__supervisor_step__descriptor);
         step->name = g_strdup(name);
@@ -499,17 +499,20 @@ static bool plan_supervisors(const struct state *state, const Brood__ApplyManife
 static bool check_application_names(const struct state *state, const Brood__ApplyManifest *command,
                                     struct fault *fault)
 {
-    g_autoptr(GHashTable) unchecked = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) created = g_hash_table_new(g_str_hash, g_str_equal);
     EACH_REPEATED (const Brood__ApplyManifest__Part, part, command, parts)
-        if (part->application != NULL) g_hash_table_add(unchecked, part->application);
+        if (part->application != NULL && state_supervisor(state, part->application) == NULL)
+            g_hash_table_add(created, part->application);
+    /* A workload that has the name of a new application is either moved into it, or refused. */
     EACH_REPEATED (const Brood__ChildSpec, spec, command, children) {
-        bool is_named = g_hash_table_contains(unchecked, spec->name);
-        if (!check_application_name(state, spec, is_named, "/children", fault)) return false;
-        if (strcmp(spec->name, spec->application) == 0) g_hash_table_remove(unchecked, spec->name);
+        bool is_created = g_hash_table_remove(created, spec->name);
+        if (!check_workload_name(state, spec->name, spec->application, is_created, "/children",
+                                 fault))
+            return false;
     }
     EACH_REPEATED (const Brood__ApplyManifest__Part, part, command, parts) {
-        if (part->application != NULL && g_hash_table_contains(unchecked, part->application) &&
-            !check_supervisor_name(state, part->application, "/application", fault))
+        if (part->application != NULL && g_hash_table_contains(created, part->application) &&
+            !check_application_name(state, part->application, "/application", fault))
             return false;
     }
     return true;

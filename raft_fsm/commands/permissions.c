@@ -173,7 +173,7 @@ static bool may_delegate_api(struct auth_context *auth, const char *name,
     return true;
 }
 
-/* The token must be allowed to call whatever has a listed name under the listed supervisor, now or
+/* The token must be allowed to call whatever has a listed name in the listed application, now or
  * later. The current state is therefore irrelevant. */
 static bool may_delegate_calls(struct auth_context *auth, const Brood__ChildSpec *spec)
 {
@@ -181,7 +181,8 @@ static bool may_delegate_calls(struct auth_context *auth, const Brood__ChildSpec
         g_autofree char *application = NULL;
         const char *name = spec_callee(spec, i, &application);
         struct subject callee = {.name = name, .application = application};
-        if (strcmp(name, spec->name) == 0 && strcmp(application, spec->application) == 0) continue;
+        if (strcmp(name, spec->name) == 0 && strcmp(application, spec_application(spec)) == 0)
+            continue;
         if (!token_allows(auth->token, BROOD__RULE__RIGHT__CALL, &callee))
             return token_lacks(auth->token, BROOD__RULE__RIGHT__CALL,
                                "the application or a prefix of", spec->may_call[i], auth->fault);
@@ -200,6 +201,12 @@ static bool may_run_beside(struct auth_context *auth, const char *name, const st
     return may_run(auth, spec, &subject);
 }
 
+/* The application of a workload that is created with this name and the `application` of `spec`. */
+static const char *application_beside(const Brood__ChildSpec *spec, const char *name)
+{
+    return application_is_named(spec->application) ? spec->application : name;
+}
+
 /* A process can read the files, secrets and token of the workload whose dynamic user it shares. The
  * files outlast that workload. */
 static bool may_share_user(struct auth_context *auth, const Brood__ChildSpec *spec)
@@ -209,7 +216,7 @@ static bool may_share_user(struct auth_context *auth, const Brood__ChildSpec *sp
     const struct workload *owner = state_workload(auth->state, name);
     bool exists = owner != NULL;
     if (!exists || strcmp(owner->wanted->spec->application, spec->application) != 0) {
-        struct subject absent = {.name = name, .application = spec->application};
+        struct subject absent = {.name = name, .application = application_beside(spec, name)};
         if (token_allows_user(auth->token, &absent, NULL)) return true;
         return token_lacks(auth->token, DEPLOY, "the workload", name, auth->fault);
     }
@@ -287,7 +294,8 @@ static bool may_follow(struct auth_context *auth, const Brood__ChildSpec *spec,
         return true;
     if (state_child(auth->state, target) != NULL)
         return access_name(auth->state, auth->token, OPERATE, target, auth->fault);
-    struct subject subject = {target, spec->application, spec->groups, spec->n_groups, NULL, 0};
+    struct subject subject = {target, application_beside(spec, target), spec->groups,
+                              .group_count = spec->n_groups};
     if (token_allows(auth->token, OPERATE, &subject)) return true;
     return token_lacks(auth->token, OPERATE, "the child", target, auth->fault);
 }
@@ -354,6 +362,19 @@ static bool may_take_data(struct auth_context *auth, const char *name, const cha
     return true;
 }
 
+/* A removed lone workload is an application that can be restored while its name is unused. */
+static bool may_displace_removed(struct auth_context *auth, const char *name)
+{
+    const struct application *removed = state_application(auth->state, name);
+    if (removed == NULL || application_has_supervisor(auth->state, name)) return true;
+    EACH_TREE_KEY (const struct release_entry, entry, removed->entries) {
+        if (entry->revision == NULL) continue;
+        struct subject former = access_subject(name, entry_spec(entry), NULL);
+        if (token_allows(auth->token, DEPLOY, &former)) return true;
+    }
+    return token_lacks(auth->token, DEPLOY, "the removed application", name, auth->fault);
+}
+
 /* The service or child must be in scope both as it is and as it would be. */
 static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
 {
@@ -364,21 +385,21 @@ static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
     const struct child_record *member =
         spec->service == NULL ? state_single_child(auth->state, spec->name) : NULL;
     struct subject subject = {spec->name,
-                              spec->application,
+                              spec_application(spec),
                               spec->groups,
                               spec->n_groups,
                               member != NULL ? member->rare->joined : NULL,
-                              member != NULL ? member->rare->n_joined : 0};
+                              .joined_count = member != NULL ? member->rare->n_joined : 0};
     /* A child that crashes can have its siblings restarted or stopped. */
     bool enters = !exists || strcmp(old->wanted->spec->application, spec->application) != 0;
-    if (enters && strcmp(spec->application, "default") != 0 &&
+    if (enters && application_is_named(spec->application) &&
         !access_supervisor(auth->token, DEPLOY, spec->application, auth->fault))
         return refuse_field(auth, "/application");
     if (!token_allows(auth->token, DEPLOY, &subject)) {
         g_autofree char *what =
             g_strdup_printf("the %s '%s' in the application",
                             spec->service != NULL ? "service" : "child", spec->name);
-        return token_lacks(auth->token, DEPLOY, what, spec->application, auth->fault);
+        return token_lacks(auth->token, DEPLOY, what, subject.application, auth->fault);
     }
     for (size_t i = 0; i < spec->n_groups; i++) {
         bool is_member = member != NULL
@@ -397,6 +418,7 @@ static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
         !may_enter(auth, spec->name))
         return refuse_field(auth, "/name");
     if (!exists && !may_claim(auth, spec->name)) return refuse_field(auth, "/name");
+    if (!exists && !may_displace_removed(auth, spec->name)) return refuse_field(auth, "/name");
     if (!may_run(auth, spec, &subject)) return false;
     if (!exists && !may_take_data(auth, spec->name, spec->application)) return false;
     if (!may_replace_all(auth, spec->name)) return false;
@@ -468,7 +490,7 @@ static bool may_fall_back(struct auth_context *auth, const char *name)
     return refuse_field(auth, "/update/on_failure");
 }
 
-/* The rollout is listed under that supervisor, even if it changes nothing. */
+/* The rollout is listed under that application, even if it changes nothing. */
 static bool may_name_supervisor(struct auth_context *auth, const Brood__ApplyManifest *manifest,
                                 const char *application)
 {
@@ -551,12 +573,12 @@ static bool may_halt(struct auth_context *auth, const struct rollout *rollout)
  * scope. Checked first, because any other refusal would describe the releases. */
 static bool may_know_releases(struct auth_context *auth, const char *name)
 {
-    const struct application *application = rollback_find_application(auth->state, name);
+    const struct application *application =
+        state_application(auth->state, application_named_by(auth->state, name));
     if (application == NULL)
         return access_name(auth->state, auth->token, DEPLOY, name, auth->fault);
     bool names_workload = strcmp(name, application->name) != 0;
-    if (state_supervisor(auth->state, application->name) != NULL &&
-        token_allows(auth->token, DEPLOY, &(struct subject){.application = application->name}))
+    if (token_allows(auth->token, DEPLOY, &(struct subject){.application = application->name}))
         return true;
     for (GTreeNode *at = g_tree_node_first(application->entries); at != NULL;
          at = g_tree_node_next(at)) {
@@ -776,12 +798,12 @@ static bool drains_or_cordons(const Brood__NodeChange *change)
            change->kind == BROOD__NODE_CHANGE__KIND__UNCORDON;
 }
 
-/* In another supervisor, the names that a job inherits refer to that supervisor's secrets. */
+/* In another application, the names that a job inherits refer to that one's secrets. */
 static bool may_inherit_secrets(struct auth_context *auth, const Brood__ChildSpec *job,
                                 const char *like)
 {
     const struct workload *source = state_workload(auth->state, like);
-    if (strcmp(job->application, "default") == 0) return true; /* the values are copied */
+    if (!application_is_named(job->application)) return true; /* the values are copied */
     if (source == NULL) return true;
     const struct spec *accepted = canary_accepted(auth->state, source)->spec;
     message_autofree Brood__ChildSpec *inherited = spec_unpack(accepted);

@@ -1,6 +1,7 @@
 /* retention.c — removes the records that have been unused for the cluster's retention time
  * (docs/design/placement.md#retention). Ages are steady time, so a wrong clock removes nothing. */
 #include "lib/base/compare.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_claims.h"
@@ -57,7 +58,7 @@ static void remove_empty_supervisors(struct state *state)
             slot->used_ms + (uint64_t)state->retention_ms <= state->steady_ms)
             g_tree_insert(expired, g_strdup(slot->record->name), NULL);
     }
-    keep(expired, "default");
+    keep(expired, NO_APPLICATION);
     EACH_HASH_KEY (const char, supervisor, state->workloads->by_supervisor)
         keep(expired, supervisor);
     EACH_ROLLOUT (rollout, state, UINT64_MAX) {

@@ -125,13 +125,6 @@ static bool plan_rollout(struct planning *planning, const struct rollout *rollou
 
 /* ---------------------------------------------------------------- applications */
 
-const struct application *rollback_find_application(const struct state *state, const char *name)
-{
-    if (state_supervisor(state, name) != NULL && strcmp(name, "default") != 0)
-        return state_application(state, name);
-    return state_application_of(state, name);
-}
-
 /* The newest rollout of a release that is still in progress, or NULL. Several can be, if they have
  * no workload in common; the one that holds `name` is then preferred. */
 static const struct rollout *find_active(const struct state *state,
@@ -279,9 +272,10 @@ static bool plan_application(struct planning *planning)
     const Brood__RolloutRequest *request = planning->request;
     struct rollback *rollback = planning->rollback;
     const char *name = request->application;
-    const struct application *application = rollback_find_application(state, name);
+    const struct application *application =
+        state_application(state, application_named_by(state, name));
     if (application == NULL) {
-        if (state_supervisor(state, name) != NULL || state_workload(state, name) != NULL)
+        if (application_has_supervisor(state, name) || state_workload(state, name) != NULL)
             return refuse_without_target(planning);
         return state_no_workload(state, name, planning->fault);
     }

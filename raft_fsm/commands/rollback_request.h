@@ -5,10 +5,6 @@
 
 #include "raft_fsm/rollout/rollback.h"
 
-/* The application with this name, or else that of the present or removed workload with this name.
- * Borrowed; NULL if it has no recorded release. */
-const struct application *rollback_find_application(const struct state *state, const char *name);
-
 /* Fills in `*rollback`, which needs rollback_clear even if the request is refused with a fault.
  * Checks no permission. */
 bool rollback_plan(const struct state *state, const Brood__RolloutRequest *request,

@@ -12,7 +12,7 @@ struct secret_rights {
     const struct state *state;
     const Brood__Token *token;
     spec_control controls;
-    GHashTable *surveys; /* struct survey, by supervisor and workload */
+    GHashTable *surveys; /* struct survey, by application and workload */
 };
 
 /* ------------------------------------------------------------------ who uses a secret */
@@ -108,7 +108,7 @@ static unsigned former_users(struct secret_rights *rights, struct secret_scope s
 static bool may_deploy_all_as_root(const struct secret_rights *rights, struct secret_scope scope)
 {
     struct subject application = {.name = scope.workload[0] != '\0' ? scope.workload : NULL,
-                                  .application = scope.application};
+                                  .application = secret_scope_name(scope)};
     return token_allows_user(rights->token, &application, "root");
 }
 

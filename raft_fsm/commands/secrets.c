@@ -164,7 +164,7 @@ static const Brood__SecretRecord *find_value(const struct merge *merge, struct s
 }
 
 /* Copies values from the application of the workload `origin`, whose spec is `source`. A
- * supervisor's own value wins, because its other workloads use it. */
+ * application's own value wins, because its other workloads use it. */
 static bool add_copied_values(const struct merge *merge, const Brood__ChildSpec *spec,
                               const char *origin, const struct spec *source)
 {
@@ -551,7 +551,7 @@ GTree *secrets_store(struct state *state, GTree *values, Brood__ChildSpec *const
     GTree *users = users_of(state, values);
     for (size_t i = 0; i < count && g_tree_nnodes(state->secrets) > 0; i++)
         if (is_new_workload(state, specs[i]->name))
-            secrets_erase(state, secret_scope_of("default", specs[i]->name));
+            secrets_erase(state, secret_scope_of(NO_APPLICATION, specs[i]->name));
     if (values == NULL) return users;
     EACH_TREE_VALUE (const Brood__SecretRecord, value, values) {
         Brood__SecretRecord record = *value;
@@ -577,7 +577,7 @@ uint64_t secrets_rotate(struct state *state, const char *name, GTree *users, con
     struct secret_scope scope;
     if (g_tree_nnodes(users) == 0 || !state_secret_scope(state, name, &scope)) return 0;
     struct rollout *draft = rollout_draft(state, ROLLOUT_KIND(SECRETS), NULL);
-    draft->head->application = g_strdup(scope.application);
+    draft->head->application = g_strdup(secret_scope_name(scope));
     draft->head->message = g_strdup_printf("change secrets of '%s'", secret_scope_name(scope));
     draft->head->by = g_strdup(by);
     return rotation_begin(state, draft, users);

@@ -1,5 +1,6 @@
 /* supervisors.c — creates, updates and deletes supervisors. */
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/supervision.h"
@@ -19,11 +20,11 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
     if (!check_supervisor_stays(result->supervisor, "", &result->fault)) return false;
     /* A manifest has its own check, because it may move the workload of this name. */
     if (!command->by_manifest &&
-        !check_supervisor_name(state, command->spec->name, "/name", &result->fault))
+        !check_application_name(state, command->spec->name, "/name", &result->fault))
         return false;
     if (slot == NULL && g_tree_nnodes(state->supervisors) >= LIMIT_SUPERVISORS) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
-                         "the cluster has reached the limit of %d supervisors", LIMIT_SUPERVISORS);
+                         "the cluster has reached the limit of %d applications", LIMIT_SUPERVISORS);
     }
     if (slot != NULL && !supervisor_has_spec(slot->record, command->spec) &&
         !check_coupled_children(command->spec, supervisor_load(slot), "/strategy", &result->fault))
@@ -75,9 +76,9 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
     result->supervisor = supervisor_ref(slot->record);
     if (!check_condition(command->condition, slot->record->modify_index, &result->fault))
         return false;
-    if (strcmp(command->name, "default") == 0) {
+    if (!application_is_named(command->name)) {
         return fault_set(&result->fault, FAULT_CONFLICT, "",
-                         "the application 'default' cannot be removed");
+                         "the supervisor 'default' cannot be removed");
     }
     if (!command->force && has_deployed_workloads(state, command->name))
         return fault_set(&result->fault, FAULT_CONFLICT, "",

@@ -4,10 +4,12 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_rollout.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/secret_store.h"
@@ -121,9 +123,11 @@ struct change *rollout_add_workload(struct rollout *draft, const struct workload
 
 void rollout_describe(struct rollout *draft, const char *verb)
 {
-    const char *application = draft->changes[0].from->spec->application;
+    const char *application =
+        application_name(draft->changes[0].name, draft->changes[0].from->spec);
     EACH_IN (const struct change, change, draft->changes, draft->change_count) {
-        if (g_strcmp0(application, change->from->spec->application) != 0) application = NULL;
+        if (g_strcmp0(application, application_name(change->name, change->from->spec)) != 0)
+            application = NULL;
     }
     Brood__Rollout *head = draft->head;
     head->application = g_strdup(application);
@@ -357,6 +361,9 @@ static struct rollout *draft_of(const struct state *state, const Brood__ApplyMan
         application =
             i == 0 || g_strcmp0(application, part->application) == 0 ? part->application : NULL;
     }
+    if (application != NULL && !application_is_named(application)) application = NULL;
+    if (command->n_parts == 1 && command->n_children == 1)
+        application = spec_application(command->children[0]);
     draft->head->application = g_strdup(application);
     draft->head->message = g_strdup(release->message);
     draft->head->git_sha = g_strdup(release->git_sha);

@@ -1,5 +1,6 @@
 /* preview.c — the plan that a dry run shows for a rollback, a scale or a restart. */
 #include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/child/spec_change.h"

@@ -5,6 +5,7 @@
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/workload_changes.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"

@@ -70,25 +70,18 @@ static bool is_in_place(const struct state *state, const struct change *change, 
     return true;
 }
 
-/* Whether the workload would become an application with the name of an unrelated supervisor. */
-static bool clashes_with_supervisor(const struct state *state, const struct change *change)
-{
-    if (strcmp(change->to->spec->application, "default") != 0 || change->from == NULL) return false;
-    if (strcmp(application_name(change->name, revision_spec(change->from)), change->name) == 0)
-        return false;
-    return strcmp(change->name, "default") != 0 && state_supervisor(state, change->name) != NULL;
-}
-
 /* Another object may have taken one of the names since, and would get no step. */
 static bool check_names(const struct state *state, const struct change *change, struct fault *fault)
 {
     if (change->from == NULL && (!check_name_free(state, change->name, "", fault) ||
                                  !check_not_managed(state_child(state, change->name), "", fault)))
         return false;
-    if (clashes_with_supervisor(state, change))
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "cannot move '%s' back: an application has taken its name", change->name);
     const struct revision *from = change->from, *to = change->to;
+    bool stays = from != NULL && strcmp(application_name(change->name, from->spec),
+                                        application_name(change->name, to->spec)) == 0;
+    if (!stays &&
+        !check_workload_name(state, change->name, to->spec->application, false, "", fault))
+        return false;
     bool adds_replicas = to->count >= 0 && (from == NULL || to->count > from->count);
     return !adds_replicas ||
            plan_replicas(state, to->spec, to->count, &(struct replica_plan){.field = ""}, fault);
@@ -111,7 +104,7 @@ static bool check_can_delete(const struct state *state, const char *name, struct
     return true;
 }
 
-/* The blobs or the supervisor of an old spec may be gone. Rejecting the rollback is
+/* The blobs or the application of an old spec may be gone. Rejecting the rollback is
  * better than doing only a part of it. */
 static bool check_target(const struct state *state, const struct change *change,
                          struct fault *fault)
@@ -336,13 +329,12 @@ static void keep_common(char **common, const char *value, bool is_first)
     else if (g_strcmp0(*common, value) != 0) g_clear_pointer(common, g_free);
 }
 
-static void describe_draft(const struct state *state, const struct rollback *rollback)
+static void describe_draft(const struct rollback *rollback)
 {
     Brood__Rollout *head = rollback->draft->head;
     for (guint i = 0; i < rollback->targets->len; i++) {
         const Brood__RollbackTarget *target = rollback->targets->pdata[i];
-        bool is_supervisor = state_supervisor(state, target->application) != NULL;
-        keep_common(&head->application, is_supervisor ? target->application : "default", i == 0);
+        keep_common(&head->application, target->application, i == 0);
         keep_common(&head->git_sha, target->git_sha, i == 0);
         keep_common(&head->message, target->message, i == 0);
     }
@@ -368,7 +360,7 @@ bool rollback_to_release(const struct state *state, struct rollback *rollback,
     if (target->settings)
         g_ptr_array_add(rollback->draft->supervisors_before,
                         message_copy(&part->to->supervisor->base));
-    describe_draft(state, rollback);
+    describe_draft(rollback);
     return true;
 }
 
@@ -473,7 +465,7 @@ bool rollback_of_rollout(const struct state *state, struct rollback *rollback,
     EACH_POINTER (const Brood__SupervisorSpec, settings, undone->supervisors_before)
         if (state_supervisor(state, settings->name) != NULL)
             g_ptr_array_add(draft->supervisors_before, message_copy(&settings->base));
-    describe_draft(state, rollback);
+    describe_draft(rollback);
     return true;
 }
 

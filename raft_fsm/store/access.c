@@ -1,6 +1,7 @@
 #include "raft_fsm/store/access.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/keys.h"
 #include <string.h>
 
@@ -11,12 +12,14 @@ struct subject access_subject(const char *name, const struct spec *spec,
                               const struct child_record *member)
 {
     struct subject subject = {.name = name,
-                              .application = spec->application,
+                              .application = application_name(spec->service ?: name, spec),
                               .groups = spec->groups,
                               .group_count = spec->group_count};
     if (member != NULL) {
         subject.joined = member->rare->joined;
         subject.joined_count = member->rare->n_joined;
+        if (member->rare->surge && subject.application == name && is_surge_name(name))
+            subject.application_size = strlen(name) - strlen(SURGE_SUFFIX);
     }
     return subject;
 }
@@ -74,27 +77,28 @@ bool access_callee(const struct state *state, const struct child_record *caller,
         return fault_set(fault, FAULT_NOT_FOUND, "/to", "%s '%s' not found",
                          is_service ? "service" : "child", name);
     const struct spec *callee = service != NULL ? service->wanted->spec : child->spec;
+    const char *own = application_name(callee->service ?: name, callee);
     message_autofree Brood__ChildSpec *spec = spec_unpack(caller->spec);
     for (size_t i = 0; i < spec->n_may_call; i++) {
         g_autofree char *application = NULL;
         const char *listed = spec_callee(spec, i, &application);
-        if (strcmp(application, callee->application) == 0 &&
+        if (strcmp(application, own) == 0 &&
             (strcmp(listed, name) == 0 || g_strcmp0(listed, callee->service) == 0))
             return true;
     }
     return fault_set(fault, FAULT_FORBIDDEN, "/to",
-                     "permission denied: 'may_call' of '%s' does not list '%s' (under another "
+                     "permission denied: 'may_call' of '%s' does not list '%s' (in another "
                      "application, list it as APPLICATION/NAME)",
                      caller->name, name);
 }
 
-/* All tokens share the supervisor "default", so a prefix that happens to match does not cover
- * it. */
 bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *application,
                        struct fault *fault)
 {
-    struct subject subject = {.name = strcmp(application, "default") != 0 ? application : NULL,
-                              .application = application};
+    /* All lone workloads share one supervisor. */
+    if (!application_is_named(application))
+        return token_allows_all(token, right) || token_lacks(token, right, "all", NULL, fault);
+    struct subject subject = {.name = application, .application = application};
     if (token_allows(token, right, &subject)) return true;
     return token_lacks(token, right, "the application", application, fault);
 }
@@ -121,7 +125,7 @@ bool access_group(const struct state *state, const Brood__Token *token, Brood__R
     return true;
 }
 
-/* If no spec determines the scope of a rollout, its supervisor and its creator do. */
+/* If no spec determines the scope of a rollout, its application and its creator do. */
 static bool access_head(const Brood__Token *token, Brood__Rule__Right right,
                         const Brood__Rollout *head, struct fault *fault)
 {

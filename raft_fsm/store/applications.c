@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/secret_store.h"
@@ -98,13 +99,34 @@ void applications_free(struct applications *applications)
 
 const char *application_name(const char *workload, const struct spec *spec)
 {
-    return strcmp(spec->application, "default") != 0 ? spec->application : workload;
+    return application_is_named(spec->application) ? spec->application : workload;
 }
 
 char *child_application_name(const struct child_record *child)
 {
     g_autofree char *workload = child_workload_name(child);
     return g_strdup(application_name(workload, child->spec));
+}
+
+bool child_in_application(const struct child_record *child, const char *name)
+{
+    if (application_is_named(child->spec->application))
+        return strcmp(child->spec->application, name) == 0;
+    if (!g_str_has_prefix(child->name, name)) return false;
+    g_autofree char *own = child_application_name(child);
+    return strcmp(own, name) == 0;
+}
+
+bool application_has_supervisor(const struct state *state, const char *name)
+{
+    return application_is_named(name) && state_supervisor(state, name) != NULL;
+}
+
+const struct workload *application_lone_workload(const struct state *state, const char *name)
+{
+    const struct workload *workload = state_workload(state, name);
+    if (workload == NULL || application_is_named(workload->wanted->spec->application)) return NULL;
+    return workload;
 }
 
 const struct application *state_application(const struct state *state, const char *name)
@@ -189,6 +211,15 @@ const struct application *state_application_of(const struct state *state, const 
         latest_rollout = entry->rollout;
     }
     return latest;
+}
+
+const char *application_named_by(const struct state *state, const char *name)
+{
+    const struct workload *workload = state_workload(state, name);
+    if (application_has_supervisor(state, name)) return name;
+    if (workload != NULL) return application_name(name, workload->wanted->spec);
+    const struct application *former = state_application_of(state, name);
+    return former != NULL ? former->name : name;
 }
 
 /* ------------------------------------------------------------------ entries */

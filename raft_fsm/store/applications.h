@@ -1,7 +1,8 @@
 /* applications.h — applications and their numbered releases (docs/design/rollouts.md). Pure; the
  * state's lock guards it. Unless stated otherwise, results are borrowed until the state changes.
  *
- * An application is a supervisor, or a single workload of the default supervisor. A release has an
+ * An application consists of the workloads that name it, and then has a supervisor with their
+ * restart strategy; or it is a *lone workload*, which names none. A release has an
  * *entry* for each workload that it lists. The *content* of a release consists of its own entries
  * and, for every other workload, the last earlier entry. The history is only appended
  * to: a rollback is a new release whose entries have earlier revisions.
@@ -25,7 +26,7 @@
 struct release_entry {
     char *name;
     /* 0: the workload already existed when it entered this history. If it was moved here, its spec
-     * names its former supervisor. */
+     * names its former application. */
     uint64_t release;
     uint64_t rollout; /* of that release, or 0; it orders the entries of different applications */
     struct revision *revision; /* NULL: the workload was removed, or has left */
@@ -49,6 +50,13 @@ struct application {
 const char *application_name(const char *workload, const struct spec *spec);
 /* The application of any child, including replicas and surge replicas. For g_free. */
 char *child_application_name(const struct child_record *child);
+bool child_in_application(const struct child_record *child, const char *name);
+bool application_has_supervisor(const struct state *state, const char *name);
+/* The workload of this name if it is a lone one, or NULL. */
+const struct workload *application_lone_workload(const struct state *state, const char *name);
+/* The application that `name` means where only an application is expected: the one with this name,
+ * or else that of the present or removed workload. `name` itself if it is unknown. */
+const char *application_named_by(const struct state *state, const char *name);
 
 /* NULL if no release of it is recorded. */
 const struct application *state_application(const struct state *state, const char *name);

@@ -34,7 +34,7 @@ void application_trim(struct state *state, struct application *application);
 /* Deletes the entries of one workload that no kept release needs. */
 void application_trim_workload(struct state *state, struct application *application,
                                const char *workload);
-/* Whether it is a single workload of the default supervisor. Accepts NULL. */
+/* Whether it is a lone workload. Accepts NULL. */
 bool application_is_single(const struct application *application);
 /* The stored spec of the workload, if it exists and belongs to this application; else NULL. */
 const struct spec *application_stored_spec(const struct state *state, const char *application,

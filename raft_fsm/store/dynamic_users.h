@@ -1,7 +1,7 @@
 /* dynamic_users.h — chooses the uid that all nodes use for a workload or a key with `dynamic_user`
  * (docs/design/security.md#dynamic-users). Pure.
  *
- * A workload's uid is a keyed hash of its supervisor and name, so it survives a removal and a
+ * A workload's uid is a keyed hash of its application and name, so it survives a removal and a
  * recovery, as the workload's files do. There are too many keys for a hash, so each gets a serial
  * number when it is created. */
 #ifndef BROOD_RAFT_FSM_STORE_DYNAMIC_USERS_H

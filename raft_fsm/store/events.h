@@ -19,7 +19,7 @@ struct event {
     uint64_t index;
     uint64_t at_ms;
     const char *type;                 /* a static string, such as "created" */
-    const char *name;                 /* of the child, node or supervisor */
+    const char *name;                 /* of the child, node or application */
     const char *application;          /* a child's; NULL for others */
     const char *previous_application; /* the one that the child has just left, or NULL */
     const char *node, *previous_node;

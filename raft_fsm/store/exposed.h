@@ -20,7 +20,7 @@ uint64_t state_routes_index(const struct state *state);
 
 /* Returns the route key, borrowed, or NULL until the first leader has chosen it. */
 const char *state_route_key(const struct state *state);
-/* Returns a workload's secret in hexadecimal, for g_free. It depends on the supervisor, because a
+/* Returns a workload's secret in hexadecimal, for g_free. It depends on the application, because a
  * name can pass to another owner. */
 char *route_secret_new(const char *route_key, const char *application, const char *workload);
 /* Returns the id of the secrets key that is mixed into the secrets, borrowed, or NULL. */

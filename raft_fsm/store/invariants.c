@@ -1,6 +1,7 @@
 /* invariants.c — the invariants of the state as a whole. */
 #include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_locations.h"
@@ -293,6 +294,7 @@ const char *state_check_invariants(const struct state *state)
     if (!replica_counts_are_current(state)) return "the counts of a service's replicas are wrong";
     if (state->era.index > state->index)
         return "the current era starts at an index that is higher than the cluster's index";
-    if (state_supervisor(state, "default") == NULL) return "the application 'default' is missing";
+    if (state_supervisor(state, NO_APPLICATION) == NULL)
+        return "the supervisor 'default' is missing";
     return rollouts_check_invariants(state) ?: applications_check_invariants(state);
 }

@@ -1,5 +1,6 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
@@ -284,7 +285,7 @@ void sleeper_delete(struct state *state, const struct key_record *key, const cha
     struct event event = {.topic = BROOD__EVENT__TOPIC__CHILD,
                           .type = "removed",
                           .name = key->name,
-                          .application = service->wanted->spec->application,
+                          .application = application_name(service->name, service->wanted->spec),
                           .reason = reason,
                           .state = -1,
                           .previous_state = BROOD__CHILD_STATE__STOPPED,

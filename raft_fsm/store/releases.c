@@ -2,6 +2,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
@@ -15,11 +16,6 @@
 static bool is_one_off_job(const struct spec *spec)
 {
     return spec != NULL && spec_is_job(spec) && !spec->scheduled;
-}
-
-static bool has_supervisor(const struct spec *spec)
-{
-    return strcmp(spec->application, "default") != 0;
 }
 
 /* ---------------------------------------------------------------- recording */
@@ -56,8 +52,8 @@ static struct part *part_named(GTree *parts, const char *application, bool is_su
 /* Adds the entry to the application of `spec`. */
 static void parts_add(GTree *parts, const struct release_entry *entry, const struct spec *spec)
 {
-    struct part *part =
-        part_named(parts, application_name(entry->name, spec), has_supervisor(spec));
+    struct part *part = part_named(parts, application_name(entry->name, spec),
+                                   application_is_named(spec->application));
     g_array_append_vals(part->entries, entry, 1);
     if (entry->changed) part->is_release = true;
 }
@@ -299,7 +295,7 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
         part_named(parts, application_name(entry.name, change->to->spec), false)->is_release = true;
     }
     EACH_POINTER (const Brood__SupervisorSpec, settings, draft->supervisors_before) {
-        if (strcmp(settings->name, "default") != 0)
+        if (strcmp(settings->name, NO_APPLICATION) != 0)
             part_named(parts, settings->name, true)->changes_supervisor = true;
     }
     if (targets != NULL) parts_add_targets(state, parts, targets);
@@ -340,14 +336,15 @@ void releases_record_put(struct state *state, const char *name, struct revision 
         (struct release_entry){.name = (char *)name, .revision = revision, .changed = true});
     record_parts(state, parts, &model, false);
     /* No rollout will expire, and take the history that the child leaves behind with it. */
-    if (!has_supervisor(workload->wanted->spec) && has_supervisor(spec) &&
+    if (!application_is_named(workload->wanted->spec->application) &&
+        application_is_named(spec->application) &&
         application_is_single(state_application(state, name)))
         application_drop(state, name);
 }
 
 void releases_record_supervisor(struct state *state, const struct supervisor_record *supervisor)
 {
-    if (strcmp(supervisor->name, "default") == 0) return;
+    if (!application_is_named(supervisor->name)) return;
     drop_namesake(state, supervisor->name);
     const Brood__ReleaseRecord *newest =
         application_newest(state_application(state, supervisor->name));

@@ -4,6 +4,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/exposed.h"
@@ -19,14 +20,13 @@
 
 struct secret_scope secret_scope_of(const char *application, const char *workload)
 {
-    return (struct secret_scope){application, strcmp(application, "default") == 0 ? workload : ""};
+    return (struct secret_scope){application, application_is_named(application) ? "" : workload};
 }
 
 bool state_secret_scope(const struct state *state, const char *name, struct secret_scope *scope)
 {
-    const struct supervisor_record *supervisor = state_supervisor(state, name);
-    if (supervisor != NULL && strcmp(name, "default") != 0) {
-        *scope = secret_scope_of(supervisor->name, "");
+    if (application_has_supervisor(state, name)) {
+        *scope = secret_scope_of(state_supervisor(state, name)->name, "");
         return true;
     }
     const struct workload *workload = state_workload(state, name);
@@ -223,7 +223,7 @@ void secrets_drop_workload(struct state *state, const char *name)
     if (g_tree_nnodes(state->secrets) == 0) return;
     if (state_child(state, name) != NULL || state_workload(state, name) != NULL) return;
     if (state_change(state, name) != NULL || state_application(state, name) != NULL) return;
-    secrets_erase(state, secret_scope_of("default", name));
+    secrets_erase(state, secret_scope_of(NO_APPLICATION, name));
 }
 
 /* -------------------------------------------------------------------- users */

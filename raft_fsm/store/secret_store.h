@@ -14,11 +14,11 @@
  * of a former workload of the same name. */
 struct secret_scope {
     const char *application;
-    const char *workload; /* "" unless the supervisor is the default one */
+    const char *workload; /* "" unless it is a lone workload */
 };
-/* The scope of a workload of that supervisor. It borrows from the arguments. */
+/* The scope of a workload with that `application`. It borrows from the arguments. */
 struct secret_scope secret_scope_of(const char *application, const char *workload);
-/* The scope of the supervisor `name`, or else of the workload `name`. False if neither exists. */
+/* The scope of the application `name`, or else of the workload `name`. False if neither exists. */
 bool state_secret_scope(const struct state *state, const char *name, struct secret_scope *scope);
 /* The name of the application. */
 const char *secret_scope_name(struct secret_scope scope);

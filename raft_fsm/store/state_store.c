@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/changes.h"
@@ -239,12 +240,14 @@ static void add_child_event(struct state *state, const char *type, const struct 
     const struct child_record *shown = next != NULL ? next : old;
     g_assert(shown != NULL);
     bool has_left = old != NULL && strcmp(old->spec->application, shown->spec->application) != 0;
+    g_autofree char *application = child_application_name(shown);
+    g_autofree char *previous_application = has_left ? child_application_name(old) : NULL;
     struct event event = {
         .topic = BROOD__EVENT__TOPIC__CHILD,
         .type = type,
         .name = shown->name,
-        .application = shown->spec->application,
-        .previous_application = has_left ? old->spec->application : NULL,
+        .application = application,
+        .previous_application = previous_application,
         .node = next != NULL ? next->node : NULL,
         .previous_node = old != NULL ? old->node : NULL,
         .reason = reason,

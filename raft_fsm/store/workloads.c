@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
@@ -165,7 +166,7 @@ static void announce(struct state *state, const struct workload *workload, const
     struct event event = {.topic = BROOD__EVENT__TOPIC__SERVICE,
                           .type = type,
                           .name = workload->name,
-                          .application = workload->wanted->spec->application,
+                          .application = application_name(workload->name, workload->wanted->spec),
                           .state = -1,
                           .previous_state = -1};
     state_emit(state, &event);

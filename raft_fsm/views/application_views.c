@@ -94,9 +94,8 @@ static GPtrArray *list_workloads(const struct application_view *view,
 {
     GPtrArray *found = g_ptr_array_new();
     if (!view->is_supervisor) {
-        const struct workload *own = state_workload(view->state, view->name);
-        if (own != NULL && strcmp(own->wanted->spec->application, "default") == 0 &&
-            g_strcmp0(own->name, query->workloads_after) > 0 && may_read(view, own))
+        const struct workload *own = application_lone_workload(view->state, view->name);
+        if (own != NULL && g_strcmp0(own->name, query->workloads_after) > 0 && may_read(view, own))
             g_ptr_array_add(found, (void *)own);
         return found;
     }
@@ -128,8 +127,7 @@ bool application_view_init(struct application_view *view, const struct state *st
                                       .token = token,
                                       .name = name,
                                       .record = state_application(state, name),
-                                      .is_supervisor = strcmp(name, "default") != 0 &&
-                                                       state_supervisor(state, name) != NULL};
+                                      .is_supervisor = application_has_supervisor(state, name)};
     return view->is_supervisor || view->record != NULL || has_workloads(view);
 }
 
@@ -140,20 +138,10 @@ static bool is_readable(const struct application_view *view)
     return release_is_readable(view->record, application_newest(view->record), view->token);
 }
 
-/* Returns the name of the application that `name` means. */
-static const char *resolve(const struct state *state, const char *name)
-{
-    const struct workload *workload = state_workload(state, name);
-    if (strcmp(name, "default") != 0 && state_supervisor(state, name) != NULL) return name;
-    if (workload != NULL) return application_name(name, workload->wanted->spec);
-    const struct application *former = state_application_of(state, name);
-    return former != NULL ? former->name : name;
-}
-
 bool application_view_find(struct application_view *view, const struct state *state,
                            const Brood__Token *token, const char *name, struct fault *fault)
 {
-    if (!application_view_init(view, state, token, resolve(state, name))) {
+    if (!application_view_init(view, state, token, application_named_by(state, name))) {
         if (state_child(state, name) != NULL) return state_no_workload(state, name, fault);
         return fault_set(fault, FAULT_NOT_FOUND, "", "application or workload '%s' not found",
                          name);
@@ -171,7 +159,7 @@ const char *application_candidate_after(const struct state *state, const char *a
 {
     struct record_walk records = walk_applications(state, after);
     struct record_walk supervisors = walk_supervisors(state, after);
-    struct record_walk workloads = walk_workloads_of(state, "default", after);
+    struct record_walk workloads = walk_workloads_of(state, NO_APPLICATION, after);
     const struct application *record = records.next(&records);
     const struct supervisor_record *supervisor = supervisors.next(&supervisors);
     const struct workload *workload = workloads.next(&workloads);
@@ -373,7 +361,7 @@ static Brood__ApplicationSecret *describe_secret(const Brood__SecretRecord *reco
 static void add_secrets(const struct application_view *view, Brood__Application *shown)
 {
     struct secret_scope scope =
-        secret_scope_of(view->is_supervisor ? view->name : "default", view->name);
+        secret_scope_of(view->is_supervisor ? view->name : NO_APPLICATION, view->name);
     g_autoptr(GPtrArray) records = state_secrets(view->state, scope);
     if (records->len == 0) return;
     g_autoptr(GHashTable) by_secret =

@@ -35,7 +35,7 @@ bool release_is_readable(const struct application *application, const Brood__Rel
                          const Brood__Token *token)
 {
     if (release == NULL) return false;
-    struct subject whole = {.application = release->supervisor != NULL ? application->name : NULL};
+    struct subject whole = {.application = application->name};
     if (token_allows(token, READ, &whole)) return true;
     g_autoptr(GPtrArray) entries = release_entries(application, release->number);
     EACH_POINTER (const struct release_entry, entry, entries)

@@ -1,5 +1,6 @@
 #include "raft_fsm/views/selection.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/keys.h"
 #include <string.h>
 
@@ -12,9 +13,31 @@ static bool exists(const struct state *state, int kind, const char *name)
     case SELECTS(CHILD):
         return state_child(state, name) != NULL || state_sleeper(state, name) != NULL;
     case SELECTS(ROLLOUT): return state_rollout(state, rollout_number(state, name)) != NULL;
-    case SELECTS(APPLICATION): return state_supervisor(state, name) != NULL;
+    case SELECTS(APPLICATION): return application_has_supervisor(state, name);
     default: return state_node(state, name) != NULL;
     }
+}
+
+static bool has_other_workloads(const struct state *state, const char *name)
+{
+    EACH_WORKLOAD (workload, walk_workloads_of(state, name, NULL))
+        if (strcmp(workload->name, name) != 0) return true;
+    return false;
+}
+
+/* The set of kinds that have an object of this name, with one bit for each. */
+static unsigned find_kinds(const struct state *state, const char *name)
+{
+    const unsigned service = 1U << SELECTS(SERVICE), child = 1U << SELECTS(CHILD);
+    unsigned kinds = 0;
+    for (int each = SELECTS(SERVICE); each <= SELECTS(NODE); each++)
+        if (exists(state, each, name)) kinds |= 1U << each;
+    if (kinds & service) kinds &= ~child; /* the workload is gaining or losing its count */
+    const struct workload *workload = state_workload(state, name);
+    if (workload == NULL || strcmp(application_name(name, workload->wanted->spec), name) != 0)
+        return kinds;
+    bool is_part = application_has_supervisor(state, name) && has_other_workloads(state, name);
+    return kinds & ~(is_part ? service | child : 1U << SELECTS(APPLICATION));
 }
 
 struct selection *selection_new(const struct state *state, const char *text)
@@ -24,8 +47,11 @@ struct selection *selection_new(const struct state *state, const char *text)
     int kind = json_enum_value(&brood__selection__kind__descriptor, prefix);
     const char *name = slash != NULL && kind >= 0 ? slash + 1 : text;
     if (kind < 0 && slash != NULL) kind = SELECTS(CHILD); /* a worker */
-    for (int each = SELECTS(SERVICE); kind < 0 && each <= SELECTS(NODE); each++)
-        if (exists(state, each, name)) kind = each;
+    unsigned kinds = kind < 0 ? find_kinds(state, name) : 0;
+    if (kind < 0) kind = g_bit_nth_lsf(kinds, -1);
+    if (kind == SELECTS(APPLICATION) && !exists(state, kind, name) &&
+        application_lone_workload(state, name) != NULL)
+        kind = SELECTS(SERVICE);
     /* As in /v1/services, a workload without a count may be called a service. */
     if (kind == SELECTS(SERVICE) && !exists(state, kind, name) && state_child(state, name) != NULL)
         kind = SELECTS(CHILD);
@@ -34,7 +60,7 @@ struct selection *selection_new(const struct state *state, const char *text)
     if (rollout != NULL) name = rollout->head->id; /* it may have other names too */
     struct selection found = {kind < 0 ? SELECTS(SERVICE) : (Brood__Selection__Kind)kind,
                               g_strdup(name),
-                              g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL)};
+                              g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL), kinds};
     if (found.kind == SELECTS(SERVICE) || found.kind == SELECTS(CHILD))
         g_hash_table_add(found.workloads, g_strdup(name));
     for (size_t i = 0; rollout != NULL && i < rollout->change_count; i++)
@@ -48,6 +74,19 @@ void selection_free(struct selection *selection)
     g_hash_table_unref(selection->workloads);
     g_free(selection->name);
     g_free(selection);
+}
+
+bool selection_check_unambiguous(const struct selection *selection, struct fault *fault)
+{
+    unsigned kinds = selection->candidates;
+    if ((kinds & (kinds - 1)) == 0) return true;
+    g_autoptr(GString) forms = g_string_new(NULL);
+    for (int kind = -1; (kind = g_bit_nth_lsf(kinds, kind)) >= 0;)
+        g_string_append_printf(forms, "%s%s/%s", forms->len > 0 ? " or " : "",
+                               json_enum_name(&brood__selection__kind__descriptor, kind),
+                               selection->name);
+    return fault_set(fault, FAULT_CONFLICT, "", "the name '%s' is ambiguous: write %s",
+                     selection->name, forms->str);
 }
 
 bool selection_exists(const struct selection *selection, const struct state *state)
@@ -109,7 +148,8 @@ static bool has_workload(const struct selection *selection, const char *name)
 bool selection_has_child(const struct selection *selection, const struct child_record *child)
 {
     return has_workload(selection, child->name) || has_workload(selection, child->spec->service) ||
-           selection_is(selection, SELECTS(APPLICATION), child->spec->application) ||
+           (selection->kind == SELECTS(APPLICATION) &&
+            child_in_application(child, selection->name)) ||
            selection_is(selection, SELECTS(NODE),
                         child->node != NULL ? child->node : child->previous_node);
 }
@@ -117,7 +157,8 @@ bool selection_has_child(const struct selection *selection, const struct child_r
 bool selection_has_service(const struct selection *selection, const struct workload *service)
 {
     return has_workload(selection, service->name) ||
-           selection_is(selection, SELECTS(APPLICATION), service->wanted->spec->application);
+           selection_is(selection, SELECTS(APPLICATION),
+                        application_name(service->name, service->wanted->spec));
 }
 
 bool selection_has_supervisor(const struct selection *selection, const struct state *state,

@@ -15,7 +15,7 @@ PATHS = {
     "export": "/v1/export",
     "export_yaml": "/v1/export?format=yaml",
     "status": "/v1/status",
-    "status_about": "/v1/status?about=default",
+    "status_about": "/v1/status?about=fleet",
     "metrics": "/metrics?children",
     "targets": "/v1/targets/children",
     "rollouts": "/v1/rollouts?limit=1000",
@@ -26,8 +26,8 @@ PATHS = {
     "groups": "/v1/groups",
     "group_filtered": "/v1/groups/all?state=failed",
     "names": "/v1/names?limit=1000",
-    "resolve": "/v1/resolve?about=default",
-    "supervisor": "/v1/supervisors/default",
+    "resolve": "/v1/resolve?about=fleet",
+    "supervisor": "/v1/supervisors/fleet",
     "missing_child": "/v1/children/none",
     "snapshot": "/v1/cluster/snapshot",
 }
@@ -77,7 +77,9 @@ def read_figures(bench):
         cluster.start()
         spec = {"command": ["sleep", "1000"], "groups": ["all"]}
         for first in range(0, CHILDREN, 1000):
-            cluster.apply([spec | {"name": f"c{first + i}"} for i in range(1000)])
+            cluster.apply(
+                [spec | {"name": f"c{first + i}"} for i in range(1000)], application="fleet"
+            )
         resident_mib(cluster)  # waits until the server is idle
         for form in ("table", "wide", "json"):
             measure_ps(bench, cluster, form)

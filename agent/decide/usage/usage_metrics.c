@@ -1,6 +1,8 @@
 #include "agent/decide/usage/usage_metrics.h"
+#include "agent/decide/environment.h"
 #include "lib/base/each.h"
 #include "lib/base/metric_label.h"
+#include "lib/model/spec/spec.h"
 #include <inttypes.h>
 
 struct metric {
@@ -119,8 +121,9 @@ static struct row row_of_child(const struct usage_child *child, const struct usa
 {
     const Brood__ChildSpec *spec = child->spec;
     g_autofree char *name = metric_label_escape(child->subject.name);
+    g_autofree char *application = environment_application(spec);
     char *labels = g_strdup_printf("{name=\"%s\",service=\"%s\",application=\"%s\"}", name,
-                                   spec->service != NULL ? spec->service : "", spec->application);
+                                   spec->service != NULL ? spec->service : "", application);
     return make_row(labels, sample, spec->limits);
 }
 
@@ -128,7 +131,7 @@ static struct row row_of_child(const struct usage_child *child, const struct usa
 static struct row row_of_service(const struct usage_table *table, const struct usage_child *worker)
 {
     char *labels = g_strdup_printf("{service=\"%s\",application=\"%s\"}", worker->spec->service,
-                                   worker->spec->application);
+                                   spec_application(worker->spec));
     struct row row = make_row(labels, NULL, NULL);
     for (enum usage_value value = 0; value < USAGE_VALUES; value++)
         row.values[value] = usage_table_workers_total(table, &worker->subject, value);

@@ -73,7 +73,8 @@ static const char *scope_value(const char *scope, const char *kind)
 bool token_scope_is_valid(const char *scope)
 {
     const char *value;
-    if ((value = scope_value(scope, "application:")) != NULL) return name_is_valid(value);
+    if ((value = scope_value(scope, "application:")) != NULL)
+        return name_is_valid(value) && application_is_named(value);
     if ((value = scope_value(scope, "group:")) != NULL) return name_is_valid(value);
     if ((value = scope_value(scope, "prefix:")) == NULL) return strcmp(scope, "all") == 0;
     g_autofree char *longer = g_strconcat(value, "x", NULL);
@@ -111,6 +112,9 @@ static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
         rule->right > BROOD__RULE__RIGHT__CALL)
         return rule_fault(fault, i, "right",
                           "must be read, operate, deploy, admin, call, metrics or backup");
+    if (g_strcmp0(rule->scope, "application:" NO_APPLICATION) == 0)
+        return rule_fault(fault, i, "scope",
+                          "must name an application; a workload without one is its own");
     if (rule->scope == NULL || !token_scope_is_valid(rule->scope))
         return rule_fault(fault, i, "scope",
                           "must be all, application:NAME, group:NAME or prefix:TEXT");
@@ -180,11 +184,18 @@ bool token_rule_grants(const Brood__Rule *rule, Brood__Rule__Right right)
     return rule->right >= right;
 }
 
+static bool is_in_application(const struct subject *subject, const char *name)
+{
+    if (subject->application == NULL) return false;
+    size_t size = subject->application_size ?: strlen(subject->application);
+    return strlen(name) == size && strncmp(subject->application, name, size) == 0;
+}
+
 static bool covers(const Brood__Rule *rule, const struct subject *subject)
 {
     const char *value;
     if ((value = scope_value(rule->scope, "application:")) != NULL)
-        return g_strcmp0(subject->application, value) == 0;
+        return is_in_application(subject, value);
     if ((value = scope_value(rule->scope, "prefix:")) != NULL)
         return subject->name != NULL && g_str_has_prefix(subject->name, value);
     if ((value = scope_value(rule->scope, "group:")) != NULL) {

@@ -33,12 +33,13 @@ bool token_check_time(const Brood__Token *token, uint64_t now_ms, struct fault *
 /* The object of a permission check. A rule covers it if its scope matches any member. With no
  * member it is the whole cluster, which only the scope "all" covers. */
 struct subject {
-    const char *name; /* of a child, a supervisor or a group: for a prefix */
+    const char *name; /* of a child, an application or a group: for a prefix */
     const char *application;
     char *const *groups;
     size_t group_count;
     char *const *joined; /* more groups */
     size_t joined_count;
+    size_t application_size; /* if only so many bytes of `application` count; otherwise 0 */
 };
 
 /* Is `right` the rule's own, or included in it? Never compare rights by their numbers. */

@@ -292,6 +292,15 @@ static bool is_in_summary(const ProtobufCFieldDescriptor *field, const Brood__Ch
     }
 }
 
+/* The default of a spec's `application` only stands for null. */
+static bool is_without_application(const ProtobufCFieldDescriptor *field,
+                                   const ProtobufCMessage *message)
+{
+    if (field->default_value != brood__child_spec__application__default_value) return false;
+    const char *application = JSON_CONST_MEMBER(char *, message, field->offset);
+    return application == NULL || strcmp(application, field->default_value) == 0;
+}
+
 static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
                       const ProtobufCMessage *message)
 {
@@ -299,7 +308,8 @@ static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
         put_repeated(text, field, message);
         return;
     }
-    if (is_set(field, message)) put_value(text, field, (const char *)message + field->offset);
+    if (is_without_application(field, message)) TEXT_PUT_LITERAL(text, "null");
+    else if (is_set(field, message)) put_value(text, field, (const char *)message + field->offset);
     else if (field->default_value == NULL) TEXT_PUT_LITERAL(text, "null");
     else if (field->type == PROTOBUF_C_TYPE_STRING) put_string(text, field->default_value);
     else put_value(text, field, field->default_value);

@@ -116,7 +116,7 @@ static cJSON *children_of(const cJSON *manifest)
     return cJSON_IsArray(children) ? children : NULL;
 }
 
-/* The first manifest before `end` (NULL: of all) that is for this supervisor and names it; NULL:
+/* The first manifest before `end` (NULL: of all) that is for this application and names it; NULL:
  * there is none. */
 static cJSON *find_manifest(const cJSON *manifests, const char *application, const cJSON *end)
 {

@@ -13,9 +13,9 @@ const struct reader_shape *document_shape(const cJSON *document);
  * and children as the API shows them, are accepted too. */
 bool manifests_add(cJSON *manifests, cJSON *document, GError **error);
 
-/* After reader_convert: manifests of the same supervisor become one, and a child without a manifest
- * goes into that of its supervisor, where there is one. They then share their settings. Manifests
- * stay apart unless they have the same `update`, or both have none. Returns false if they
+/* After reader_convert: manifests of the same application become one, and a child without a
+ * manifest goes into that of its application, where there is one. They then share their settings.
+ * Manifests stay apart unless they have the same `update`, or both have none. Returns false if they
  * contradict each other. */
 bool manifests_join(cJSON *manifests, GError **error);
 

@@ -155,7 +155,7 @@ static bool read_flags(struct reading *reading, const cJSON *object)
     if (!read_flag(object, "prune", &prune, fault)) return false;
     if (!read_flag(object, "adopt", &reading->adopt, fault)) return false;
     MESSAGE_SET(reading->part, prune, prune);
-    if (prune && strcmp(reading->part->application ?: NO_APPLICATION, NO_APPLICATION) == 0)
+    if (prune && !application_is_named(reading->part->application ?: NO_APPLICATION))
         return fault_set(fault, FAULT_INVALID, "/prune",
                          "'prune' requires 'application', whose other workloads it deletes");
     return true;
@@ -380,7 +380,7 @@ static bool read_children(struct reading *reading, const cJSON *object)
     return true;
 }
 
-/* Gives all manifests of a supervisor the settings that any of them specifies. */
+/* Gives all manifests of an application the settings that any of them specifies. */
 static bool share_settings(const struct reading *reading)
 {
     Brood__ApplyManifest__Part *part = reading->part;

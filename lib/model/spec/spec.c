@@ -8,6 +8,7 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/json/json_path.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/daemon_client.h"
@@ -529,12 +530,16 @@ static bool check_name_list(char *const *names, size_t count, const char *key,
     return true;
 }
 
-const char *spec_callee(const Brood__ChildSpec *spec, size_t i, char **supervisor)
+const char *spec_callee(const Brood__ChildSpec *spec, size_t i, char **application)
 {
     const char *entry = spec->may_call[i], *slash = strchr(entry, '/');
-    *supervisor =
-        slash != NULL ? g_strndup(entry, (gsize)(slash - entry)) : g_strdup(spec->application);
-    return slash != NULL ? slash + 1 : entry;
+    if (slash != NULL) {
+        *application = g_strndup(entry, (gsize)(slash - entry));
+        return slash + 1;
+    }
+    /* A workload without an application has no siblings, so it means another like itself. */
+    *application = g_strdup(application_is_named(spec->application) ? spec->application : entry);
+    return entry;
 }
 
 static bool check_callees(const Brood__ChildSpec *spec, const struct json_path *at,

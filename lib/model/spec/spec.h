@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* [a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])? */
 bool name_is_valid(const char *name);
@@ -17,6 +18,19 @@ bool name_check(const char *name, const char *field, struct fault *fault);
 /* The `application` of a spec that names none, and the name of the supervisor that all such
  * workloads share. It is never the name of their application: see application_name. */
 #define NO_APPLICATION "default"
+
+/* Whether `application`, the field of a spec, names one. */
+static inline bool application_is_named(const char *application)
+{
+    return strcmp(application, NO_APPLICATION) != 0;
+}
+
+/* The application of a workload with this spec, or of its replica. Borrowed from the spec. */
+static inline const char *spec_application(const Brood__ChildSpec *spec)
+{
+    if (application_is_named(spec->application)) return spec->application;
+    return spec->service ?: spec->name;
+}
 
 /* Validates every field of a spec. `at` is the JSON Pointer of the spec. */
 bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault);
@@ -48,8 +62,8 @@ void spec_fill_defaults_in(Brood__ChildSpec *spec, ProtobufCAllocator *arena);
 
 /* Whether the child reports readiness or health through NOTIFY_SOCKET. */
 bool spec_uses_notify(const Brood__ChildSpec *spec);
-/* Returns the name in entry `i` of `may_call`, borrowed, and sets `*supervisor`, for g_free. */
-const char *spec_callee(const Brood__ChildSpec *spec, size_t i, char **supervisor);
+/* Returns the name in entry `i` of `may_call`, borrowed, and sets `*application`, for g_free. */
+const char *spec_callee(const Brood__ChildSpec *spec, size_t i, char **application);
 /* Whether the process of an assignment is subject to the fence: `fence` or `auto`. */
 bool spec_ends_with_lease(const Brood__ChildSpec *spec);
 /* The policy of a new assignment: `auto` becomes `hold` for a child that is bound to its data, has

@@ -317,9 +317,10 @@ def random_round(cluster, number, dice, seconds):
             f"/v1/children?stale&min_index={index}&prefix=round{number}-&limit=1", server=server
         )
         assert found.status == 200, f"server {server} at revision {index}"
-    service = cluster.api("GET", "/v1/services/w")
-    entry = {**service["spec"], "count": service["count"]}
-    cluster.api("POST", "/v1/apply", {"application": "default", "prune": True, "children": [entry]})
+    written = cluster.run("ps", "--prefix", f"round{number}-", "-o", "name").stdout.split()
+    for first in range(0, len(written), 1000):
+        removal = cluster.run("rm", "--no-wait", *written[first : first + 1000])
+        assert removal.returncode == 0, removal
     return rows, len(writer.acknowledged)
 
 

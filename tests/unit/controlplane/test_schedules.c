@@ -68,10 +68,10 @@ static unsigned lead_at(uint64_t at_ms)
 
 static void apply_job(const char *program, const char *schedule)
 {
-    ck_assert_int_eq(
-        submit(apply_manifest("{'children':[{'name':'job','command':['%s'],'schedule':{%s}}]}",
-                              program, schedule)),
-        FAULT_NONE);
+    ck_assert_int_eq(submit(apply_manifest("{'application':'shop','children':["
+                                           "{'name':'job','command':['%s'],'schedule':{%s}}]}",
+                                           program, schedule)),
+                     FAULT_NONE);
     lead_at(now_ms);
 }
 
@@ -499,8 +499,7 @@ END_TEST
 START_TEST(a_manifest_prunes_a_scheduled_job)
 {
     apply_job("/bin/a", EVERY_MINUTE);
-    submit(
-        apply_manifest("{'application':'default','children':[],'prune':true,'allow_empty':true}"));
+    submit(apply_manifest("{'application':'shop','children':[],'prune':true,'allow_empty':true}"));
     ck_assert_ptr_null(job());
     ck_assert_uint_eq(state_schedules_wake_at_ms(state), UINT64_MAX);
 }

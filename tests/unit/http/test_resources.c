@@ -265,8 +265,7 @@ START_TEST(a_list_comes_in_pages_and_by_filters)
     response = expect(200, "GET", "/v1/children?group=odd", NULL);
     ck_assert_str_eq(text_of(response->json, "items/0/spec/name"), "c-3");
     ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 1);
-    response =
-        expect(200, "GET", "/v1/children?prefix=c-4&state=pending&application=default", NULL);
+    response = expect(200, "GET", "/v1/children?prefix=c-4&state=pending&application=c-4", NULL);
     ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 1);
     response = expect(200, "GET", "/v1/children?state=running", NULL);
     ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 0);
@@ -356,10 +355,10 @@ START_TEST(metrics_name_each_child_on_request)
     expect(200, "POST", "/v1/children/b/stop", NULL);
     struct response *response = expect(200, "GET", "/metrics?children", NULL);
     ck_assert_ptr_nonnull(
-        strstr(response->body, "\nbrood_child_up{name=\"a\",application=\"default\"} 0\n"));
+        strstr(response->body, "\nbrood_child_up{name=\"a\",application=\"a\"} 0\n"));
     ck_assert_ptr_null(strstr(response->body, "brood_child_up{name=\"b\""));
-    ck_assert_ptr_nonnull(strstr(
-        response->body, "\nbrood_child_restarts_total{name=\"b\",application=\"default\"} 0\n"));
+    ck_assert_ptr_nonnull(
+        strstr(response->body, "\nbrood_child_restarts_total{name=\"b\",application=\"b\"} 0\n"));
 }
 END_TEST
 

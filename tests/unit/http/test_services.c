@@ -81,7 +81,7 @@ START_TEST(a_service_is_shown_apart_from_children_of_similar_names)
 
     expect_names("/v1/children?service=web", "items", "web-0 web-1");
     expect_names("/v1/services?application=shop", "items", "db web");
-    expect_names("/v1/services?application=default", "items", "");
+    expect(404, "GET", "/v1/services?application=default", NULL);
     g_autofree char *second = g_strconcat(
         "/v1/services?cursor=",
         text_of(expect(200, "GET", "/v1/services?limit=1", NULL)->json, "next_cursor"), NULL);

@@ -369,12 +369,56 @@ START_TEST(a_rollback_leaves_a_workload_that_took_the_name_of_a_deleted_job)
 }
 END_TEST
 
-START_TEST(a_rollback_cannot_move_a_workload_into_the_history_of_a_supervisor)
+START_TEST(a_rollback_cannot_restore_a_workload_under_the_name_of_an_application)
 {
-    deploy(lone_child("default", "one"));
     deploy(lone_child("shop", "one"));
+    REFUSED(lone_child("one", "a"), EXISTS);
+    deploy(lone_child("shop", "two"));
     deploy(lone_child("one", "a"));
-    REFUSED(rollback_request("shop", 0), CONFLICT);
+    REFUSED(rollback_request("shop", 0), EXISTS);
+}
+END_TEST
+
+START_TEST(only_its_own_workload_has_the_name_of_an_application)
+{
+    REFUSED(lone_child("blog", "shop"), EXISTS);
+    REFUSED(put_child("shop", "1"), EXISTS);
+    REFUSED(put_supervisor("web", -1), EXISTS);
+    REFUSED(apply_manifest("{'manifests':[{'application':'new','children':[]},"
+                           "{'application':'blog','children':[{'name':'new','command':['1']}]}]}"),
+            EXISTS);
+    deploy(lone_child("blog", "blog"));
+    REFUSED(lone_child("shop", "blog"), EXISTS);
+    deploy(lone_child("default", "lone"));
+    REFUSED(lone_child("lone", "a"), EXISTS);
+    deploy(lone_child("lone", "lone"));
+    deploy(rollback_request("lone", 0));
+}
+END_TEST
+
+START_TEST(the_scope_of_a_lone_workload_covers_nothing_else)
+{
+    g_autofree char *own =
+        token_with("{'right':'deploy','scope':'application:api','users':['root']}");
+    g_autofree char *other =
+        token_with("{'right':'deploy','scope':'application:api-0','users':['root']}");
+    deploy(
+        by_token(own, apply_manifest("{'children':[{'name':'api','count':1,'command':['1']}]}")));
+    REFUSED(by_token(own, put_child("second", "1")), FORBIDDEN);
+    REFUSED(by_token(own, put_supervisor("default", 5)), FORBIDDEN);
+    REFUSED(by_token(other, CHILD("api-0", STOP)), FORBIDDEN);
+    DO(by_token(own, CHILD("api-0", STOP)));
+}
+END_TEST
+
+START_TEST(a_token_cannot_take_the_name_of_a_removed_application)
+{
+    g_autofree char *blog =
+        token_with("{'right':'deploy','scope':'application:blog','users':['root']}");
+    deploy(lone_child("default", "lone"));
+    deploy(CHILD("lone", REMOVE));
+    REFUSED(by_token(blog, lone_child("blog", "lone")), FORBIDDEN);
+    deploy(by_token(blog, lone_child("blog", "free")));
 }
 END_TEST
 
@@ -474,7 +518,10 @@ Suite *suite_applications(void)
     tcase_add_test(tests, an_expired_removal_leaves_a_namesake_in_another_history);
     tcase_add_test(tests, a_purge_needs_the_rights_to_a_history_that_has_outlived_its_rollouts);
     tcase_add_test(tests, a_rollback_leaves_a_workload_that_took_the_name_of_a_deleted_job);
-    tcase_add_test(tests, a_rollback_cannot_move_a_workload_into_the_history_of_a_supervisor);
+    tcase_add_test(tests, a_rollback_cannot_restore_a_workload_under_the_name_of_an_application);
+    tcase_add_test(tests, only_its_own_workload_has_the_name_of_an_application);
+    tcase_add_test(tests, the_scope_of_a_lone_workload_covers_nothing_else);
+    tcase_add_test(tests, a_token_cannot_take_the_name_of_a_removed_application);
     tcase_add_test(tests, a_change_of_keep_count_alone_is_a_release);
     tcase_add_test(tests, a_change_that_leaves_a_migration_running_does_not_end_it);
     tcase_add_test(tests, a_snapshot_holds_a_spec_once_for_all_releases_that_repeat_it);

@@ -12,7 +12,7 @@
 #include <string.h>
 
 static struct state *state;
-static char *ci; /* the id of a token that deploys to "default" as www */
+static char *ci; /* the id of a token that deploys to "shop" as www */
 
 static char *made(Brood__Command *command)
 {
@@ -26,8 +26,9 @@ static char *made(Brood__Command *command)
 static void set_up(void)
 {
     state = state_new();
+    ck_assert_int_eq(apply_code(state, put_supervisor("shop", -1)), FAULT_NONE);
     ci = made(create_token(
-        "{'name':'ci','rules':[{'right':'deploy','scope':'application:default','users':['www']},"
+        "{'name':'ci','rules':[{'right':'deploy','scope':'application:shop','users':['www']},"
         "{'right':'deploy','scope':'prefix:sys-','users':['root']}]}"));
 }
 
@@ -44,6 +45,8 @@ static Brood__Command *put_with(const char *name, const char *fields)
     Brood__Command *command = put_child(name, "/bin/true");
     message_free(command->put_child->spec);
     command->put_child->spec = message_of(&brood__child_spec__descriptor, text);
+    if (strstr(fields, "'application'") == NULL && !g_str_has_prefix(name, "sys-web"))
+        command->put_child->spec->application = g_strdup("shop");
     return command;
 }
 
@@ -93,7 +96,7 @@ END_TEST
 
 START_TEST(authorization_is_checked_again_at_apply_time)
 {
-    ck_assert_int_eq(apply_code(state, put_child("web", "/bin/true")), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, put_with("web", "'user':'www'")), FAULT_NONE);
     Brood__Command *stop =
         by_token(ci, child_request("web", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
     Brood__Command *put = by_token(ci, put_with("new", "'user':'www'"));
@@ -127,7 +130,8 @@ END_TEST
 #define DO(command) ck_assert_int_eq(apply_code(state, command), FAULT_NONE)
 #define FORBIDDEN(command) ck_assert_int_eq(apply_code(state, command), FAULT_FORBIDDEN)
 #define ENTRY(name, fields) "{'name':'" name "','user':'www','command':['x']" fields "}"
-#define MANIFEST(name, fields) apply_manifest("{'children':[" ENTRY(name, fields) "]}")
+#define MANIFEST(name, fields)                                                                     \
+    apply_manifest("{'application':'shop','children':[" ENTRY(name, fields) "]}")
 
 /* What another supervisor has, and a name that DNS could confuse with it. */
 static const struct {
@@ -142,7 +146,7 @@ static const struct {
 START_TEST(a_token_cannot_take_a_dns_name_from_another_scope)
 {
     g_autofree char *shop = made(create_token("{'name':'shop','rules':[{'right':'deploy','scope':'"
-                                              "application:default','users':['www']}]}"));
+                                              "application:shop','users':['www']}]}"));
     const char *wanted = clashes[_i].wanted;
     g_autofree char *foreign =
         g_strdup_printf("'application':'bank','groups':['%s']", clashes[_i].group);
@@ -151,8 +155,9 @@ START_TEST(a_token_cannot_take_a_dns_name_from_another_scope)
     DO(by_token(shop, put_with("web", "'user':'www'")));
 
     FORBIDDEN(by_token(shop, put_with(wanted, "'user':'www'")));
-    FORBIDDEN(
-        by_token(shop, apply_manifest("{'children':[" ENTRY("%s", ",'count':1") "]}", wanted)));
+    FORBIDDEN(by_token(
+        shop, apply_manifest("{'application':'shop','children':[" ENTRY("%s", ",'count':1") "]}",
+                             wanted)));
     FORBIDDEN(by_token(shop, put_member(wanted, "web", false)));
     /* This token's prefix covers the foreign children, but not the groups of "ledger". */
     if (strcmp(clashes[_i].child, "ledger") == 0)
@@ -331,11 +336,11 @@ static const struct {
     const char *fields;
     enum fault_code code;
 } delegations[] = {
-    {WWW "'api':{'read':'application:default','call':'prefix:sys-web'}", FAULT_NONE},
+    {WWW "'api':{'read':'application:shop','call':'prefix:sys-web'}", FAULT_NONE},
     {WWW "'api':{'operate':'prefix:sys-','deploy':'prefix:sys-'}", FAULT_NONE},
     {WWW "'api':{'read':'all'}", FAULT_FORBIDDEN},
     {WWW "'api':{'read':'prefix:sys-','call':'prefix:sys'}", FAULT_FORBIDDEN},
-    {WWW "'api':{'operate':'application:default2'}", FAULT_FORBIDDEN},
+    {WWW "'api':{'operate':'application:shop2'}", FAULT_FORBIDDEN},
     {WWW "'api':{'deploy':'group:sys-web'}", FAULT_FORBIDDEN},
 };
 
@@ -346,7 +351,7 @@ static Brood__Command *job_like(const char *workload, const char *fields)
     return command;
 }
 
-#define WEB_MANIFEST "{'children':[{'name':'web','command':['x'],%s}]}"
+#define WEB_MANIFEST "{'application':'shop','children':[{'name':'web','command':['x'],%s}]}"
 
 START_TEST(a_child_gets_no_right_that_its_deployer_lacks)
 {

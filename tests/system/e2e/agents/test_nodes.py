@@ -156,7 +156,9 @@ def test_an_unplaceable_child_is_pending_with_a_reason_until_a_node_fits(cluster
 @pytest.mark.slow
 def test_one_apply_starts_and_spreads_a_thousand_children(cluster):
     began = time.monotonic()
-    plan = cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}])
+    plan = cluster.apply(
+        [{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}], application="fleet"
+    )
     applied = time.monotonic() - began
     assert [step["count"] for step in plan["plan"]] == [1000]
     children = cluster.wait_all_running(1000, 60)
@@ -168,14 +170,16 @@ def test_one_apply_starts_and_spreads_a_thousand_children(cluster):
     spread = {node: sum(child["node"] == node for child in children) for node in ("n1", "n2", "n3")}
     assert max(spread.values()) - min(spread.values()) <= 2, f"not spread: {spread}"
     assert len({child["pid"] for child in children}) == 1000, "distinct pids"
-    again = cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}])
+    again = cluster.apply(
+        [{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}], application="fleet"
+    )
     assert all(
         step["action"] == "none" for step in again["plan"]
     ), "the second apply changes something"
     emptied = cluster.api(
         "POST",
         "/v1/apply",
-        {"application": "default", "prune": True, "allow_empty": True, "children": []},
+        {"application": "fleet", "prune": True, "allow_empty": True, "children": []},
     )
     assert [(step["action"], step["previous_count"]) for step in emptied["plan"]] == [
         ("delete", 1000)

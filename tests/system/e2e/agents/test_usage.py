@@ -172,7 +172,7 @@ def test_workers_are_summed_in_the_metrics_and_a_quiet_one_is_measured_once_it_r
     def workers():
         return cluster.get("/v1/usage?history&timeout_ms=10000").json["children"]
 
-    total = 'brood_workers_processes{service="room",application="default"} 4\n'
+    total = 'brood_workers_processes{service="room",application="room"} 4\n'
     wait_until("both workers are measured", lambda: total in metrics())
     assert 'service="room"' not in metrics().partition("brood_child_")[2]
     assert metrics("?workers").count("brood_child_processes{") == 2

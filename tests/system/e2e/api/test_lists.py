@@ -43,7 +43,7 @@ def test_pages_are_bounded_in_bytes_and_carry_summaries(cluster):
 def test_long_reads_are_complete_and_in_order(cluster):
     started = [f"c{number:04}" for number in reversed(range(1200))]
     for part in (started[:600], started[600:]):
-        cluster.apply([SLEEP | {"name": name} for name in part])
+        cluster.apply([SLEEP | {"name": name} for name in part], application="fleet")
 
     export = cluster.api("GET", "/v1/export")
     manifests = export["manifests"]
@@ -51,7 +51,7 @@ def test_long_reads_are_complete_and_in_order(cluster):
     assert cluster.api("GET", "/v1/export?pretty") == export
     assert list(yaml.safe_load_all(cluster.get("/v1/export?format=yaml").text)) == manifests
     assert cluster.get("/metrics?children").text.count("brood_child_up{") == len(started)
-    assert names(cluster.api("GET", "/v1/resolve?about=default")["workloads"]) == sorted(started)
+    assert names(cluster.api("GET", "/v1/resolve?about=fleet")["workloads"]) == sorted(started)
     assert cluster.run("name", "ls", "-o", "name").stdout.split() == sorted(started)
 
     found = cluster.api("GET", "/v1/search?descending&offset=700&limit=5")

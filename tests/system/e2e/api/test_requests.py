@@ -224,7 +224,7 @@ def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
         cursor, pages = page["next_cursor"], pages + 1
     assert (names, pages) == ([f"l-{i:02}" for i in range(25)], 3), "pages of a list"
     assert len(cluster.children("group=even")) == 13, "filter by group"
-    assert len(cluster.children("application=default")) == 26, "filter by application"
+    assert len(cluster.children("application=l-07")) == 1, "filter by application"
     wait_until("all run", lambda: len(cluster.children("state=running&node=n1")) == 26)
 
     before = cluster.children()

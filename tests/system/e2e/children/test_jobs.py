@@ -30,7 +30,7 @@ def test_runs_are_recorded_and_a_failure_stays_until_it_is_dismissed(cluster):
     assert cluster.run("logs", "job", "--run", "3").returncode == 3, "a run that is to come"
     assert "brood logs job --run 2" in cluster.run("status").stdout, "status is silent"
     metrics = cluster.get("/metrics?children").text
-    assert 'brood_job_failed{name="job",application="default"} 1' in metrics, metrics
+    assert 'brood_job_failed{name="job",application="job"} 1' in metrics, metrics
     assert 'brood_child_up{name="job"' not in metrics, "the job looks like a daemon that is down"
     assert cluster.run("dismiss", "job").returncode == 0
     wait_until("it has expired", lambda: cluster.get("/v1/children/job").status == 404)

@@ -47,8 +47,8 @@ class Puppets:
             "reload": {"signal": "SIGHUP", "settle_ms": FOREVER_MS},
         } | fields
 
-    def deploy(self, *others):
-        response = self.cluster.apply([self.spec, *others], update={"stable_ms": 0})
+    def deploy(self, *others, **manifest):
+        response = self.cluster.apply([self.spec, *others], update={"stable_ms": 0}, **manifest)
         assert self.outcome(response) == "succeeded"
 
     def outcome(self, response):
@@ -147,15 +147,19 @@ def test_a_child_that_must_not_be_stopped_survives_a_failed_reload(cluster):
     assert cluster.wait_state("web", "running")["pid"] == pid
 
 
-def test_a_supervisor_means_its_workloads_that_can_be_reloaded(cluster):
+def test_an_application_means_its_workloads_that_can_be_reloaded(cluster):
     web = Puppets(cluster, count=1, reload={"signal": "SIGHUP", "settle_ms": 0})
     plain = {"name": "plain", "command": ["/bin/sleep", "1000"]}
-    web.deploy(plain, plain | {"name": "single", "reload": {"signal": "SIGCONT", "settle_ms": 0}})
-    done = cluster.run("reload", "default")
+    web.deploy(
+        plain,
+        plain | {"name": "single", "reload": {"signal": "SIGCONT", "settle_ms": 0}},
+        application="shop",
+    )
+    done = cluster.run("reload", "shop")
     assert done.returncode == 0 and "plain: skipped" in done.stdout, done
     assert [cluster.child(name)["reload"]["state"] for name in ("single", "web-0")] == ["done"] * 2
     assert cluster.run("stop", "single", "web").returncode == 0
-    done = cluster.run("reload", "application/default")
+    done = cluster.run("reload", "application/shop")
     assert done.returncode != 0 and "no workload to which" in done.stderr, done
 
 

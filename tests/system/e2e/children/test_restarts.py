@@ -373,7 +373,7 @@ def test_a_child_sees_its_own_environment_and_nothing_else(cluster):
     assert int(variables["BROOD_EPOCH"]) == child["epoch"]
     assert variables["BROOD_NODE"] == child["node"]
     assert variables["BROOD_ADDRESS"] == child["address"]
-    assert variables["BROOD_APPLICATION"] == "default"
+    assert variables["BROOD_APPLICATION"] == variables["BROOD_NAME"]
     assert int(variables["BROOD_PORT_HTTP"]) == child["ports"]["http"]
     assert (
         variables["WHERE"] == f"port {child['ports']['http']}"

@@ -37,7 +37,7 @@ def test_a_schedule_repeats_no_due_time_when_the_leader_dies(cluster):
     assert due_times == sorted(set(due_times)), "the due times that ran"
     assert schedule["started"] == len(due_times), "runs that were started"
     metrics = cluster.get("/metrics", server=cluster.wait_leader()).text
-    labels = '{name="tick",application="default"}'
+    labels = '{name="tick",application="tick"}'
     assert f"brood_job_suspended{labels} 1" in metrics, metrics
     assert f"brood_job_last_success_timestamp_seconds{labels} 0" not in metrics, metrics
 

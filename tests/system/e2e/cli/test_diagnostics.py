@@ -189,7 +189,7 @@ def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
     for printed, suffix in (
         (cluster.run("-o", "json", "show", "web"), ".json"),
         (cluster.run("-o", "json", "show", "alone"), ".json"),
-        (cluster.run("-o", "json", "ps", "--application", "default"), ".json"),
+        (cluster.run("-o", "json", "ps", "--application", "alone"), ".json"),
         (cluster.run("-o", "json", "export"), ".json"),
         (cluster.run("export"), ".yaml"),
         (cluster.run("export", "web"), ".yaml"),

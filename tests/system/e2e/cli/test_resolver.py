@@ -1,4 +1,4 @@
-"""Every command understands the names of services, children, rollouts, supervisors and nodes."""
+"""Every command understands the names of services, children, rollouts, applications and nodes."""
 
 import json
 import os
@@ -9,7 +9,7 @@ import pytest
 from tests.lib.harness import wait_until
 from tests.system.e2e.cli.test_commands import CONFLICT, DONE, FAILED, NOT_FOUND, USAGE
 from tests.system.e2e.cli.test_commands import check, write_json
-from tests.system.e2e.deploy.test_pipeline import begun, read_until
+from tests.system.e2e.deploy.test_pipeline import begun, read_until, says
 
 pytestmark = pytest.mark.cluster(servers=1, agents=1)
 TALKS = {"command": ["/bin/sh", "-c", "echo pid $$; exec sleep 1000"]}
@@ -33,7 +33,7 @@ def events(cluster, *arguments):
 
 def test_a_name_selects_the_same_children_in_every_command(cluster):
     _, rollout = deploy(cluster, "shop", dict(TALKS, name="web", count=2), dict(TALKS, name="db"))
-    deploy(cluster, "db", dict(TALKS, name="web-ui"))
+    deploy(cluster, "ui", dict(TALKS, name="web-ui"))
     web = {"web-0", "web-1"}
     wait_until("all wrote", lambda: check(cluster, DONE, "logs", "n1").count("pid") == 4)
     wait_until("all were measured", lambda: len(names(cluster, "top")) == 4)
@@ -41,7 +41,7 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
         "web": web,
         "web-1": {"web-1"},
         "db": {"db"},
-        "application/db": {"web-ui"},
+        "application/ui": {"web-ui"},
         "shop": web | {"db"},
         rollout: web | {"db"},
         "n1": web | {"db", "web-ui"},
@@ -58,14 +58,15 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
     for name in ("web", "shop"):
         assert names(cluster, "rollouts", "watch", name) == {rollout}, name
         check(cluster, CONFLICT, "rollouts", "abort", name)
-    for verb, *rest in (["scale", "2"], ["export"]):
-        check(cluster, DONE, verb, "service/web", *rest)
-        check(cluster, NOT_FOUND, verb, "application/db", *rest)
-    assert "web-ui" in check(cluster, DONE, "history", "application/db", "1")
+    check(cluster, DONE, "scale", "service/web", "2")
+    check(cluster, NOT_FOUND, "scale", "application/ui", "2")
+    assert "name: db" not in check(cluster, DONE, "export", "service/web")
+    assert "name: db" in check(cluster, DONE, "export", "shop")
+    assert "web-ui" in check(cluster, DONE, "history", "application/ui", "1")
     check(cluster, DONE, "diff", "service/web", "1", "1")
-    for name in ("service/web", "application/db"):
+    for name in ("service/web", "application/ui"):
         check(cluster, DONE, "secret", name)
-    check(cluster, CONFLICT, "history", "child/db")
+    check(cluster, DONE, "history", "child/db")
     check(cluster, NOT_FOUND, "history", "node/n1")
     for command in ("ps", "top", "logs", "show", "status", "stop", "promote"):
         for name in ("nothing", "node/web"):
@@ -78,13 +79,13 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
         cluster.api("PUT", "/v1/children/bad", dict(crashes, application="shop"), 201)
         read_until(logs, r"bad +\| broken")
     cluster.wait_state("bad", "failed")
-    for code, subjects in ((FAILED, "bad shop n1"), (DONE, f"web application/db {rollout}")):
+    for code, subjects in ((FAILED, "bad shop n1"), (DONE, f"web application/ui {rollout}")):
         for name in subjects.split():
             done = cluster.run("status", name)
             assert done.returncode == code, f"status {name}: {done}"
 
 
-def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
+def test_operations_on_an_application_or_file_affect_nothing_else(cluster):
     job = {"name": "migrate", "command": ["/bin/true"], "restart": "temporary"}
     deploy(cluster, "shop", dict(TALKS, name="shop", count=1), dict(TALKS, name="db"), job)
     file, _ = deploy(cluster, "bank", dict(TALKS, name="vault", count=1))
@@ -107,8 +108,8 @@ def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
         assert not set(before) & set(epochs("shop-0", "db")), f"{command} left a child out"
     assert epochs("migrate", "vault-0") == others, "the job and the other application"
 
-    check(cluster, DONE, "rm", "shop")
-    check(cluster, NOT_FOUND, "rm", "shop")  # the name now means the application
+    check(cluster, DONE, "rm", "service/shop")
+    check(cluster, NOT_FOUND, "rm", "shop")  # the name means the application
     check(cluster, DONE, "rollback", "shop")
     deploy(cluster, "bank", dict(TALKS, name="vault", count=1, env={"A": "1"}))
     check(cluster, DONE, "rollback", "bank")
@@ -120,6 +121,36 @@ def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
     assert "vault-0" in {event["name"] for event in events(cluster, "vault")}, "removed replica"
     check(cluster, DONE, "rm", "application/shop")
     assert names(cluster, "ps") == set(), "after the removal of the application's workloads"
+
+
+def test_an_ambiguous_name_is_refused_by_every_command(cluster):
+    deploy(cluster, "shop", dict(TALKS, name="n1"), dict(TALKS, name="web", count=1))
+    deploy(cluster, "web-0")
+    pids = [child["pid"] for child in cluster.children()]
+    commands = "ps,logs,show,status,stop,restart,rm,export,history,rollback,secret ls,promote"
+    for name, forms in (("n1", "child/n1 or node/n1"), ("web-0", "child/web-0 or application/")):
+        lines = [[*command.split(), name] for command in commands.split(",")]
+        lines += [["secret", "set", name, "KEY"], ["scale", name, "2"], ["exec", name, "--", "id"]]
+        for line in lines:
+            says(cluster, CONFLICT, forms, *line, stdin="value")
+    assert [child["pid"] for child in cluster.children()] == pids
+    for command in ("show", "history", "logs", "stop", "start"):
+        check(cluster, DONE, command, "child/n1")
+
+
+def test_a_workload_without_an_application_is_its_own(cluster):
+    says_it = ["/bin/sh", "-c", "echo in $BROOD_APPLICATION; exec sleep 1000"]
+    entries = [{"name": "web", "count": 1, "command": says_it}, dict(TALKS, name="db")]
+    cluster.apply(entries, update={"stable_ms": 0})
+    wait_until("it wrote", lambda: "in web\n" in cluster.run("logs", "application/web").stdout)
+    assert names(cluster, "ps", "--application", "web") == {"web-0"}
+    assert {event["application"] for event in events(cluster, "db", "--topic", "child")} == {"db"}
+    exported = check(cluster, DONE, "export", "--application", "db")
+    assert "name: db" in exported and "web" not in exported, exported
+    for path in ("children?specs", "services", "applications", "rollouts", "export", "../metrics"):
+        text = cluster.get(os.path.normpath(f"/v1/{path}")).text
+        assert '"default"' not in text, path
+    check(cluster, NOT_FOUND, "ps", "--application", "default")
 
 
 def test_previous_and_since_select_a_part_of_the_history(cluster):

@@ -656,11 +656,13 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
         "removed",
     ]
 
+    web = spec_of({"blob": new, "to": "run"})
+    cluster.apply([web], application="shop", adopt=True)
     other = {"name": "other", "command": ["sleep", "100000"]}
     pruning = cluster.api(
         "POST",
         "/v1/apply?wait=running&stable_ms=0",
-        {"application": "default", "prune": True, "children": [other]},
+        {"application": "shop", "prune": True, "children": [other]},
     )
     # The history of the pruned workload keeps its blob, so that the pruning can be undone.
     done = cluster.run("rollback", pruning["rollout"])

@@ -195,7 +195,7 @@ def test_a_near_limit_is_a_warning_and_refusals_are_an_error_until_there_is_room
     assert status.returncode != 0 and "5 of 5 keys" in status.stdout
     metrics = cluster.get("/metrics").text
     for name, value in (("workers", 5), ("max_workers", 5), ("running", 0), ("refusals_total", 1)):
-        assert f'brood_service_{name}{{name="room",application="default"}} {value}\n' in metrics
+        assert f'brood_service_{name}{{name="room",application="room"}} {value}\n' in metrics
     output(cluster, "rm room/d room/e")
     assert codes() == set()
 

@@ -64,5 +64,4 @@ def test_a_rollback_does_what_its_plan_says(cluster):
     release(3)
     await_builds(3, 3)
 
-    cluster.api("PUT", "/v1/supervisors/worker", {}, 201)
-    check(cluster, USAGE, "rollback", "worker")
+    cluster.api("PUT", "/v1/supervisors/worker", {}, 409)

@@ -321,7 +321,7 @@ def check_writes(cluster, shop):
         dict(SPEC, application="bank"),
         "the application 'bank'",
     )
-    refused(cluster, shop, "PUT", "/v1/children/web", SPEC, "the application 'default'")
+    refused(cluster, shop, "PUT", "/v1/children/web", SPEC, "the application 'web'")
     refused(
         cluster, shop, "PUT", "/v1/children/web", dict(own, groups=["vault"]), "the group 'vault'"
     )

@@ -108,7 +108,7 @@ def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 @pytest.mark.root
 def test_no_user_inherits_the_data_directory_of_another(cluster):
-    shop = holder(cluster, "ci", "deploy application:default")
+    shop = holder(cluster, "ci", "deploy all")
     agent = cluster.agent_directory("n1")
 
     def job(name, user, script, wanted="completed"):
@@ -148,7 +148,7 @@ def test_no_user_inherits_the_data_directory_of_another(cluster):
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_token_for_one_supervisor_can_check_the_removal_of_its_child(cluster):
     """After the removal, the child's name no longer belongs to the application."""
-    token = holder(cluster, "ci", "deploy application:default")["Authorization"].split()[1]
+    token = holder(cluster, "ci", "deploy application:web")["Authorization"].split()[1]
     cluster.put({"name": "web", "user": USER, "command": ["/bin/sleep", "600"]}, wait=None)
     done = cluster.run("rm", "web", "--token", token)
     assert done.returncode == 0, f"exit code of brood rm: {done.stderr}"

@@ -131,7 +131,7 @@ def check_audit(cluster, leader, follower):
         "create",
         "ci",
         "--deploy",
-        "application:default",
+        "application:web",
         "--user",
         USER,
         "--ttl",
@@ -163,7 +163,7 @@ def check_audit(cluster, leader, follower):
     assert "'admin'" in output(
         cluster, "--token", secret, "token", code=9
     ), "the missing right is named"
-    assert "deploy application:default as " + USER in output(
+    assert "deploy application:web as " + USER in output(
         cluster, "--token", secret, "token", "show"
     ), "brood token show"
     assert (

@@ -45,7 +45,7 @@ START_TEST(the_environment_contains_exactly_the_expected_variables)
     ck_assert_str_eq(text, "BROOD_NAME=web-1 BROOD_FENCE=53215234 BROOD_EPOCH=812 "
                            "BROOD_INCARNATION=2 BROOD_RELEASE=3 BROOD_GIT_SHA=9fceb02 "
                            "BROOD_NODE=n2 "
-                           "BROOD_APPLICATION=default BROOD_DATA_DIR=/d/web-1 "
+                           "BROOD_APPLICATION=web-1 BROOD_DATA_DIR=/d/web-1 "
                            "BROOD_PORT_HTTP_API=31001 LANG=C.UTF-8 HOME=/home/ann LOGNAME=ann "
                            "USER=ann SHELL=/bin/bash MODE=p-n2 PATH=/opt/bin");
 }

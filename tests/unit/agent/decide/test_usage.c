@@ -229,7 +229,7 @@ END_TEST
 
 START_TEST(metrics_use_base_units_and_omit_unknown_values)
 {
-#define LABELS "{name=\"web\",service=\"\",application=\"default\"}"
+#define LABELS "{name=\"web\",service=\"\",application=\"web\"}"
     Brood__Limits limits = BROOD__LIMITS__INIT;
     MESSAGE_SET(&limits, cpu_millis, 1050);
     spec.limits = &limits;
@@ -268,7 +268,7 @@ static void add_workers_round(const char *keys, uint64_t cpu_us)
 
 START_TEST(workers_are_summed_and_a_total_keeps_what_a_sleeping_worker_has_used)
 {
-#define ROOM "{service=\"room\",application=\"default\"}"
+#define ROOM "{service=\"room\",application=\"room\"}"
     add_workers_round("abc", 1000000);
     add_workers_round("ab", 3000000);
     g_autofree char *text = usage_metrics_format(table, children, false, now_ms);

@@ -86,7 +86,7 @@ START_TEST(without_a_supervisor_each_child_keeps_its_own)
     ck_assert_str_eq(manifest.children[1]->application, "default");
     manifest_clear(&manifest);
     manifest =
-        good_manifest("{'application':'default','prune':true,'allow_empty':true,'children':[]}");
+        good_manifest("{'application':'shop','prune':true,'allow_empty':true,'children':[]}");
     ck_assert_uint_eq(manifest.count, 0);
     manifest_clear(&manifest);
     manifest_clear(&manifest); /* twice is no harm */
