@@ -1,7 +1,7 @@
 // applications.js — the list of applications with their workloads, and the page of one application.
 
 import {may} from './access.js';
-import {applicationPath, remove} from './api.js';
+import {act, applicationPath, remove} from './api.js';
 import {updateList} from './cluster.js';
 import {confirmAction, perform} from './dialogs.js';
 import {Drawer, note} from './drawer.js';
@@ -139,11 +139,24 @@ function runningText({removed, running, release}) {
 function buttonsOf({rollback_target, removed}) {
   const buttons = [];
   if (rollback_target) buttons.push(['rollback', 'Roll back…']);
-  if (!removed) buttons.push(['remove', 'Remove…']);
+  if (!removed) buttons.push(['remove', 'Remove…'], ['restart', 'Restart…']);
   return buttons;
 }
 
+async function restartApplication(name) {
+  const send = (query) => act(`${applicationPath(name)}/restart${query}`);
+  const confirmed = await confirmAction({
+    title: `Restart ${name}?`,
+    text: 'The workloads are restarted in one rollout, dependencies first.',
+    confirm: 'Restart',
+    dryRun: send,
+    describe: ({workloads}) => sentenceList(workloads.map((workload) => `Restart ${workload}`))
+  });
+  if (confirmed) await perform(() => send(confirmed.query), `${name} is being restarted.`);
+}
+
 async function applicationAction(kind, name) {
+  if (kind === 'restart') return restartApplication(name);
   if (kind === 'rollback') return rollBack(name, applicationPath(name));
   const send = (query) => remove(applicationPath(name) + query);
   const confirmed = await confirmAction({

@@ -357,6 +357,9 @@ class Driver:
     def control(self, verb, name):
         return self.send([verb, name], "POST", "workloads?wait", {"verb": verb, "names": [name]})
 
+    def restart_application(self, name):
+        return self.send(["restart", name], "POST", f"applications/{name}/restart?wait")
+
     def restart_replica(self, name, force=False):
         path = f"children/{name.replace('/', '%2F')}/restart?wait" + "&force" * force
         return self.send(["restart", name] + ["--force"] * force, "POST", path)

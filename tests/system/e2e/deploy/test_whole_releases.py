@@ -2,10 +2,12 @@
 
 import pytest
 
+from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.cli.test_commands import CONFLICT, DONE, check
 from tests.system.e2e.deploy.test_pipeline import says
 from tests.system.e2e.deploy.test_services import AWAITS_PROMOTION, apply, web
+from tests.system.e2e.security.test_authorization import holder
 
 
 def shop(release, **fields):
@@ -119,3 +121,24 @@ def test_the_plan_of_a_reversal_restarts_only_what_got_a_new_secret(cluster):
     before = cluster.child("mailer")["pid"]
     says(cluster, DONE, "shop: undoing release 2", "rollback", "shop")
     assert cluster.child("mailer")["pid"] == before
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_the_servers_operate_an_application_as_a_whole(cluster):
+    def epochs():
+        return {child["epoch"] for child in cluster.children("state=running")}
+
+    apply(cluster, DONE, web(1, 2, after={"db": "ready"}), web(1, None, name="db"))
+    for verb in "stop", "restart", "rm":
+        says(cluster, CONFLICT, "'web' is running, and depends on 'db'", verb, "db")
+    partial = holder(cluster, "partial", "operate prefix:web")
+    cluster.api("POST", "/v1/applications/shop/restart", status=403, headers=partial)
+
+    before = epochs()
+    check(cluster, DONE, "restart", "shop", "--no-wait")
+    wait_until("all have been restarted", lambda: len(epochs() - before) == 3)
+    check(cluster, DONE, "stop", "db", "web")
+    assert cluster.api("POST", "/v1/applications/shop/start?wait")["workloads"] == ["db", "web"]
+    assert cluster.child("db")["epoch"] == min(epochs()) < cluster.child("web-0")["epoch"]
+    check(cluster, DONE, "stop", "db", "--force")

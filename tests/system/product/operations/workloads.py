@@ -349,6 +349,11 @@ def restart(model, dice):
     yield resumable(call("control", "restart", name), restarts=[name])
 
 
+@operation(Kind.RELEASE)
+def restart_an_application(model, dice):
+    yield resumable(call("restart_application", "shop"), restarts=list(shop_of(model.workloads)))
+
+
 @operation(Kind.RELEASE, "reload")
 def reload(model, dice):
     for name in "web", any_name(model, dice):
