@@ -348,7 +348,6 @@ def follow(api, response, state="succeeded"):
 def releases(api):
     api("rollbackApplication", 409)
     second = follow(api, api("applyManifest", 200, service_manifest("2", canary=1)), "paused")
-    api("restartApplication", 409)
     api("resumeRollout", 409, id=second)
     stale = "0" * 16
     api("rollbackApplication", 412, if_plan=stale)
@@ -396,7 +395,8 @@ def services(api):
     follow(api, exercise(api, "actOnWorkloads", 200))
     api("actOnWorkloads", 200, {"verb": "signal", "signal": "SIGCONT", "names": ["api"]})
     exercise(api, "stopApplication", 200, wait="true")
-    api("reloadApplication", 409)
+    for name in ("restartApplication", "reloadApplication"):
+        api(name, 409)
     api("actOnWorkloads", 409, {"verb": "signal", "signal": "SIGHUP", "names": ["api"]})
     exercise(api, "startApplication", 200)
     exercise(api, "deleteService", 202)
