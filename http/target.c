@@ -17,11 +17,11 @@ static bool decode(char *text, bool plus_is_space)
     return g_utf8_validate(text, -1, NULL);
 }
 
-/* Whether the next segment is a key, or can be the name of a worker. */
+/* Whether the next segment is a key, or can be the name of a worker or have the form KIND/NAME. */
 static bool may_have_slash(const struct target *target)
 {
-    static const char *const collections[] = {"children", "names",   "services", "members",
-                                              "data",     "workers", "files",    NULL};
+    static const char *const collections[] = {"children", "names", "services", "members", "data",
+                                              "workers",  "files", "rollouts", NULL};
     return target->segment_count > 0 &&
            g_strv_contains(collections, target->segments[target->segment_count - 1]);
 }

@@ -109,7 +109,8 @@ static int run_status(const struct invocation *call)
     const struct api_filter filters[] = {{"about", call->arguments[0]}, {0}};
     g_autofree char *path = api_list_path("/v1/status", filters);
     api_get(call->api, path, &response);
-    if (call->count > 0 && response.exit_code == EXIT_NOT_FOUND) return api_fail(&response);
+    bool is_bad_name = response.exit_code == EXIT_NOT_FOUND || response.exit_code == EXIT_CONFLICT;
+    if (call->count > 0 && is_bad_name) return api_fail(&response);
     message_autofree Brood__ClusterStatus *status =
         api_decode(&response, &brood__cluster_status__descriptor);
     int exit_code = response.exit_code == EXIT_DENIED ? EXIT_DENIED : EXIT_NO_SERVER;

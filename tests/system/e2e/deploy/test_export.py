@@ -81,6 +81,7 @@ def test_a_service_is_written_with_one_put(cluster):
     for status in (200, 412):
         cluster.api("PUT", path, web, (status,), headers={"If-None-Match": "*"})
     assert not cluster.api("POST", "/v1/apply", web | {"name": "web"})["changed"], "as an apply"
+    cluster.api("PUT", "/v1/supervisors/b", {}, (201,))
     cluster.api("PUT", path, web | {"application": "b"}, (409,))
     cluster.api("PUT", path + "?adopt", web | {"application": "b", "count": 3})
     assert cluster.api("GET", path)["count"] == 3
