@@ -167,5 +167,5 @@ def test_a_rollback_discards_only_what_a_child_has_stored_before_it_served(clust
     cluster.api("POST", "/v1/apply", {"children": [entry]}, status=(200, 202))
     wait_until("the new process answers", lambda: count()[0] == "stateless")
     written = count()[1]
-    assert cluster.run("rollback", "room", timeout=120 * cluster.slow).returncode == 0
+    assert apply_ledger(cluster, tmp_path, "2", update={"stable_ms": 0}).returncode == 0
     assert count()[1] == written + "x"
