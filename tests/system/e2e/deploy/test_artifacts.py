@@ -541,7 +541,7 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
         refusal["retryable"] and "server 2 has not copied" in refusal["detail"]
     ), f"the removal of the last copy: {refusal}"
     for server in 1, 2:
-        verdict = cluster.api("GET", f"{outcome}?stale", server=server)
+        verdict = cluster.api("GET", f"{outcome}&stale", server=server)
         assert verdict["outcome"] == "pending" and "blobs" in verdict["detail"], f"{verdict}"
     new.stop()
     blob_file(cluster, 2).unlink()
