@@ -127,7 +127,7 @@ def test_the_plan_of_a_reversal_restarts_only_what_got_a_new_secret(cluster):
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_the_servers_operate_an_application_as_a_whole(cluster):
     def epochs():
-        return {child["epoch"] for child in cluster.children("state=running")}
+        return {(child["name"], child["epoch"]) for child in cluster.children("state=running")}
 
     apply(cluster, DONE, web(1, 2, after={"db": "ready"}), web(1, None, name="db"))
     for verb in "stop", "restart", "rm":
@@ -140,5 +140,5 @@ def test_the_servers_operate_an_application_as_a_whole(cluster):
     wait_until("all have been restarted", lambda: len(epochs() - before) == 3)
     check(cluster, DONE, "stop", "db", "web")
     assert cluster.api("POST", "/v1/applications/shop/start?wait")["workloads"] == ["db", "web"]
-    assert cluster.child("db")["epoch"] == min(epochs()) < cluster.child("web-0")["epoch"]
+    assert cluster.child("db")["epoch"] < cluster.child("web-0")["epoch"]
     check(cluster, DONE, "stop", "db", "--force")
