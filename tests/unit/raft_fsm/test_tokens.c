@@ -183,8 +183,9 @@ END_TEST
 START_TEST(a_manifest_that_prunes_cannot_supersede_a_foreign_rollout)
 {
     DO(put_supervisor("bank", -1));
-    DO(apply_manifest("{'update':{},'children':[" ENTRY(
-        "ledger", ",'application':'bank'") "," ENTRY("cart", ",'application':'shop'") "]}"));
+    DO(apply_manifest(
+        "{'update':{},'children':[" ENTRY("ledger", ",'application':'bank'") "," ENTRY(
+            "cart", ",'application':'shop','after':{'ledger':'ready'}") "]}"));
     uint64_t foreign = state_index(state);
     FORBIDDEN(by_token(ci, apply_manifest("{'application':'shop','prune':true,"
                                           "'children':[" ENTRY("web", "") "]}")));
@@ -438,6 +439,7 @@ START_TEST(sharing_a_dynamic_user_requires_the_right_to_deploy_its_workload)
     g_autofree char *narrow = made(create_token(
         "{'name':'narrow','rules':[{'right':'deploy','scope':'prefix:job','users':['www']}]}"));
     const char *sharing = "'dynamic_user':true,'dynamic_user_of':'web'";
+    DO(put_with("job", "'dynamic_user':true")); /* the prefix does not allow it to join "shop" */
     DO(by_token(narrow, put_with("job", "'dynamic_user':true")));
     ck_assert_int_eq(apply_code(state, by_token(narrow, put_with("job", sharing))),
                      FAULT_FORBIDDEN);
