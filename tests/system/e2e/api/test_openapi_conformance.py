@@ -385,7 +385,7 @@ def services(api):
     api("deleteChild", 409, name="api-0")
     api("putChild", 201, NOWHERE, name="api-2")
     api("scaleService", 409, {"count": 3})
-    api("putService", 409)
+    api("putService", 409, SLEEP | {"count": 2, "application": "shop"})
     exercise(api, "putService", 200, SLEEP | {"count": 0}, name="spare")
     follow(api, exercise(api, "scaleService", 200, {"count": 1}))
     for name in ("updateService", "restartApplication", "reloadApplication"):
