@@ -39,14 +39,14 @@ static uint64_t find_create_index(const struct state *state, const struct child_
 static GPtrArray *collect_secrets(const struct state *state, const struct child_record *child)
 {
     const struct spec *spec = child_assigned_spec(child);
-    if (spec->secrets == NULL) return NULL;
+    if (spec->rare->secrets == NULL) return NULL;
     /* An epoch that began with the committed values must not get others by asking late. */
     bool has_committed = child_match_secrets(state, child, 0) == SECRETS_CURRENT;
     uint64_t rollout = has_committed ? 0 : child_secrets_rollout(state, child);
     GPtrArray *records = g_ptr_array_new_with_free_func(secret_record_unref);
     g_autofree char *workload = child_workload_name(child);
     struct secret_scope scope = secret_scope_of(spec->application, workload);
-    for (char **name = spec->secrets; *name != NULL; name++) {
+    for (char **name = spec->rare->secrets; *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret_for(state, scope, *name, rollout);
         if (record != NULL) g_ptr_array_add(records, secret_record_ref(record));
     }

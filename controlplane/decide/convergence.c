@@ -45,10 +45,11 @@ static int64_t specified_ms(const struct child_record *child, enum drift differe
 /* A sidecar has no node while its target is on its way to one. */
 static int64_t unplaced_ms(const struct state *state, const struct child_record *child)
 {
-    if (child->node != NULL || child->spec->follows == NULL) return 0;
+    if (child->node != NULL || child->spec->rare->follows == NULL) return 0;
     enum drift ahead = DRIFT_UNPLACED;
     for (unsigned i = 0; i < LIMIT_FOLLOW_CHAIN && ahead == DRIFT_UNPLACED; i++) {
-        child = child->spec->follows != NULL ? state_child(state, child->spec->follows) : NULL;
+        child = child->spec->rare->follows != NULL ? state_child(state, child->spec->rare->follows)
+                                                   : NULL;
         ahead = child != NULL ? child_drift(child) : DRIFT_NONE;
     }
     bool is_on_its_way =
@@ -133,7 +134,8 @@ enum service_drift convergence_of_service(const struct state *state, const struc
     struct service_counts counts = state_service_counts(state, service);
     if (counts.outdated + counts.surplus > 0) return SERVICE_MIXED;
     bool serves = !service->stopped && !spec_is_job(service->wanted->spec);
-    bool lacks_replica = counts.replicas < counts.count && service->wanted->spec->retain_ms < 0;
+    bool lacks_replica =
+        counts.replicas < counts.count && service->wanted->spec->rare->retain_ms < 0;
     if (serves &&
         (lacks_replica || (service->wanted->count == COUNT_PER_NODE && counts.count == 0)))
         return SERVICE_INCOMPLETE;
@@ -170,7 +172,7 @@ enum drift convergence_of_node(const struct state *state, const struct node_reco
     int64_t late_ms = (int64_t)now_ms - (int64_t)since_ms - CONVERGENCE_UNSPECIFIED_MS;
     /* A child may have to finish its work or fall asleep, wait for a peer to start, and stop. */
     EACH_CHILD (child, walk_assigned(state, node->name, 0))
-        if (late_ms < specified_ms(child, DRIFT_WORKING) + child->spec->wait_for_sleep_ms +
+        if (late_ms < specified_ms(child, DRIFT_WORKING) + child->spec->rare->wait_for_sleep_ms +
                           specified_ms(child, DRIFT_STARTING) + specified_ms(child, DRIFT_STOPPING))
             return DRIFT_NONE;
     return late_ms < 0 ? DRIFT_NONE : DRIFT_STOPPING;

@@ -66,7 +66,8 @@ bool rebalance_may_move(const struct child_record *child)
     return child->node != NULL && !rebalance_is_leaving(child) && !child_runs_lost_spec(child) &&
            child->rare->pinned_node == NULL && !child->spec->bound &&
            child_binding(child) == NULL && child->rare->save_error == NULL && !child->rare->surge &&
-           child->spec->follows == NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           child->spec->rare->follows == NULL &&
+           child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            child->state == BROOD__CHILD_STATE__RUNNING &&
            child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && !child->held &&
            child->spec->partition != BROOD__PARTITION_POLICY__HOLD;
@@ -306,7 +307,7 @@ static bool move_one_child(struct search *search, struct place *place)
         const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
         struct sidecar_load following = state_sidecar_load(search->state, child);
         bool particular = is_particular(child) || following.children > 0 ||
-                          child->spec->memory_bytes + following.memory_bytes > 0;
+                          child->spec->rare->memory_bytes + following.memory_bytes > 0;
         if (g_hash_table_contains(search->moved, child->name)) continue;
         if (particular && search->comparisons >= COMPARISONS_MAX) {
             search->result->cut_short = true;

@@ -145,10 +145,10 @@ static uint64_t forget_at_ms(const struct child_record *child)
     if (child->is_worker) return worker_unwanted_at_ms(child);
     bool for_good = child->state == BROOD__CHILD_STATE__COMPLETED ||
                     (child->state == BROOD__CHILD_STATE__FAILED && spec_is_job(child->spec));
-    if (child->spec->retain_ms < 0 || child->rare->ended_at_ms == 0 || child->node != NULL ||
+    if (child->spec->rare->retain_ms < 0 || child->rare->ended_at_ms == 0 || child->node != NULL ||
         !for_good || child->rare->failed_run != 0)
         return 0;
-    return child->rare->ended_at_ms + (uint64_t)child->spec->retain_ms;
+    return child->rare->ended_at_ms + (uint64_t)child->spec->rare->retain_ms;
 }
 
 /* Lists those of the next LISTED_MAX children that need a decision. */
@@ -303,7 +303,7 @@ static void decide_placement(struct round *round, const struct child_record *chi
         allowed ? scheduler_choose(round->scheduler, child, reason, sizeof reason) : NULL;
     if (node == NULL) {
         g_hash_table_add(round->reconciler->unplaced, child_ref(child));
-        if (child->spec->follows != NULL)
+        if (child->spec->rare->follows != NULL)
             g_tree_insert(round->reconciler->sidecars, (void *)child, NULL);
         if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0)
             return;
@@ -344,7 +344,7 @@ static void forget_unplaced(struct reconciler *reconciler, const char *name)
     const struct child_record *child =
         g_hash_table_lookup(reconciler->unplaced, &(struct child_record){.name = (char *)name});
     if (child == NULL) return;
-    if (child->spec->follows != NULL) g_tree_remove(reconciler->sidecars, child);
+    if (child->spec->rare->follows != NULL) g_tree_remove(reconciler->sidecars, child);
     g_hash_table_remove(reconciler->unplaced, child);
 }
 

@@ -119,7 +119,7 @@ static const struct candidate *find_nearest_miss(const struct scheduler *schedul
                                                  const struct child_record *child)
 {
     const struct candidate *nearest = NULL;
-    uint64_t needed = child->spec->memory_bytes;
+    uint64_t needed = child->spec->rare->memory_bytes;
     for (guint i = 0; i < scheduler->candidates->len; i++) {
         const struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
         if (at->refusal.lacks_memory &&
@@ -157,8 +157,9 @@ static void explain(const struct scheduler *scheduler, const struct child_record
         if (refusals->first->refusal.subject != NULL)
             g_string_append_printf(text, " '%s'", refusals->first->refusal.subject);
         if (!refusals->first->refusal.lacks_memory) continue;
-        g_autofree char *shortage = memory_shortage_text(
-            find_nearest_miss(scheduler, child)->load.memory, child, child->spec->memory_bytes);
+        g_autofree char *shortage =
+            memory_shortage_text(find_nearest_miss(scheduler, child)->load.memory, child,
+                                 child->spec->rare->memory_bytes);
         g_string_append_printf(text, ": %s", shortage);
     }
     g_strlcpy(reason, text->str, size);
@@ -412,7 +413,8 @@ static struct candidate *choose_following(struct scheduler *scheduler, const str
                                           char *reason, size_t size)
 {
     const struct child_record *child = fit->child;
-    const char *target = child->spec->follows, *node = state_target_node(scheduler->state, target);
+    const char *target = child->spec->rare->follows,
+               *node = state_target_node(scheduler->state, target);
     if (node == NULL) {
         g_autofree char *absence = state_target_absence(scheduler->state, target);
         g_strlcpy(reason, absence, size);

@@ -223,7 +223,7 @@ static bool collect_release(struct export *export, const char *name, uint64_t nu
     bool is_whole = view.is_supervisor && strcmp(view.name, name) == 0;
     if (view.record == NULL && number == 1)
         return collect_unrecorded(export, name, is_whole, fault);
-    const Brood__ReleaseRecord *release = application_release(view.record, number);
+    const struct release *release = application_release(view.record, number);
     if (release == NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "/release",
                          "release %" G_GUINT64_FORMAT " of '%s' not found; run 'brood history %s'",

@@ -52,7 +52,7 @@ static Brood__Rollout *summary_of(const struct state *state, const struct rollou
             MESSAGE_APPEND(message, workloads, g_strdup(change->name));
     }
     g_autoptr(GPtrArray) releases = rollout_releases(state, rollout->head->create_index);
-    EACH_POINTER (const Brood__ReleaseRecord, release, releases)
+    EACH_POINTER (const struct release, release, releases)
         if (message->n_releases < RELEASES_NAMED)
             MESSAGE_APPEND(message, releases, label_of_release(release));
     struct step_progress progress = rollout_count_steps(rollout);
@@ -305,7 +305,8 @@ static bool read_target(struct request *request, Brood__RolloutRequest *command)
     command->rollout = rollout_number(state, request->arguments[0]);
     struct selection *selection = selection_new(state, request->arguments[0]);
     bool is_found = command->rollout != 0 ||
-                    (selection_check_unambiguous(selection, &fault) && find_release(state, request->caller.rules, selection, command, &fault));
+                    (selection_check_unambiguous(selection, &fault) &&
+                     find_release(state, request->caller.rules, selection, command, &fault));
     selection_free(selection);
     request_read_unlock(request);
     return is_found || response_fault(request, &fault);

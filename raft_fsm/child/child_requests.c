@@ -93,14 +93,14 @@ static bool check_move(const struct state *state, const struct child_record *chi
         return fault_set(fault, FAULT_CONFLICT, "",
                          "cannot move '%s': it is temporary (restart: temporary)", child->name);
     }
-    if (child->spec->follows != NULL) {
-        const char *node = state_target_node(state, child->spec->follows);
+    if (child->spec->rare->follows != NULL) {
+        const char *node = state_target_node(state, child->spec->rare->follows);
         if (to != NULL ? g_strcmp0(to, node) != 0
                        : !sidecar_is_left_behind(state, child) && !ends_wait)
             return fault_set(fault, FAULT_CONFLICT, "",
                              "'%s' must run on the same node as '%s': move that child instead, and "
                              "both will move",
-                             child->name, child->spec->follows);
+                             child->name, child->spec->rare->follows);
         to = node;
     }
     if (!command->rebind && !check_binding(state, child, to, fault)) return false;

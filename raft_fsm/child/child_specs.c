@@ -122,7 +122,8 @@ void child_create(struct state *state, const char *name, const struct revision *
     const struct node_record *own = removed == NULL && origin->pinned_node != NULL
                                         ? state_node(state, origin->pinned_node)
                                         : NULL;
-    if (own != NULL && state_memory_fits(state, own, next)) next->memory_bytes = spec->memory_bytes;
+    if (own != NULL && state_memory_fits(state, own, next))
+        next->memory_bytes = spec->rare->memory_bytes;
     next->rare->surge = live != NULL;
     schedule_reset(state, next);
     if (origin->paused && spec->scheduled) schedule_pause(next);

@@ -39,7 +39,7 @@ static void update_workload(struct state *state, const struct child_record *old,
         bool becomes_replica = next != NULL && !next->removing;
         /* Its retain_ms has passed. Unlike a job, a rollback would create and run it again. */
         bool has_expired = old->rare->ended_at_ms != 0 && !spec_is_job(old->spec) &&
-                           old->spec->retain_ms >= 0 && state->rollouts->acting == 0;
+                           old->spec->rare->retain_ms >= 0 && state->rollouts->acting == 0;
         state_remove_workload(state, workload->name);
         removed_data_end_workload(state, workload);
         releases_record_departure(state, workload,
@@ -66,7 +66,7 @@ void child_store(struct state *state, struct child_record *next, const char *typ
 
 void child_book_node(struct child_record *next, const struct node_record *node)
 {
-    if (node != NULL && (next->spec->memory_bytes > 0 || next->spec->apart))
+    if (node != NULL && (next->spec->rare->memory_bytes > 0 || next->spec->apart))
         string_set(&next->rare->booked_node, node->name);
 }
 

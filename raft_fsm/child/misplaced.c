@@ -70,10 +70,10 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
     const char *unmet = node_unmet_constraint(state_node(state, child->node), spec);
     const char *entry =
         unmet == NULL && child->spec->apart ? find_neighbour(state, child, spec->placement) : NULL;
-    const char *target = sidecar_is_left_behind(state, child) ? child->spec->follows : NULL;
+    const char *target = sidecar_is_left_behind(state, child) ? child->spec->rare->follows : NULL;
     if (unmet != NULL || entry != NULL || target != NULL) {
         g_autofree char *why = place_refusal_text(child->node, unmet, entry, target);
-        bool tied = target == NULL && child->spec->follows != NULL;
+        bool tied = target == NULL && child->spec->rare->follows != NULL;
         bool stays = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
         const uint8_t kind[] = {unmet != NULL, stays, tied, child->spec->bound};
         const char *subject = unmet != NULL ? unmet : entry;

@@ -57,7 +57,7 @@ char *move_wait_reason(const struct state *state, const struct child_record *chi
  * node by design, and a sidecar leaves with its target. */
 static bool needs_destination(const struct state *state, const struct child_record *child)
 {
-    return child_binding(child) == NULL && child->spec->follows == NULL &&
+    return child_binding(child) == NULL && child->spec->rare->follows == NULL &&
            child->reported_state != BROOD__CHILD_STATE__BACKOFF &&
            !node_is_gone(state_node(state, child->node));
 }
@@ -150,7 +150,7 @@ static void begin_move(struct state *state, struct child_record *next, const cha
     bool follows = sidecar_is_left_behind(state, next);
     g_autofree char *usual = NULL;
     if (follows)
-        usual = g_strdup_printf(REFUSAL_FOLLOWS " '%s' to another node", next->spec->follows);
+        usual = g_strdup_printf(REFUSAL_FOLLOWS " '%s' to another node", next->spec->rare->follows);
     else usual = g_strdup(node->draining ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
     if (node->draining && spec_is_job(child_assigned_spec(next)) && next->rare->move_to == NULL)
         run_interrupt(next);
@@ -289,7 +289,7 @@ void sidecars_advance(struct state *state)
     for (int replicas = 0; replicas <= 1; replicas++) {
         for (guint i = 0; i < names->len; i++) {
             const struct child_record *child = state_child(state, names->pdata[i]);
-            if (child != NULL && child->node != NULL && child->spec->follows != NULL &&
+            if (child != NULL && child->node != NULL && child->spec->rare->follows != NULL &&
                 (child->spec->service != NULL) == replicas)
                 review_sidecar(state, &budget, child);
         }
@@ -424,7 +424,7 @@ static void begin_sleep_waits(struct state *state, const char *node)
 {
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
     EACH_POINTER (const struct child_record, child, children) {
-        uint32_t wait_ms = child->spec->wait_for_sleep_ms;
+        uint32_t wait_ms = child->spec->rare->wait_for_sleep_ms;
         if (wait_ms > 0 && sleep_wait_can_begin(state, child))
             sleep_wait_begin(state, child, state->steady_ms + wait_ms);
     }
@@ -507,7 +507,8 @@ static Brood__DrainStep__Action plan_action(const struct state *state,
     if (child_is_left_to_finish(child)) return DRAIN(FINISH);
     if (stays_with_data(child)) return DRAIN(STOP);
     if (!overrides && surge_blocks_drain(state, child)) return DRAIN(BLOCKED);
-    if (child->spec->follows != NULL || find_destination(state, child, loads, searches) != NULL)
+    if (child->spec->rare->follows != NULL ||
+        find_destination(state, child, loads, searches) != NULL)
         return DRAIN(MOVE);
     return !overrides && is_undecided(child) && needs_destination(state, child) ? DRAIN(BLOCKED)
                                                                                 : DRAIN(STOP);
@@ -522,16 +523,17 @@ static const char *step_reason(const struct child_record *child, const Brood__Dr
     if (!child_wants_to_run(child)) return "it is not meant to run again";
     if (stays_with_data(child))
         return child->spec->saved ? "its files are not saved" : "bound to its data";
-    return child->spec->follows != NULL ? "it follows another child" : "no other node fits";
+    return child->spec->rare->follows != NULL ? "it follows another child" : "no other node fits";
 }
 
 /* A sidecar that could move shares the fate of its target. `steps` maps names to their steps. */
 static Brood__DrainStep__Action inherit_action(const struct state *state,
                                                const struct child_record *child, GHashTable *steps)
 {
-    for (; child->spec->follows != NULL; child = state_child(state, child->spec->follows)) {
-        if (state_target_node(state, child->spec->follows) == NULL) return DRAIN(STOP);
-        const Brood__DrainStep *target = g_hash_table_lookup(steps, child->spec->follows);
+    for (; child->spec->rare->follows != NULL;
+         child = state_child(state, child->spec->rare->follows)) {
+        if (state_target_node(state, child->spec->rare->follows) == NULL) return DRAIN(STOP);
+        const Brood__DrainStep *target = g_hash_table_lookup(steps, child->spec->rare->follows);
         if (target == NULL) break;
         if (target->action != DRAIN(MOVE))
             return target->action == DRAIN(BLOCKED) ? DRAIN(BLOCKED) : DRAIN(STOP);

@@ -65,7 +65,8 @@ static void trim(struct child_record *next)
         if (!run_is_omission(rare->runs[i])) executed = rare->runs[i];
     }
     EACH_REPEATED (Brood__Run, run, rare, runs) {
-        bool is_old = !run_is_open(run) && ended > next->spec->keep_runs && !ran_early(next, run);
+        bool is_old =
+            !run_is_open(run) && ended > next->spec->rare->keep_runs && !ran_early(next, run);
         if (!run_is_open(run)) ended -= 1;
         if (is_old && run != executed && run->number != rare->failed_run)
             discard(rare->schedule, run);
@@ -342,14 +343,14 @@ static bool may_retry(const struct child_record *old, const struct child_record 
                       const struct spec *spec, const Brood__Run *run)
 {
     return spec_is_job(spec) && next->state == BROOD__CHILD_STATE__FAILED &&
-           run->attempts <= spec->retries && !run->withdrawn && old->rare->given_up == NULL &&
+           run->attempts <= spec->rare->retries && !run->withdrawn && old->rare->given_up == NULL &&
            next->rare->turn == TURN(NONE);
 }
 
 static void await_retry(const struct state *state, struct child_record *next, const Brood__Run *run)
 {
     g_autofree char *reason = g_strdup_printf("attempt %u of %u has failed: %s", run->attempts,
-                                              next->spec->retries + 1, next->reason);
+                                              next->spec->rare->retries + 1, next->reason);
     shared_string_set(&next->reason, reason);
     child_transition(next, ON_RETRIED);
     STRINGS_CLEAR(next->rare, tried_nodes);

@@ -174,7 +174,7 @@ GHashTable *drain_order_new(const struct state *state, const char *node, GHashTa
                                  .service = spec->service,
                                  .stop_before = needs.names,
                                  .stop_before_count = needs.count,
-                                 .follows = child->spec->follows,
+                                 .follows = child->spec->rare->follows,
                                  .ordered_by = child->ordered ? spec->application : NULL,
                                  .order_index = child_order_index(child),
                                  .order_place = child->place,

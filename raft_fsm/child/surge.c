@@ -136,7 +136,7 @@ void surge_start(struct state *state, const struct child_record *child, enum sur
     const struct node_record *node = find_capacity(state, child, child->spec, purpose);
     g_assert(node != NULL);
     surge_create(state, child, NULL);
-    if (child->spec->memory_bytes == 0 && !child->spec->apart) return;
+    if (child->spec->rare->memory_bytes == 0 && !child->spec->apart) return;
     struct child_record *next = child_copy(surge_counterpart(state, child));
     child_book_node(next, node);
     /* Otherwise the two could exchange their nodes, so the scheduler is free to choose. */
@@ -170,7 +170,8 @@ static bool wants_surge(const struct state *state, const struct child_record *ch
     if (purpose != SURGE_FOR_RESTART) {
         if (child->rare->pinned_node != NULL) return false;
         /* A sidecar has nowhere to go until its target has moved. */
-        if (child->spec->follows != NULL && !sidecar_is_left_behind(state, child)) return false;
+        if (child->spec->rare->follows != NULL && !sidecar_is_left_behind(state, child))
+            return false;
     }
     return !spec_is_job(child->spec) && surge_is_possible(child, child->spec);
 }

@@ -124,7 +124,7 @@ static void drop_forbidden_memory(const struct state *state, struct child_record
     const struct node_record *node = name != NULL ? state_node(state, name) : NULL;
     if (node == NULL || !next->spec->constrained || child_binding(next) != NULL) return;
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    const char *target_node = state_target_node(state, next->spec->follows);
+    const char *target_node = state_target_node(state, next->spec->rare->follows);
     if (node_unmet_constraint(node, spec) != NULL ||
         (target_node != NULL && strcmp(target_node, name) != 0))
         next->memory_bytes = 0;

@@ -290,7 +290,7 @@ static bool may_follow(struct auth_context *auth, const Brood__ChildSpec *spec,
                        const struct spec *present)
 {
     const char *target = spec->placement != NULL ? spec->placement->same_node_as : NULL;
-    if (target == NULL || (present != NULL && g_strcmp0(present->follows, target) == 0))
+    if (target == NULL || (present != NULL && g_strcmp0(present->rare->follows, target) == 0))
         return true;
     if (state_child(auth->state, target) != NULL)
         return access_name(auth->state, auth->token, OPERATE, target, auth->fault);
@@ -580,9 +580,7 @@ static bool may_know_releases(struct auth_context *auth, const char *name)
     bool names_workload = strcmp(name, application->name) != 0;
     if (token_allows(auth->token, DEPLOY, &(struct subject){.application = application->name}))
         return true;
-    for (GTreeNode *at = g_tree_node_first(application->entries); at != NULL;
-         at = g_tree_node_next(at)) {
-        const struct release_entry *entry = g_tree_node_key(at);
+    EACH_REPEATED (const struct release_entry, entry, application, entries) {
         if (entry->revision == NULL || (names_workload && strcmp(entry->name, name) != 0)) continue;
         struct subject subject =
             access_subject(entry->name, entry_spec(entry), state_child(auth->state, entry->name));

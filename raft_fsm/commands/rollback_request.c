@@ -25,7 +25,7 @@ static bool plan_existing(struct planning *planning, const struct rollout *rollo
 {
     planning->rollback->existing = rollout;
     g_autoptr(GPtrArray) releases = rollout_releases(planning->state, rollout->head->create_index);
-    EACH_POINTER (const Brood__ReleaseRecord, release, releases) {
+    EACH_POINTER (const struct release, release, releases) {
         const struct application *application =
             state_application(planning->state, release->application);
         struct rollback_part part = {
@@ -132,7 +132,7 @@ static const struct rollout *find_active(const struct state *state,
 {
     const struct change *own = state_change(state, name);
     const struct rollout *found = NULL;
-    EACH_POINTER (const Brood__ReleaseRecord, release, application->releases) {
+    EACH_REPEATED (const struct release, release, application, releases) {
         const struct rollout *rollout = state_rollout(state, release->rollout);
         if (!rollout_is_in_progress(rollout)) continue;
         /* Undoing a first release would remove the application. */
@@ -152,20 +152,20 @@ static bool refuse_without_target(struct planning *planning)
 }
 
 /* Returns NULL with a fault if there is none. */
-static const Brood__ReleaseRecord *choose_target(struct planning *planning,
-                                                 const struct application *application)
+static const struct release *choose_target(struct planning *planning,
+                                           const struct application *application)
 {
     const Brood__RolloutRequest *request = planning->request;
     if (!request->has_to) {
         /* After an automatic rollback, only a named target goes further back. */
-        const Brood__ReleaseRecord *newest = application_newest(application);
-        const Brood__ReleaseRecord *target =
-            newest->automatic ? application_release(application, newest->returns_to)
-                              : application_rollback_target(application);
+        const struct release *newest = application_newest(application);
+        const struct release *target = newest->automatic
+                                           ? application_release(application, newest->returns_to)
+                                           : application_rollback_target(application);
         if (target == NULL) refuse_without_target(planning);
         return target;
     }
-    const Brood__ReleaseRecord *target = application_release(application, request->to);
+    const struct release *target = application_release(application, request->to);
     if (target == NULL) {
         fault_set(planning->fault, FAULT_NOT_FOUND, "/to", "release %" PRIu64 " not found",
                   request->to);
@@ -200,7 +200,7 @@ static void undo_later_releases(struct planning *planning, const struct rollback
 {
     struct rollback *rollback = planning->rollback;
     Brood__RollbackTarget *target = rollback->targets->pdata[0];
-    EACH_POINTER (const Brood__ReleaseRecord, release, part->application->releases) {
+    EACH_REPEATED (const struct release, release, part->application, releases) {
         if (release->number <= part->to->number) continue;
         if (state_rollout(planning->state, release->rollout) == NULL) continue;
         g_array_append_val(rollback->undone, release->rollout);
@@ -226,9 +226,8 @@ static bool check_has_effect(struct planning *planning, const struct rollback_pa
     if (part->retries || draft->supervisors_before->len > 0) return true;
     EACH_IN (const struct change, change, draft->changes, draft->change_count)
         if (has_effect(planning, change)) return true;
-    const Brood__ReleaseRecord *newest = application_newest(part->application);
-    fault_set(planning->fault, FAULT_CONFLICT, "",
-              "release %" PRIu64 " %s, and the specs of release %" PRIu64 " run",
+    const struct release *newest = application_newest(part->application);
+    fault_set(planning->fault, FAULT_CONFLICT, "", "release %u %s, and the specs of release %u run",
               newest->number - (newest->automatic ? 1 : 0),
               newest->automatic ? "has already been rolled back"
                                 : "has changed nothing that a rollback undoes",
@@ -287,7 +286,7 @@ static bool plan_application(struct planning *planning)
     }
     g_autoptr(GHashTable) only = g_hash_table_new(g_str_hash, g_str_equal);
     if (!select_workloads(planning, application, only)) return false;
-    const Brood__ReleaseRecord *newest = application_newest(application);
+    const struct release *newest = application_newest(application);
     struct rollback_part part = {.application = application,
                                  .from = newest,
                                  .to = choose_target(planning, application),

@@ -16,7 +16,7 @@ static const char *next_link(const struct state *state, GHashTable *written, con
     if (spec == NULL && child != NULL && child->spec->service != NULL)
         spec = g_hash_table_lookup(written, child->spec->service);
     if (spec != NULL) return target_of(spec);
-    return child != NULL ? child->spec->follows : NULL;
+    return child != NULL ? child->spec->rare->follows : NULL;
 }
 
 static bool check_target(const struct state *state, GHashTable *written,

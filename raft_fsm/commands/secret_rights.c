@@ -48,13 +48,13 @@ static unsigned flags_of(GHashTable *users, const char *name)
 static void count_user(const char *workload, const struct spec *spec, void *data)
 {
     const struct tally *tally = data;
-    if (spec == NULL || spec->secrets == NULL) return;
+    if (spec == NULL || spec->rare->secrets == NULL) return;
     if (g_hash_table_contains(tally->seen, spec)) return;
     g_hash_table_add(tally->seen, (struct spec *)spec);
 
     const struct secret_rights *rights = tally->rights;
     bool is_own = rights->controls(rights->state, rights->token, workload, spec);
-    for (char **name = spec->secrets; *name != NULL; name++) {
+    for (char **name = spec->rare->secrets; *name != NULL; name++) {
         unsigned flags = flags_of(tally->users, *name) | (is_own ? USER_OWN : USER_FOREIGN);
         g_hash_table_insert(tally->users, *name, GUINT_TO_POINTER(flags));
     }
@@ -93,7 +93,7 @@ static unsigned former_users(struct secret_rights *rights, struct secret_scope s
     survey->former = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
     struct tally tally = {rights, survey->former, seen};
-    EACH_TREE_KEY (const struct release_entry, entry, application->entries) {
+    EACH_REPEATED (const struct release_entry, entry, application, entries) {
         /* Before a workload was moved here, its names meant the secrets of another application. */
         if (entry->revision == NULL ||
             strcmp(entry->revision->spec->application, scope.application) != 0)

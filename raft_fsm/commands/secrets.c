@@ -54,7 +54,7 @@ static void filter_user(const char *workload, const struct spec *spec, void *dat
 {
     const struct user_filter *filter = data;
     struct secret_scope scope = secret_scope_of(spec->application, workload);
-    for (char **name = spec->secrets; *name != NULL; name++) {
+    for (char **name = spec->rare->secrets; *name != NULL; name++) {
         if (secret_set_find(filter->values, scope, *name) == NULL) continue;
         filter->visit(workload, spec, filter->data);
         return;

@@ -61,7 +61,7 @@ static void add_in_order(const struct state *state, const char *name, GHashTable
 {
     if (!g_hash_table_remove(left, name)) return;
     const struct workload *workload = state_workload(state, name);
-    char **needs = workload != NULL ? workload->wanted->spec->stop_before : NULL;
+    char **needs = workload != NULL ? workload->wanted->spec->rare->stop_before : NULL;
     for (size_t i = 0; needs != NULL && needs[i] != NULL; i++)
         add_in_order(state, needs[i], left, sorted);
     g_ptr_array_add(sorted, (char *)name);

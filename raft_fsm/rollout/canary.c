@@ -39,7 +39,7 @@ GHashTable *canary_leading_changes(const struct state *state, const struct rollo
         bool is_new = g_hash_table_add(leading, change);
         if (!is_new || change->to == NULL) continue;
         /* A child cannot be placed until the one in its `same_node_as` exists. */
-        const char *follows = change->to->spec->follows;
+        const char *follows = change->to->spec->rare->follows;
         const struct step *host = follows != NULL ? state_step(state, follows) : NULL;
         if (host != NULL && host->action == STEP_ACTION(CREATE) && host->change->rollout == rollout)
             g_ptr_array_add(queue, host->change);

@@ -301,7 +301,7 @@ static uint64_t begin(struct state *state, struct rollout *draft, const GArray *
     supersede_rivals(state, draft, rivals);
     EACH_IN (struct change, change, draft->changes, draft->change_count) {
         const struct spec *from = revision_spec(change->from), *to = revision_spec(change->to);
-        if (from == NULL || to == NULL || to->secrets == NULL) continue;
+        if (from == NULL || to == NULL || to->rare->secrets == NULL) continue;
         if (strcmp(from->application, to->application) == 0) continue;
         change->rotates = true; /* the names now mean the values of another application */
         if (rollout_is_rollback(draft)) secrets_follow_rollback(state, change->name, from, to);
@@ -445,7 +445,7 @@ static void set_first_release_defaults(const struct state *state, struct rollout
 static bool uses_pending_value(const struct state *state, const struct change *change)
 {
     struct secret_scope scope = secret_scope_of(change->to->spec->application, change->name);
-    for (char **name = change->to->spec->secrets; name != NULL && *name != NULL; name++) {
+    for (char **name = change->to->spec->rare->secrets; name != NULL && *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret_for(state, scope, *name, state->index);
         if (record != NULL && record->rollout != 0) return true;
     }

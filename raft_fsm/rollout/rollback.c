@@ -306,7 +306,7 @@ static bool restores_settings(const struct state *state, const struct rollback_p
     if (part->only != NULL || now == NULL) return false;
     if (part->to->supervisor == NULL) return false;
     if (message_equal(&now->spec->base, &part->to->supervisor->base)) return false;
-    EACH_POINTER (const Brood__ReleaseRecord, release, part->application->releases)
+    EACH_REPEATED (const struct release, release, part->application, releases)
         if (release->number > part->to->number && release->changes_supervisor) return true;
     return false;
 }
@@ -385,12 +385,10 @@ static bool has_former_specs(const struct rollback_part *part, GHashTable *chang
 }
 
 /* The last release before `part->from` that has those specs, or NULL. */
-static const Brood__ReleaseRecord *find_former(const struct rollback_part *part,
-                                               GHashTable *changes)
+static const struct release *find_former(const struct rollback_part *part, GHashTable *changes)
 {
-    const GPtrArray *releases = part->application->releases;
-    for (guint i = releases->len; i > 0; i--) {
-        const Brood__ReleaseRecord *earlier = releases->pdata[i - 1];
+    for (size_t i = part->application->n_releases; i > 0; i--) {
+        const struct release *earlier = part->application->releases[i - 1];
         if (earlier->number >= part->from->number) continue;
         if (earlier->rolled_back_by != 0 && earlier->rolled_back_by < part->from->number) continue;
         if (has_former_specs(part, changes, earlier->number)) return earlier;
@@ -402,7 +400,7 @@ static const Brood__ReleaseRecord *find_former(const struct rollback_part *part,
 static void list_kept(const struct rollback_part *part, GHashTable *changes,
                       Brood__RollbackTarget *target)
 {
-    EACH_POINTER (const Brood__ReleaseRecord, later, part->application->releases) {
+    EACH_REPEATED (const struct release, later, part->application, releases) {
         if (later->number <= part->to->number || later == part->from) continue;
         g_autoptr(GPtrArray) entries = release_entries(part->application, later->number);
         EACH_POINTER (const struct release_entry, entry, entries) {
@@ -457,7 +455,7 @@ bool rollback_of_rollout(const struct state *state, struct rollback *rollback,
     EACH_IN (struct change, change, undone->changes, undone->change_count)
         g_hash_table_insert(changes, change->name, change);
     g_autoptr(GPtrArray) releases = rollout_releases(state, draft->undoes);
-    EACH_POINTER (const Brood__ReleaseRecord, release, releases) {
+    EACH_POINTER (const struct release, release, releases) {
         struct rollback_part part = {state_application(state, release->application), release,
                                      .retries = rollout_rollback(state, undone) != NULL};
         if (!undo_release(state, rollback, &part, changes, fault)) return false;

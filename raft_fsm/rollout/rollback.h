@@ -23,10 +23,10 @@ void rollback_clear(struct rollback *rollback);
 /* The part of a rollback that concerns one application. */
 struct rollback_part {
     const struct application *application;
-    const Brood__ReleaseRecord *from;
-    const Brood__ReleaseRecord *to; /* NULL: no kept release has those specs */
-    GHashTable *only;               /* the set of the workloads to return; NULL: all */
-    bool retries;                   /* also start and await replicas that are down */
+    const struct release *from;
+    const struct release *to; /* NULL: no kept release has those specs */
+    GHashTable *only;         /* the set of the workloads to return; NULL: all */
+    bool retries;             /* also start and await replicas that are down */
 };
 /* Appends a target that names the two releases. It belongs to the rollback. */
 Brood__RollbackTarget *rollback_add_target(struct rollback *rollback,

@@ -271,7 +271,7 @@ static bool is_postponed(const struct pacer *pacer, const struct change *change)
 static struct decision check_dependencies(const struct pacer *pacer, const struct change *change)
 {
     if (!rollout_keeps_specs(pacer->rollout) || change->only_rotates) return decided(MAY_BEGIN);
-    for (char **name = change->to->spec->stop_before; name != NULL && *name != NULL; name++) {
+    for (char **name = change->to->spec->rare->stop_before; name != NULL && *name != NULL; name++) {
         const struct change *other = state_change_in(pacer->state, LAYER_OPERATION, *name);
         if (other == NULL || other->rollout != pacer->rollout || other >= change) continue;
         if (check_earlier_change(pacer, other) != MAY_BEGIN)

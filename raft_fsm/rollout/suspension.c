@@ -19,7 +19,7 @@ bool change_interrupts(const struct change *change)
     if (change_starts_first(change)) return false;
     if (canary_needs_promotion(change)) return false;
     if (change->update->max_parallel == 0) return true;
-    if (target->group_count > 0) return false;
+    if (target->rare->group_count > 0) return false;
     if (change->from->spec->service == NULL) return target->service == NULL;
     return change->to->count == 1 && change->from->count == 1;
 }
@@ -74,7 +74,7 @@ void suspend_dependents(struct state *state, const struct step *step)
     if (child == NULL || child->assigned->stop_index != state_index(state)) return;
     if (child->reported_state != BROOD__CHILD_STATE__RUNNING || child->removing) return;
     /* A sidecar cannot be placed while its target is suspended. */
-    if (child->spec->follows != NULL || !change_interrupts(step->change)) return;
+    if (child->spec->rare->follows != NULL || !change_interrupts(step->change)) return;
     bool restarts = step->change->rollout->head->kind == ROLLOUT_KIND(RESTART);
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     struct search search = {state, step->change->rollout, child, names};
@@ -91,14 +91,14 @@ void suspend_dependents(struct state *state, const struct step *step)
 static bool awaits_step(const struct state *state, const struct child_record *child)
 {
     const struct step *step = find_waiting_step(state, child);
-    if (step == NULL || child->ordered || child->spec->stop_before == NULL) return false;
+    if (step == NULL || child->ordered || child->spec->rare->stop_before == NULL) return false;
     /* A process that its step would only interrupt again is not started meanwhile. */
     bool is_next = step->action == STEP_ACTION(UPDATE) && change_interrupts(step->change);
-    for (char **name = child->spec->stop_before; *name != NULL; name++) {
+    for (char **name = child->spec->rare->stop_before; *name != NULL; name++) {
         const struct change *change =
             state_change_in(state, rollout_layer(step->change->rollout), *name);
         if (change == NULL || change->rollout != step->change->rollout) continue;
-        if (!change_interrupts(change) || change->to->spec->follows != NULL) continue;
+        if (!change_interrupts(change) || change->to->spec->rare->follows != NULL) continue;
         if (change_has_step(change, is_next ? STEPS_IN_PROGRESS : STEPS_STARTING)) return true;
     }
     return false;
@@ -108,7 +108,7 @@ static bool awaits_step(const struct state *state, const struct child_record *ch
 static bool is_coming_up(const struct state *state, const struct child_record *child)
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->is_worker) return false;
-    if (child->no_node_fits || child->spec->follows != NULL) return false;
+    if (child->no_node_fits || child->spec->rare->follows != NULL) return false;
     if (state_step(state, child->name) != NULL) return false;
     return child->state == BROOD__CHILD_STATE__PENDING || child_is_stopping(child) ||
            (child->state == BROOD__CHILD_STATE__STARTING &&

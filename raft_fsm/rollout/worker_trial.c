@@ -51,7 +51,7 @@ bool worker_step_counts(const struct state *state, const struct step *step)
 /* The setting of the target applies, so that an urgent release can do without the wait. */
 static bool may_await_sleep(const struct step *step)
 {
-    return step_is_of_worker(step) && step->change->to->spec->wait_for_sleep_ms > 0 &&
+    return step_is_of_worker(step) && step->change->to->spec->rare->wait_for_sleep_ms > 0 &&
            step->state == STEP(WAITING) && step->action == STEP_ACTION(UPDATE) && step->disrupts &&
            !rollout_is_rollback(step->change->rollout);
 }
@@ -90,9 +90,9 @@ static bool needs_restart(const struct spec *from, const struct spec *to)
 /* All waits begin at once, whatever max_parallel is. Returns whether any step waits. */
 static bool begin_sleep_waits(struct state *state, const struct change *change)
 {
-    if (change->to->spec->wait_for_sleep_ms == 0) return false;
+    if (change->to->spec->rare->wait_for_sleep_ms == 0) return false;
     bool waits = false;
-    uint64_t until_ms = state_steady_ms(state) + change->to->spec->wait_for_sleep_ms;
+    uint64_t until_ms = state_steady_ms(state) + change->to->spec->rare->wait_for_sleep_ms;
     EACH_STEP_OF_CHANGE (step, change, STEPS_WAITING) {
         const struct child_record *worker =
             may_await_sleep(step) ? state_child(state, step->name) : NULL;

@@ -17,7 +17,7 @@ static void append_entry(GByteArray *bytes, const struct application *applicatio
 {
     Brood__SnapshotRevision revision;
     Brood__SnapshotReleaseEntry message = BROOD__SNAPSHOT_RELEASE_ENTRY__INIT;
-    message.application = application->name;
+    message.application = (char *)application->name;
     message.name = entry->name;
     message.release = entry->release;
     message.rollout = entry->rollout;
@@ -36,18 +36,50 @@ static void append_entry(GByteArray *bytes, const struct application *applicatio
     snapshot_append(bytes, &record);
 }
 
+/* Copies the fields that a struct release and its ReleaseRecord have in common. */
+#define COPY_RELEASE(to, from)                                                                     \
+    do {                                                                                           \
+        (to)->application = (char *)(from)->application;                                           \
+        (to)->number = (from)->number;                                                             \
+        (to)->kind = (from)->kind;                                                                 \
+        (to)->status = (from)->status;                                                             \
+        (to)->worked = (from)->worked;                                                             \
+        (to)->rolled_back_by = (from)->rolled_back_by;                                             \
+        (to)->git_sha = (char *)(from)->git_sha;                                                   \
+        (to)->message = (char *)(from)->message;                                                   \
+        (to)->by = (char *)(from)->by;                                                             \
+        (to)->caller = (char *)(from)->caller;                                                     \
+        (to)->created_at = (from)->created_at;                                                     \
+        (to)->create_index = (from)->create_index;                                                 \
+        (to)->rollout = (from)->rollout;                                                           \
+        (to)->returns_to = (from)->returns_to;                                                     \
+        (to)->origin = (from)->origin;                                                             \
+        (to)->partial = (from)->partial;                                                           \
+        (to)->supervisor = (from)->supervisor;                                                     \
+        (to)->changes_supervisor = (from)->changes_supervisor;                                     \
+        (to)->size_bytes = (from)->size_bytes;                                                     \
+        (to)->automatic = (from)->automatic;                                                       \
+    } while (false)
+
 void application_append(GByteArray *bytes, const struct application *application,
                         const struct name_set *workloads)
 {
     Brood__SnapshotApplication message = BROOD__SNAPSHOT_APPLICATION__INIT;
-    message.releases = (Brood__ReleaseRecord **)application->releases->pdata;
-    message.n_releases = application->releases->len;
+    g_autofree Brood__ReleaseRecord *records = g_new(Brood__ReleaseRecord, application->n_releases);
+    g_autofree Brood__ReleaseRecord **list = g_new(Brood__ReleaseRecord *, application->n_releases);
+    for (size_t i = 0; i < application->n_releases; i++) {
+        list[i] = &records[i];
+        brood__release_record__init(list[i]);
+        COPY_RELEASE(list[i], application->releases[i]);
+    }
+    message.releases = list;
+    message.n_releases = application->n_releases;
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_APPLICATION;
     record.application = &message;
     snapshot_append(bytes, &record);
     const struct release_entry *previous = NULL;
-    EACH_TREE_KEY (const struct release_entry, entry, application->entries) {
+    EACH_REPEATED (const struct release_entry, entry, application, entries) {
         append_entry(bytes, application, entry, previous, workloads);
         previous = entry;
     }
@@ -56,15 +88,17 @@ void application_append(GByteArray *bytes, const struct application *application
 const char *application_restore(struct state *state, const Brood__SnapshotApplication *message)
 {
     EACH_REPEATED (const Brood__ReleaseRecord, release, message, releases) {
-        const Brood__ReleaseRecord *newest =
+        const struct release *newest =
             application_newest(state_application(state, release->application));
-        if (release->number <= (newest != NULL ? newest->number : 0) || release->number > INT64_MAX)
+        if (release->number <= (newest != NULL ? newest->number : 0) || release->number > INT32_MAX)
             return "a release has an invalid number";
         if ((unsigned)release->kind > RELEASE_KIND(PUT) ||
             (unsigned)release->status > RELEASE_STATUS(ABORTED))
             return "a release has an unknown kind or status";
         if (release->rollout > state->index) return "a release has a rollout in the future";
-        application_add_release(state, message_copy(&release->base));
+        struct release restored;
+        COPY_RELEASE(&restored, release);
+        application_add_release(state, &restored);
     }
     return NULL;
 }

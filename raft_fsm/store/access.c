@@ -13,8 +13,8 @@ struct subject access_subject(const char *name, const struct spec *spec,
 {
     struct subject subject = {.name = name,
                               .application = application_name(spec->service ?: name, spec),
-                              .groups = spec->groups,
-                              .group_count = spec->group_count};
+                              .groups = spec->rare->groups,
+                              .group_count = spec->rare->group_count};
     if (member != NULL) {
         subject.joined = member->rare->joined;
         subject.joined_count = member->rare->n_joined;

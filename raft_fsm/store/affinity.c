@@ -10,7 +10,7 @@
 static int compare_sidecars(const void *a, const void *b)
 {
     const struct child_record *left = a, *right = b;
-    int order = strcmp(left->spec->follows, right->spec->follows);
+    int order = strcmp(left->spec->rare->follows, right->spec->rare->follows);
     return order != 0 ? order : strcmp(left->name, right->name);
 }
 
@@ -22,12 +22,12 @@ GTree *sidecars_new(void)
 static const void *next_sidecar(struct record_walk *walk)
 {
     const struct child_record *child = walk_next_key(walk);
-    return child != NULL && strcmp(child->spec->follows, walk->key) == 0 ? child : NULL;
+    return child != NULL && strcmp(child->spec->rare->follows, walk->key) == 0 ? child : NULL;
 }
 
 struct record_walk walk_sidecars(GTree *sidecars, const char *target)
 {
-    struct spec spec = {.follows = (char *)target};
+    struct spec spec = {.rare = &(struct spec_rare){.follows = (char *)target}};
     const struct child_record before = {.name = (char *)"", .spec = &spec};
     return (struct record_walk){next_sidecar, g_tree_upper_bound(sidecars, &before), .key = target};
 }
@@ -37,9 +37,9 @@ struct record_walk walk_sidecars(GTree *sidecars, const char *target)
 /* Writes reject a cycle, but a rollback or a partial rollout can still create one. */
 static bool has_endless_chain(const struct state *state, const struct child_record *target)
 {
-    for (unsigned links = 1; target != NULL && target->spec->follows != NULL; links++) {
+    for (unsigned links = 1; target != NULL && target->spec->rare->follows != NULL; links++) {
         if (links == LIMIT_FOLLOW_CHAIN) return true;
-        target = state_child(state, target->spec->follows);
+        target = state_child(state, target->spec->rare->follows);
     }
     return false;
 }
@@ -82,9 +82,9 @@ char *state_target_absence(const struct state *state, const char *target)
 
 bool sidecar_is_tied(const struct state *state, const struct child_record *child)
 {
-    if (child->spec->follows == NULL) return false;
+    if (child->spec->rare->follows == NULL) return false;
     if (child->spec->bound && child_binding(child) == NULL) return true;
-    const struct child_record *target = state_child(state, child->spec->follows);
+    const struct child_record *target = state_child(state, child->spec->rare->follows);
     return target == NULL || child->rare->turn != TURN(STARTS) ||
            target->rare->turn != TURN(WAITS) ||
            strcmp(child->spec->application, target->spec->application) != 0;
@@ -93,19 +93,19 @@ bool sidecar_is_tied(const struct state *state, const struct child_record *child
 const char *sidecar_refusal(const struct state *state, const struct child_record *child,
                             const struct node_record *node)
 {
-    if (child->spec->follows == NULL) return NULL;
+    if (child->spec->rare->follows == NULL) return NULL;
     if (!sidecar_is_tied(state, child)) {
         bool is_its_own = child_bound_node(child) != NULL && !node->draining;
         return is_its_own ? NULL : state_node_refuses(node, NULL, NULL);
     }
-    return g_strcmp0(state_target_node(state, child->spec->follows), node->name) != 0
+    return g_strcmp0(state_target_node(state, child->spec->rare->follows), node->name) != 0
                ? REFUSAL_FOLLOWS
                : NULL;
 }
 
 bool sidecar_is_left_behind(const struct state *state, const struct child_record *child)
 {
-    const char *node = state_target_node(state, child->spec->follows);
+    const char *node = state_target_node(state, child->spec->rare->follows);
     /* After a recovery, the target may have moved too, and a lost spec may have another target. */
     return node != NULL && child->node != NULL && strcmp(node, child->node) != 0 &&
            !state_node_is_awaited(state, state_node(state, node)) && !child_runs_lost_spec(child);
@@ -113,7 +113,7 @@ bool sidecar_is_left_behind(const struct state *state, const struct child_record
 
 bool sidecar_is_with_target(const struct state *state, const struct child_record *child)
 {
-    const char *node = state_target_node(state, child->spec->follows);
+    const char *node = state_target_node(state, child->spec->rare->follows);
     return node != NULL && g_strcmp0(node, child->node) == 0;
 }
 
@@ -130,7 +130,7 @@ struct sidecar_load state_sidecar_load(const struct state *state, const struct c
         bool is_there = child->node != NULL && g_strcmp0(sidecar->node, child->node) == 0;
         following.children += is_there;
         if (strcmp(sidecar->spec->application, child->spec->application) == 0) {
-            following.memory_bytes += sidecar->spec->memory_bytes;
+            following.memory_bytes += sidecar->spec->rare->memory_bytes;
             following.has_bound = following.has_bound || (is_there && sidecar->spec->bound);
         }
         EACH_CHILD (indirect, walk_sidecars(state->sidecars, sidecar->name))
@@ -149,7 +149,7 @@ static void touch(const struct child_record *sidecar, GTree *touched)
 void sidecars_record_child(struct state *state, const struct child_record *old,
                            const struct child_record *next)
 {
-    if (next != NULL && next->spec->follows != NULL) touch(next, state->touched_sidecars);
+    if (next != NULL && next->spec->rare->follows != NULL) touch(next, state->touched_sidecars);
     if (old == NULL || g_tree_nnodes(state->sidecars) == 0) return;
     if (next == NULL || old->spec != next->spec || g_strcmp0(old->node, next->node) != 0 ||
         stays_on_its_node(state, old) != stays_on_its_node(state, next))

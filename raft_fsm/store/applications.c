@@ -17,26 +17,37 @@ static int compare_numbers(uint64_t left, uint64_t right)
     return (left > right) - (left < right);
 }
 
-static int compare_by_name(const void *a, const void *b, void *data)
+typedef int (*entry_order)(const struct release_entry *left, const struct release_entry *right);
+
+static int compare_by_name(const struct release_entry *left, const struct release_entry *right)
 {
-    const struct release_entry *left = a, *right = b;
-    (void)data;
-    int order = strcmp(left->name, right->name);
-    return order != 0 ? order : compare_numbers(left->release, right->release);
+    return strcmp(left->name, right->name) ?: compare_numbers(left->release, right->release);
 }
 
-static int compare_by_release(const void *a, const void *b)
+static int compare_by_release(const struct release_entry *left, const struct release_entry *right)
 {
-    const struct release_entry *left = a, *right = b;
-    int order = compare_numbers(left->release, right->release);
-    return order != 0 ? order : strcmp(left->name, right->name);
+    return compare_numbers(left->release, right->release) ?: strcmp(left->name, right->name);
 }
 
-static int compare_by_rollout(const void *a, const void *b)
+static int compare_by_rollout(const char *a, const char *b)
 {
-    const Brood__ReleaseRecord *left = a, *right = b;
-    int order = compare_numbers(left->rollout, right->rollout);
-    return order != 0 ? order : strcmp(left->application, right->application);
+    const struct release *left = (const void *)a, *right = (const void *)b;
+    return compare_numbers(left->rollout, right->rollout)
+               ?: strcmp(left->application, right->application);
+}
+
+/* The position in `entries` of the first entry that follows `key` in that order. */
+static size_t position_after(const struct application *application, entry_order order,
+                             const struct release_entry *key)
+{
+    size_t low = order == compare_by_name ? 0 : application->n_entries;
+    size_t high = low + application->n_entries;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (order(application->entries[middle], key) <= 0) low = middle + 1;
+        else high = middle;
+    }
+    return low;
 }
 
 /* Takes ownership of the shared string. The name follows the entry in its allocation. */
@@ -51,47 +62,66 @@ static struct release_entry *entry_copy(const struct release_entry *entry, const
     return copy;
 }
 
-static void entry_free(void *data)
+static void entry_free(struct release_entry *entry)
 {
-    struct release_entry *entry = data;
     revision_unref(entry->revision);
     shared_string_unref(entry->git_sha);
     g_free(entry);
 }
 
+static void release_free(struct release *release)
+{
+    shared_string_unref(release->git_sha);
+    shared_string_unref(release->message);
+    shared_string_unref(release->by);
+    shared_string_unref(release->caller);
+    message_free(release->supervisor);
+    g_free(release);
+}
+
+static struct application *record_of(const char *name)
+{
+    return name != NULL ? (void *)(name - offsetof(struct application, name)) : NULL;
+}
+
 static struct application *application_new(const char *name)
 {
-    struct application *application = g_new0(struct application, 1);
+    size_t size = strlen(name) + 1;
+    struct application *application = g_malloc0(sizeof *application + size);
     g_atomic_ref_count_init(&application->references);
-    application->name = g_strdup(name);
-    application->releases = g_ptr_array_new_full(1, message_free);
-    application->entries = g_tree_new_full(compare_by_name, NULL, entry_free, NULL);
-    application->by_release = g_tree_new(compare_by_release);
+    memcpy(application->name, name, size);
     return application;
 }
 
 void application_unref(struct application *application)
 {
     if (!g_atomic_int_dec_and_test(&application->references)) return;
-    g_tree_unref(application->by_release);
-    g_tree_unref(application->entries);
-    g_ptr_array_unref(application->releases);
-    g_free(application->name);
+    EACH_REPEATED (struct release_entry, entry, application, entries)
+        entry_free(entry);
+    EACH_REPEATED (struct release, release, application, releases)
+        release_free(release);
+    g_free(application->entries);
+    g_free(application->releases);
     g_free(application);
+}
+
+static void unref_record(char *name)
+{
+    application_unref(record_of(name));
 }
 
 struct applications *applications_new(void)
 {
     struct applications *store = g_new0(struct applications, 1);
-    store->all = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)application_unref);
-    store->by_rollout = g_tree_new(compare_by_rollout);
+    store->all = name_set_new(NULL, unref_record);
+    store->by_rollout = name_set_new_ordered(compare_by_rollout);
     return store;
 }
 
 void applications_free(struct applications *applications)
 {
-    g_tree_unref(applications->by_rollout);
-    g_tree_unref(applications->all);
+    name_set_free(applications->by_rollout);
+    name_set_free(applications->all);
     g_free(applications);
 }
 
@@ -131,12 +161,18 @@ const struct workload *application_lone_workload(const struct state *state, cons
 
 const struct application *state_application(const struct state *state, const char *name)
 {
-    return g_tree_lookup(state->applications->all, name);
+    return record_of(name_set_get(state->applications->all, name));
+}
+
+static const void *next_application(struct record_walk *walk)
+{
+    return record_of(name_cursor_next(&walk->names));
 }
 
 struct record_walk walk_applications(const struct state *state, const char *after)
 {
-    return walk_tree(state->applications->all, after, walk_next_value);
+    return (struct record_walk){next_application,
+                                .names = name_set_after(state->applications->all, after)};
 }
 
 bool application_is_single(const struct application *application)
@@ -153,28 +189,27 @@ const struct spec *application_stored_spec(const struct state *state, const char
     return strcmp(application_name(workload, spec), application) == 0 ? spec : NULL;
 }
 
-/* The node of the workload's last entry up to a release, or else a node of another workload. */
-static GTreeNode *find_last_node(const struct application *application, const char *workload,
-                                 uint64_t number)
+/* The position after the workload's last entry up to a release. */
+static size_t end_of_entries(const struct application *application, const char *workload,
+                             uint64_t number)
 {
-    if (application == NULL) return NULL;
-    struct release_entry key = {.name = (char *)workload, .release = number};
-    GTreeNode *above = g_tree_upper_bound(application->entries, &key);
-    return above != NULL ? g_tree_node_previous(above) : g_tree_node_last(application->entries);
+    struct release_entry key = {.name = (char *)workload,
+                                .release = (uint32_t)MIN(number, RELEASE_NOW)};
+    return application != NULL ? position_after(application, compare_by_name, &key) : 0;
 }
 
-static bool is_node_of(GTreeNode *node, const char *workload)
+/* The entry before a position, if it is the workload's. */
+static struct release_entry *entry_before(const struct application *application, size_t position,
+                                          const char *workload)
 {
-    if (node == NULL) return false;
-    const struct release_entry *entry = g_tree_node_key(node);
-    return strcmp(entry->name, workload) == 0;
+    struct release_entry *entry = position > 0 ? application->entries[position - 1] : NULL;
+    return entry != NULL && strcmp(entry->name, workload) == 0 ? entry : NULL;
 }
 
 const struct release_entry *application_entry(const struct application *application,
                                               const char *workload, uint64_t number)
 {
-    GTreeNode *node = find_last_node(application, workload, number);
-    return is_node_of(node, workload) ? g_tree_node_key(node) : NULL;
+    return entry_before(application, end_of_entries(application, workload, number), workload);
 }
 
 static const struct release_entry *last_entry(const struct application *application,
@@ -227,9 +262,10 @@ const char *application_named_by(const struct state *state, const char *name)
 GPtrArray *workload_entries(const struct application *application, const char *workload)
 {
     GPtrArray *entries = g_ptr_array_new();
-    for (GTreeNode *at = find_last_node(application, workload, RELEASE_NOW);
-         is_node_of(at, workload); at = g_tree_node_previous(at))
-        g_ptr_array_add(entries, g_tree_node_key(at));
+    size_t position = end_of_entries(application, workload, RELEASE_NOW);
+    for (struct release_entry *entry;
+         (entry = entry_before(application, position, workload)) != NULL; position--)
+        g_ptr_array_add(entries, entry);
     return entries;
 }
 
@@ -238,7 +274,7 @@ GPtrArray *application_content(const struct application *application, uint64_t n
     GPtrArray *content = g_ptr_array_new();
     if (application == NULL) return content;
     const char *previous = NULL;
-    EACH_TREE_KEY (const struct release_entry, any, application->entries) {
+    EACH_REPEATED (const struct release_entry, any, application, entries) {
         if (g_strcmp0(previous, any->name) == 0) continue;
         previous = any->name;
         const struct release_entry *entry = application_entry(application, any->name, number);
@@ -253,13 +289,11 @@ static GPtrArray *entries_between(const struct application *application, uint64_
 {
     GPtrArray *entries = g_ptr_array_new();
     if (application == NULL) return entries;
-    struct release_entry key = {.name = (char *)"", .release = first};
-    for (GTreeNode *at = g_tree_lower_bound(application->by_release, &key); at != NULL;
-         at = g_tree_node_next(at)) {
-        struct release_entry *entry = g_tree_node_key(at);
-        if (entry->release > last) break;
-        g_ptr_array_add(entries, entry);
-    }
+    struct release_entry key = {.name = (char *)"", .release = (uint32_t)MIN(first, RELEASE_NOW)};
+    size_t end = 2 * (size_t)application->n_entries;
+    for (size_t at = position_after(application, compare_by_release, &key);
+         at < end && application->entries[at]->release <= last; at++)
+        g_ptr_array_add(entries, application->entries[at]);
     return entries;
 }
 
@@ -271,39 +305,35 @@ GPtrArray *release_entries(const struct application *application, uint64_t numbe
 /* ----------------------------------------------------------------- releases */
 
 /* The oldest kept release whose number is at least `number`, or NULL. */
-static const Brood__ReleaseRecord *first_release_from(const struct application *application,
-                                                      uint64_t number)
-{
-    const GPtrArray *releases = application->releases;
-    guint low = 0, high = releases->len;
-    while (low < high) {
-        guint middle = low + (high - low) / 2;
-        const Brood__ReleaseRecord *release = releases->pdata[middle];
-        if (release->number < number) low = middle + 1;
-        else high = middle;
-    }
-    return low < releases->len ? releases->pdata[low] : NULL;
-}
-
-const Brood__ReleaseRecord *application_release(const struct application *application,
+static const struct release *first_release_from(const struct application *application,
                                                 uint64_t number)
 {
+    guint low = 0, high = application->n_releases;
+    while (low < high) {
+        guint middle = low + (high - low) / 2;
+        if (application->releases[middle]->number < number) low = middle + 1;
+        else high = middle;
+    }
+    return low < application->n_releases ? application->releases[low] : NULL;
+}
+
+const struct release *application_release(const struct application *application, uint64_t number)
+{
     if (application == NULL) return NULL;
-    const Brood__ReleaseRecord *release = first_release_from(application, number);
+    const struct release *release = first_release_from(application, number);
     return release != NULL && release->number == number ? release : NULL;
 }
 
-const Brood__ReleaseRecord *application_newest(const struct application *application)
+const struct release *application_newest(const struct application *application)
 {
     if (application == NULL) return NULL;
-    return application->releases->pdata[application->releases->len - 1];
+    return application->releases[application->n_releases - 1];
 }
 
 static bool has_workloads(const struct application *application, uint64_t number)
 {
-    EACH_TREE_KEY (const struct release_entry, entry, application->by_release) {
-        if (entry->release > number) break;
-        if (entry->revision == NULL) continue;
+    EACH_REPEATED (const struct release_entry, entry, application, entries) {
+        if (entry->release > number || entry->revision == NULL) continue;
         const struct release_entry *in_force = application_entry(application, entry->name, number);
         if (in_force != NULL && in_force->revision != NULL) return true;
     }
@@ -311,12 +341,12 @@ static bool has_workloads(const struct application *application, uint64_t number
 }
 
 /* The newest release below a number that has not been rolled back. */
-static const Brood__ReleaseRecord *find_release(const struct application *application,
-                                                uint64_t below, bool must_be_good)
+static const struct release *find_release(const struct application *application, uint64_t below,
+                                          bool must_be_good)
 {
     if (application == NULL) return NULL;
-    for (guint i = application->releases->len; i > 0; i--) {
-        const Brood__ReleaseRecord *release = application->releases->pdata[i - 1];
+    for (guint i = application->n_releases; i > 0; i--) {
+        const struct release *release = application->releases[i - 1];
         if (release->number >= below || release->rolled_back_by != 0) continue;
         if (!must_be_good) return release;
         if (release->worked && has_workloads(application, release->number)) return release;
@@ -324,15 +354,14 @@ static const Brood__ReleaseRecord *find_release(const struct application *applic
     return NULL;
 }
 
-const Brood__ReleaseRecord *application_last_good(const struct application *application,
-                                                  uint64_t below)
+const struct release *application_last_good(const struct application *application, uint64_t below)
 {
     return find_release(application, below, true);
 }
 
-const Brood__ReleaseRecord *application_rollback_target(const struct application *application)
+const struct release *application_rollback_target(const struct application *application)
 {
-    const Brood__ReleaseRecord *current = application_newest(application);
+    const struct release *current = application_newest(application);
     if (current == NULL) return NULL;
     if (current->returns_to != 0) {
         /* Repeating an incomplete rollback must not bring back the release that it was leaving. */
@@ -340,9 +369,9 @@ const Brood__ReleaseRecord *application_rollback_target(const struct application
             return application_release(application, current->returns_to);
         return application_last_good(application, current->origin);
     }
-    const Brood__ReleaseRecord *good = application_last_good(application, current->number);
+    const struct release *good = application_last_good(application, current->number);
     if (current->kind != RELEASE_KIND(REMOVE)) return good;
-    const Brood__ReleaseRecord *previous = find_release(application, current->number, false);
+    const struct release *previous = find_release(application, current->number, false);
     bool was_complete = previous != NULL && (previous->status == RELEASE_STATUS(SUCCEEDED) ||
                                              previous->kind == RELEASE_KIND(REMOVE));
     return was_complete || good == NULL ? previous : good;
@@ -351,26 +380,25 @@ const Brood__ReleaseRecord *application_rollback_target(const struct application
 GPtrArray *rollout_releases(const struct state *state, uint64_t rollout)
 {
     GPtrArray *releases = g_ptr_array_new();
-    Brood__ReleaseRecord key = {.application = (char *)"", .rollout = rollout};
-    for (GTreeNode *at = g_tree_lower_bound(state->applications->by_rollout, &key); at != NULL;
-         at = g_tree_node_next(at)) {
-        Brood__ReleaseRecord *release = g_tree_node_key(at);
-        if (release->rollout != rollout) break;
-        g_ptr_array_add(releases, release);
-    }
+    struct release key = {.application = "", .rollout = rollout};
+    struct name_cursor cursor = name_set_after(state->applications->by_rollout, (char *)&key);
+    for (const struct release *release;
+         (release = (const void *)name_cursor_next(&cursor)) != NULL &&
+         release->rollout == rollout;)
+        g_ptr_array_add(releases, (void *)release);
     return releases;
 }
 
-char *release_name(const Brood__ReleaseRecord *release)
+char *release_name(const struct release *release)
 {
-    return g_strdup_printf("%s@%" G_GUINT64_FORMAT, release->application, release->number);
+    return g_strdup_printf("%s@%u", release->application, release->number);
 }
 
 /* A workload that a release only lists keeps its earlier number until that release succeeds. */
 static bool has_taken_effect(const struct application *application,
                              const struct release_entry *entry)
 {
-    const Brood__ReleaseRecord *release = application_release(application, entry->release);
+    const struct release *release = application_release(application, entry->release);
     if (entry->changed || release == NULL) return true;
     return release->status == RELEASE_STATUS(SUCCEEDED) && release->rolled_back_by == 0;
 }
@@ -382,9 +410,9 @@ struct release_label workload_release(const struct state *state, const char *wor
         state_application(state, application_name(workload, spec));
     if (application == NULL) return (struct release_label){.number = 1};
     struct release_label fallback = {0};
-    for (GTreeNode *at = find_last_node(application, workload, RELEASE_NOW);
-         is_node_of(at, workload); at = g_tree_node_previous(at)) {
-        const struct release_entry *entry = g_tree_node_key(at);
+    size_t position = end_of_entries(application, workload, RELEASE_NOW);
+    for (const struct release_entry *entry;
+         (entry = entry_before(application, position, workload)) != NULL; position--) {
         if (entry->revision == NULL || !spec_equal(entry_spec(entry), spec)) continue;
         struct release_label label = {entry->release, entry->git_sha};
         if (has_taken_effect(application, entry)) return label;
@@ -413,47 +441,82 @@ bool release_has_spec_of(const struct state *state, uint64_t number,
 
 /* ------------------------------------------------------------------ editing */
 
-static void insert_release(struct state *state, struct application *application,
-                           Brood__ReleaseRecord *release)
+static struct release *release_copy(struct state *state, const struct release *release)
 {
-    g_ptr_array_add(application->releases, release);
-    if (release->rollout != 0) g_tree_replace(state->applications->by_rollout, release, NULL);
+    struct release *copy = g_memdup2(release, sizeof *release);
+    copy->git_sha = string_cache_get(state->strings, release->git_sha);
+    copy->message = string_cache_get(state->strings, release->message);
+    copy->by = string_cache_get(state->strings, release->by);
+    copy->caller = string_cache_get(state->strings, release->caller);
+    if (release->supervisor != NULL) copy->supervisor = message_copy(&release->supervisor->base);
+    return copy;
 }
 
+/* Takes ownership of the release. */
+static void insert_release(struct state *state, struct application *application,
+                           struct release *release)
+{
+    release->application = application->name;
+    application->releases =
+        g_renew(struct release *, application->releases, application->n_releases + 1);
+    application->releases[application->n_releases++] = release;
+    if (release->rollout != 0) name_set_put(state->applications->by_rollout, (char *)release);
+}
+
+static void move_entries(struct application *application, size_t to, size_t from, size_t end)
+{
+    memmove(&application->entries[to], &application->entries[from],
+            (end - from) * sizeof *application->entries);
+}
+
+/* Most applications have a few entries, for which a tree would triple the memory. */
 static void insert_entry(struct application *application, struct release_entry *entry)
 {
-    g_tree_insert(application->entries, entry, entry);
-    g_tree_insert(application->by_release, entry, entry);
+    size_t by_name = position_after(application, compare_by_name, entry);
+    size_t by_release = position_after(application, compare_by_release, entry);
+    size_t end = 2 * (size_t)application->n_entries;
+    application->entries = g_renew(struct release_entry *, application->entries, end + 2);
+    move_entries(application, by_release + 2, by_release, end);
+    move_entries(application, by_name + 1, by_name, by_release);
+    application->entries[by_name] = application->entries[by_release + 1] = entry;
+    application->n_entries += 1;
 }
 
 struct application *application_edit(struct state *state, const char *name)
 {
-    struct application *old = g_tree_lookup(state->applications->all, name);
+    struct application *old = (struct application *)state_application(state, name);
     if (old == NULL || g_atomic_int_get(&old->references) == 1) return old;
     struct application *copy = application_new(name);
-    EACH_POINTER (const Brood__ReleaseRecord, release, old->releases)
-        insert_release(state, copy, message_copy(&release->base));
-    EACH_TREE_KEY (const struct release_entry, entry, old->entries)
-        insert_entry(copy, entry_copy(entry, shared_string_ref(entry->git_sha)));
-    g_tree_replace(state->applications->all, copy->name, copy);
+    EACH_REPEATED (const struct release, release, old, releases)
+        insert_release(state, copy, release_copy(state, release));
+    copy->n_entries = old->n_entries;
+    copy->entries = g_new(struct release_entry *, 2 * (size_t)old->n_entries);
+    for (size_t i = 0; i < old->n_entries; i++) {
+        const struct release_entry *entry = old->entries[i];
+        size_t by_release = position_after(old, compare_by_release, entry) - 1;
+        copy->entries[i] = entry_copy(entry, shared_string_ref(entry->git_sha));
+        copy->entries[by_release] = copy->entries[i];
+    }
+    name_set_put(state->applications->all, copy->name);
     return copy;
 }
 
-Brood__ReleaseRecord *release_edit(struct state *state, const Brood__ReleaseRecord *release)
+struct release *release_edit(struct state *state, const struct release *release)
 {
     uint64_t number = release->number;
     struct application *application = application_edit(state, release->application);
-    return (Brood__ReleaseRecord *)application_release(application, number);
+    return (struct release *)application_release(application, number);
 }
 
-struct application *application_add_release(struct state *state, Brood__ReleaseRecord *release)
+struct application *application_add_release(struct state *state, const struct release *release)
 {
+    struct release *copy = release_copy(state, release); /* it may borrow from the application */
     struct application *application = application_edit(state, release->application);
     if (application == NULL) {
         application = application_new(release->application);
-        g_tree_insert(state->applications->all, application->name, application);
+        name_set_put(state->applications->all, application->name);
     }
-    insert_release(state, application, release);
+    insert_release(state, application, copy);
     return application;
 }
 
@@ -461,8 +524,12 @@ void application_remove_entry(struct state *state, struct application *applicati
                               const struct release_entry *entry)
 {
     blobs_count_spec(state->blobs, entry_spec(entry), -1);
-    g_tree_remove(application->by_release, entry);
-    g_tree_remove(application->entries, entry);
+    size_t by_name = position_after(application, compare_by_name, entry) - 1;
+    size_t by_release = position_after(application, compare_by_release, entry) - 1;
+    entry_free(application->entries[by_name]);
+    move_entries(application, by_name, by_name + 1, by_release);
+    move_entries(application, by_release - 1, by_release + 1, 2 * (size_t)application->n_entries);
+    application->n_entries -= 1;
 }
 
 void application_put_entry(struct state *state, struct application *application,
@@ -470,8 +537,9 @@ void application_put_entry(struct state *state, struct application *application,
 {
     struct release_entry *copy =
         entry_copy(entry, string_cache_get(state->strings, entry->git_sha));
-    const struct release_entry *old = g_tree_lookup(application->entries, copy);
-    if (old != NULL) application_remove_entry(state, application, old);
+    const struct release_entry *old = application_entry(application, copy->name, copy->release);
+    if (old != NULL && old->release == copy->release)
+        application_remove_entry(state, application, old);
     blobs_count_spec(state->blobs, entry_spec(copy), 1);
     insert_entry(application, copy);
 }
@@ -480,12 +548,12 @@ void application_drop(struct state *state, const char *name)
 {
     const struct application *application = state_application(state, name);
     if (application == NULL) return;
-    EACH_POINTER (const Brood__ReleaseRecord, release, application->releases)
-        g_tree_remove(state->applications->by_rollout, release);
-    EACH_TREE_KEY (const struct release_entry, entry, application->entries)
+    EACH_REPEATED (const struct release, release, application, releases)
+        name_set_remove(state->applications->by_rollout, (const char *)release);
+    EACH_REPEATED (const struct release_entry, entry, application, entries)
         blobs_count_spec(state->blobs, entry_spec(entry), -1);
     g_autofree char *dropped = g_strdup(name); /* `name` may belong to the record */
-    g_tree_remove(state->applications->all, dropped);
+    name_set_remove(state->applications->all, dropped);
     secrets_drop_workload(state, dropped);
 }
 
@@ -512,7 +580,7 @@ void applications_erase_workload(struct state *state, const char *workload, uint
             application_remove_entry(state, application, entry);
             if (spec != NULL) secrets_drop_spec(state, workload, spec);
         }
-        if (application_is_single(application) && g_tree_nnodes(application->entries) == 0)
+        if (application_is_single(application) && application->n_entries == 0)
             application_drop(state, application->name);
     }
 }
@@ -523,7 +591,7 @@ void applications_erase_workload(struct state *state, const char *workload, uint
 static bool is_needed(const struct state *state, const struct application *application,
                       const struct release_entry *entry, uint64_t replaced_by)
 {
-    const Brood__ReleaseRecord *user = first_release_from(application, entry->release);
+    const struct release *user = first_release_from(application, entry->release);
     if (user == NULL || user->number >= replaced_by) return false;
     if (user->number == entry->release) return true;
     /* Children that were deleted when they had ended, such as jobs, must not accumulate. */
@@ -557,29 +625,32 @@ void application_trim_workload(struct state *state, struct application *applicat
  * if the workload was changed before the next kept release. */
 static void expire_release(struct state *state, struct application *application, guint position)
 {
-    const Brood__ReleaseRecord *release = application->releases->pdata[position];
-    const Brood__ReleaseRecord *next = application->releases->pdata[position + 1];
+    struct release *release = application->releases[position];
+    const struct release *next = application->releases[position + 1];
     g_autoptr(GPtrArray) entries = entries_between(application, release->number, next->number);
     g_autoptr(GHashTable) names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     EACH_POINTER (const struct release_entry, entry, entries)
         g_hash_table_add(names, g_strdup(entry->name));
-    g_tree_remove(state->applications->by_rollout, release);
-    g_ptr_array_remove_index(application->releases, position);
+    name_set_remove(state->applications->by_rollout, (const char *)release);
+    release_free(release);
+    application->n_releases -= 1;
+    memmove(&application->releases[position], &application->releases[position + 1],
+            (application->n_releases - position) * sizeof *application->releases);
     EACH_HASH_KEY (const char, name, names) /* the order does not affect the result */
         application_trim_workload(state, application, name);
 }
 
-static bool is_pinned(const struct application *application, const Brood__ReleaseRecord *release)
+static bool is_pinned(const struct application *application, const struct release *release)
 {
     if (release->status == RELEASE_STATUS(RUNNING)) return true;
-    const Brood__ReleaseRecord *good = application_last_good(application, RELEASE_NOW);
+    const struct release *good = application_last_good(application, RELEASE_NOW);
     /* This is the rollback target once the releases after `good` have been rolled back. */
     if (good != NULL && release == application_last_good(application, good->number)) return true;
     return release == good || release == application_newest(application) ||
            release == application_rollback_target(application);
 }
 
-static bool is_undoable_removal(const struct state *state, const Brood__ReleaseRecord *release)
+static bool is_undoable_removal(const struct state *state, const struct release *release)
 {
     if (release->kind != RELEASE_KIND(REMOVE) || release->rolled_back_by != 0) return false;
     const struct rollout *rollout = state_rollout(state, release->rollout);
@@ -593,8 +664,8 @@ void application_trim(struct state *state, struct application *application)
     uint64_t bytes = 0;
     size_t count = 0;
     bool precedes_removal = false;
-    for (guint i = application->releases->len; i > 0; i--) {
-        const Brood__ReleaseRecord *release = application->releases->pdata[i - 1];
+    for (guint i = application->n_releases; i > 0; i--) {
+        const struct release *release = application->releases[i - 1];
         count += 1;
         bytes += release->size_bytes;
         /* A removal can be undone for the whole retention time, however many releases follow. */
@@ -614,14 +685,14 @@ void application_trim(struct state *state, struct application *application)
 static const char *check_application(const struct state *state,
                                      const struct application *application)
 {
-    EACH_POINTER (const Brood__ReleaseRecord, release, application->releases) {
+    EACH_REPEATED (const struct release, release, application, releases) {
         if (release->create_index > state->index) return "a release was created in the future";
         if (release->status != RELEASE_STATUS(RUNNING)) continue;
         const struct rollout *rollout = state_rollout(state, release->rollout);
         if (rollout == NULL || !rollout_is_active(rollout))
             return "a running release has no active rollout";
     }
-    EACH_TREE_KEY (const struct release_entry, entry, application->entries)
+    EACH_REPEATED (const struct release_entry, entry, application, entries)
         if (first_release_from(application, entry->release) == NULL)
             return "an entry is newer than the last release of its application";
     return NULL;
@@ -629,15 +700,15 @@ static const char *check_application(const struct state *state,
 
 const char *applications_check_invariants(const struct state *state)
 {
-    int with_rollout = 0;
+    size_t with_rollout = 0;
     EACH_APPLICATION(application, state, NULL)
     {
         const char *broken = check_application(state, application);
         if (broken != NULL) return broken;
-        EACH_POINTER (const Brood__ReleaseRecord, release, application->releases)
+        EACH_REPEATED (const struct release, release, application, releases)
             with_rollout += release->rollout != 0;
     }
-    if (with_rollout != g_tree_nnodes(state->applications->by_rollout))
+    if (with_rollout != name_set_count(state->applications->by_rollout))
         return "a rollout has two releases in one application";
     return NULL;
 }

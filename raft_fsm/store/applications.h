@@ -19,31 +19,44 @@
 #define RELEASE_STATUS(status) BROOD__RELEASE_RECORD__STATUS__##status
 #define JOB_RESULT(result) BROOD__RELEASE_RECORD__JOB_RESULT__##result
 /* In place of a release number: the content that is in force now. */
-#define RELEASE_NOW UINT64_MAX
+#define RELEASE_NOW UINT32_MAX
+
+/* A cluster may keep millions, so the fields are narrow. ReleaseRecord in storage.proto describes
+ * them. In a stored one, the four texts are shared strings. */
+struct release {
+    const char *application;
+    const char *git_sha, *message, *by, *caller;
+    Brood__SupervisorSpec *supervisor;
+    uint64_t created_at, create_index, rollout;
+    uint32_t number, rolled_back_by, returns_to, origin, size_bytes;
+    uint8_t kind, status; /* RELEASE_KIND, RELEASE_STATUS */
+    bool worked : 1, partial : 1, changes_supervisor : 1, automatic : 1;
+};
 
 /* What one release says about one workload. It outlives the record of that release for as long as
  * it is part of the content of another. */
 struct release_entry {
     char *name;
-    /* 0: the workload already existed when it entered this history. If it was moved here, its spec
-     * names its former application. */
-    uint64_t release;
-    uint64_t rollout; /* of that release, or 0; it orders the entries of different applications */
     struct revision *revision; /* NULL: the workload was removed, or has left */
     const char *git_sha;       /* the commit that its spec comes from, or NULL; a shared string */
-    Brood__ReleaseRecord__JobResult job; /* without `changed`, the job ran in an earlier release */
-    bool changed;                        /* false: the release only lists the workload */
-    bool moved;                          /* to another application; with a revision, from another */
-    bool was_stopped;                    /* for a removal: the workload returns stopped */
+    uint64_t rollout;          /* of its release, or 0 */
+    /* 0: the workload already existed when it entered this history. If it was moved here, its spec
+     * names its former application. */
+    uint32_t release;
+    uint8_t job;      /* JOB_RESULT; without `changed`, it ran in an earlier release */
+    bool changed;     /* false: the release only lists the workload */
+    bool moved;       /* to another application; with a revision, from another */
+    bool was_stopped; /* for a removal: the workload returns stopped */
 };
 
 /* Like a rollout, it is changed in place unless a snapshot shares it. */
 struct application {
     gatomicrefcount references;
-    char *name;
-    GPtrArray *releases; /* Brood__ReleaseRecord *, oldest first; never empty; may have gaps */
-    GTree *entries;      /* a set of struct release_entry, by name and release; it owns them */
-    GTree *by_release;   /* the same entries, by release and name */
+    uint32_t n_releases, n_entries;
+    struct release **releases; /* oldest first; never empty; may have gaps */
+    /* By name and release. They are followed by the same entries, by release and name. */
+    struct release_entry **entries;
+    char name[];
 };
 
 /* The name of the application of the workload `workload` with this spec, borrowed from them. */
@@ -73,23 +86,21 @@ struct record_walk walk_applications(const struct state *state, const char *afte
 
 /* ---- Releases. These return NULL if there is no such release, or if it is no longer kept. */
 
-const Brood__ReleaseRecord *application_release(const struct application *application,
-                                                uint64_t number);
+const struct release *application_release(const struct application *application, uint64_t number);
 /* The current release. It may be unfinished, or may have failed. */
-const Brood__ReleaseRecord *application_newest(const struct application *application);
+const struct release *application_newest(const struct application *application);
 /* The newest release below the number `below` that has worked, has not been rolled back, and has
  * at least one workload. */
-const Brood__ReleaseRecord *application_last_good(const struct application *application,
-                                                  uint64_t below);
+const struct release *application_last_good(const struct application *application, uint64_t below);
 /* The default target of a rollback of the current release: the last good release before it, or
  * before the one that it has restored. The target of a removal need not have worked. A partial or
  * unfinished rollback keeps its own target. */
-const Brood__ReleaseRecord *application_rollback_target(const struct application *application);
-/* The releases (Brood__ReleaseRecord *) that a rollout carries out, by application. The caller
+const struct release *application_rollback_target(const struct application *application);
+/* The releases (struct release *) that a rollout carries out, by application. The caller
  * unrefs the array, which borrows them. */
 GPtrArray *rollout_releases(const struct state *state, uint64_t rollout);
 /* Such as "shop@9", for g_free. */
-char *release_name(const Brood__ReleaseRecord *release);
+char *release_name(const struct release *release);
 
 /* ---- Entries. The caller unrefs each array, which borrows its struct release_entry. */
 
@@ -133,7 +144,7 @@ bool release_has_spec_of(const struct state *state, uint64_t number,
 /* ---- Inside raft_fsm/. These invalidate pointers into the applications that they change. */
 
 /* Returns a kept release for editing. */
-Brood__ReleaseRecord *release_edit(struct state *state, const Brood__ReleaseRecord *release);
+struct release *release_edit(struct state *state, const struct release *release);
 /* Deletes the workload's entries from every application, except those of rollouts after
  * `last_rollout`. Unless that is UINT64_MAX, an application that had removed the name earlier keeps
  * its entries, because they describe another workload. Cost: O(supervisors). */

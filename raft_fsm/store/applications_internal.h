@@ -6,8 +6,9 @@
 #include "raft_fsm/store/state_internal.h"
 
 struct applications {
-    GTree *all;        /* name → struct application; it owns them */
-    GTree *by_rollout; /* the set of releases that have a rollout, by rollout and application */
+    struct name_set *all; /* owns them */
+    /* Not names, but the releases that have a rollout, by rollout and application. */
+    struct name_set *by_rollout;
 };
 struct applications *applications_new(void);
 void applications_free(struct applications *applications);
@@ -20,9 +21,9 @@ void application_unref(struct application *application);
 struct application *application_edit(struct state *state, const char *name);
 /* Deletes the record, if there is one. */
 void application_drop(struct state *state, const char *name);
-/* Appends a release to its application, which is created if necessary, and returns that for
- * editing. Takes ownership of the release, whose number must be the highest. */
-struct application *application_add_release(struct state *state, Brood__ReleaseRecord *release);
+/* Appends a copy of the release to its application, which is created if necessary, and returns
+ * that for editing. The release's number must be the highest. */
+struct application *application_add_release(struct state *state, const struct release *release);
 /* Stores a copy of the entry, in place of any with the same name and release. */
 void application_put_entry(struct state *state, struct application *application,
                            const struct release_entry *entry);

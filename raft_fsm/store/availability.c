@@ -68,7 +68,7 @@ void availability_count(struct availability *availability, const struct child_re
     if (child->is_worker) return;
     if (child->spec->service != NULL)
         count_peer(availability->sets[PEERS_OF_SERVICE], child->spec->service, child, one_more);
-    if (child->spec->group_count == 0 && child->rare->n_joined == 0) return;
+    if (child->spec->rare->group_count == 0 && child->rare->n_joined == 0) return;
     g_autoptr(GPtrArray) groups = child_groups(child);
     EACH_POINTER (const char, group, groups)
         count_peer(availability->sets[PEERS_OF_GROUP], group, child, one_more);

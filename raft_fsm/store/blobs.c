@@ -66,7 +66,7 @@ void blobs_count_parameters(GHashTable *uses, struct parameters parameters, int 
 
 void blobs_count_spec(struct blobs *blobs, const struct spec *spec, int change)
 {
-    for (char **sum = spec != NULL ? spec->blobs : NULL; sum != NULL && *sum != NULL; sum++)
+    for (char **sum = spec != NULL ? spec->rare->blobs : NULL; sum != NULL && *sum != NULL; sum++)
         count_sum(blobs->uses, *sum, change);
 }
 
@@ -113,7 +113,7 @@ const char *blobs_check_invariants(const struct state *state)
     EACH_ROLLOUT (rollout, state, UINT64_MAX)
         if (rollout_keeps_blobs(rollout)) blobs_count_rollout(again, rollout, 1);
     EACH_APPLICATION(application, state, NULL)
-    EACH_TREE_KEY (const struct release_entry, entry, application->entries)
+    EACH_REPEATED (const struct release_entry, entry, application, entries)
         blobs_count_spec(again, entry_spec(entry), 1);
     bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses) &&
                 g_hash_table_find(again->uses, differs, uses) == NULL;

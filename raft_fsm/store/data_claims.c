@@ -124,7 +124,7 @@ static enum rank rank_of(const struct claim *claim, const struct node_record *no
         child->spec->service != NULL && !child->is_worker ? strrchr(child->name, '-') : NULL;
     if (number != NULL && g_str_has_suffix(claim->name, number)) rank = RANK_PREDECESSOR;
     if (spec_is_job(child->spec)) return rank;
-    if (node == NULL || child->spec->follows != NULL) return RANK_NONE;
+    if (node == NULL || child->spec->rare->follows != NULL) return RANK_NONE;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     return node_unmet_constraint(node, spec) == NULL ? rank : RANK_NONE;
 }

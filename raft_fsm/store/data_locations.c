@@ -50,7 +50,7 @@ const char *binding_refuses(const struct child_record *child, const struct node_
                    : "the child is being rebound to another node";
     bool has_its_name = strcmp(binding->node, node->name) == 0;
     if (binding->rebind)
-        return has_its_name && child->spec->follows == NULL
+        return has_its_name && child->spec->rare->follows == NULL
                    ? "the child is being moved away from there"
                    : NULL;
     if (!has_its_name) return "the child's data is on another node";

@@ -29,7 +29,7 @@ struct needs child_stop_before(const struct child_record *child)
 {
     const Brood__StopSettings *kept = child->assigned->stop_settings;
     if (kept != NULL) return (struct needs){kept->stop_before, kept->n_stop_before};
-    char **names = child_assigned_spec(child)->stop_before;
+    char **names = child_assigned_spec(child)->rare->stop_before;
     return (struct needs){names, names != NULL ? g_strv_length(names) : 0};
 }
 
@@ -118,7 +118,7 @@ void dependents_count(struct dependents *index, const struct child_record *child
     struct needs needs = child_stop_before(child);
     for (size_t i = 0; i < needs.count; i++)
         count_edge(index, child, RELATION_NEEDS, needs.names[i], one_more);
-    count_edge(index, child, RELATION_FOLLOWS, child->spec->follows, one_more);
+    count_edge(index, child, RELATION_FOLLOWS, child->spec->rare->follows, one_more);
     count_edge(index, child, RELATION_WAITS_FOR, child->assigned->stop_after, one_more);
     if (child->ordered)
         count_edge(index, child, RELATION_ORDERED_BY, child->spec->application, one_more);

@@ -41,7 +41,7 @@ struct fit fit_open(const struct state *state, const struct child_record *stored
                     const struct child_record *child)
 {
     struct fit fit = {state, stored, child, .children = 1,
-                      .memory_bytes = child->spec->memory_bytes};
+                      .memory_bytes = child->spec->rare->memory_bytes};
     if (child->spec->constrained) fit.rules = spec_unpack(child->spec);
     if (child->spec->apart) fit.apart = state_apart_nodes(state, child->name, fit.rules);
     fit.claims = claims_survey(state, child, stored->rare->data);
@@ -88,7 +88,8 @@ struct refusal fit_refusal(const struct fit *fit, struct node_load *load)
         return refuse(REFUSAL_NO_DATA, fit->claims.path);
     reason = sidecar_refusal(fit->state, child, node);
     if (reason != NULL)
-        return refuse(reason, sidecar_is_tied(fit->state, child) ? child->spec->follows : NULL);
+        return refuse(reason,
+                      sidecar_is_tied(fit->state, child) ? child->spec->rare->follows : NULL);
     if (fit->halted_by != NULL &&
         g_strcmp0(child->node != NULL ? child->node : child->previous_node, node->name) != 0)
         return refuse("closed to the release of the paused rollout", fit->halted_by);
@@ -110,7 +111,7 @@ GBytes *fit_demands(const struct fit *fit)
 {
     const struct child_record *child = fit->child;
     const Brood__ChildRare *rare = fit->stored->rare;
-    if (child->spec->follows != NULL || child->spec->has_state || child->spec->bound ||
+    if (child->spec->rare->follows != NULL || child->spec->has_state || child->spec->bound ||
         rare->data != NULL || rare->pinned_node != NULL || rare->booked_node != NULL ||
         rare->move_to != NULL || rare->n_tried_nodes > 0 || rare->n_overlaps > 0)
         return NULL;

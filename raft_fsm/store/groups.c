@@ -52,8 +52,8 @@ typedef void (*member_change)(struct groups *groups, const char *group,
 static void each_group_of(struct groups *groups, const struct child_record *child,
                           member_change change)
 {
-    for (size_t i = 0; i < child->spec->group_count; i++)
-        change(groups, child->spec->groups[i], child);
+    for (size_t i = 0; i < child->spec->rare->group_count; i++)
+        change(groups, child->spec->rare->groups[i], child);
     for (size_t i = 0; i < child->rare->n_joined; i++)
         change(groups, child->rare->joined[i], child);
 }

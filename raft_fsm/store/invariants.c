@@ -101,7 +101,7 @@ static void audit_groups(struct audit *audit, const struct child_record *child)
 static void audit_placement(struct audit *audit, const struct child_record *child)
 {
     memory_sums_count(audit->memory, child, true);
-    if (child->spec->follows == NULL) return;
+    if (child->spec->rare->follows == NULL) return;
     void *indexed = NULL;
     audit->sidecars += 1;
     if (!g_tree_lookup_extended(audit->state->sidecars, child, &indexed, NULL) || indexed != child)

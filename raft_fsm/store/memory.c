@@ -25,10 +25,10 @@ const char *child_reserved_node(const struct child_record *child)
 
 uint64_t child_reserved_bytes(const struct child_record *child)
 {
-    uint64_t kept = MIN(child->memory_bytes, child->spec->memory_bytes);
+    uint64_t kept = MIN(child->memory_bytes, child->spec->rare->memory_bytes);
     if (child->rare->booked_node == NULL) return kept;
     bool stays = g_strcmp0(child->rare->booked_node, child->node) == 0;
-    return child->spec->memory_bytes - (stays ? kept : 0);
+    return child->spec->rare->memory_bytes - (stays ? kept : 0);
 }
 
 /* The child's part of the node's sums. Accepts NULL. */
@@ -140,7 +140,7 @@ uint64_t memory_free_for(struct node_memory memory, const struct child_record *c
 bool state_memory_fits(const struct state *state, const struct node_record *node,
                        const struct child_record *child)
 {
-    uint64_t needed = child->spec->memory_bytes;
+    uint64_t needed = child->spec->rare->memory_bytes;
     return needed == 0 || needed <= memory_free_for(state_node_memory(state, node), child, needed);
 }
 

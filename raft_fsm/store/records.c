@@ -193,8 +193,8 @@ bool child_in_group(const struct child_record *child, const char *group)
 GPtrArray *child_groups(const struct child_record *child)
 {
     GPtrArray *groups = g_ptr_array_new();
-    for (size_t i = 0; i < child->spec->group_count; i++)
-        g_ptr_array_add(groups, child->spec->groups[i]);
+    for (size_t i = 0; i < child->spec->rare->group_count; i++)
+        g_ptr_array_add(groups, child->spec->rare->groups[i]);
     for (size_t i = 0; i < child->rare->n_joined; i++)
         g_ptr_array_add(groups, child->rare->joined[i]);
     g_ptr_array_sort(groups, compare_strings);

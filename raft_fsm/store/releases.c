@@ -80,26 +80,24 @@ static void drop_namesake(struct state *state, const char *application)
         application_drop(state, application);
 }
 
-static uint64_t next_number(const struct state *state, const char *application)
+static uint32_t next_number(const struct state *state, const char *application)
 {
-    const Brood__ReleaseRecord *newest = application_newest(state_application(state, application));
+    const struct release *newest = application_newest(state_application(state, application));
     return newest != NULL ? newest->number + 1 : 1;
 }
 
-/* `model` has the fields that all releases of the request share. With `keeps_commit`, the request
- * brings no new code. For message_free. */
-static Brood__ReleaseRecord *release_new(const struct state *state, const struct part *part,
-                                         Brood__ReleaseRecord model, bool keeps_commit)
+/* Returns the application for editing. `model` has the fields that all releases of the request
+ * share. With `keeps_commit`, the request brings no new code. */
+static struct application *add_release(struct state *state, const struct part *part,
+                                       struct release model, bool keeps_commit)
 {
     const struct application *application = state_application(state, part->application);
-    model.application = (char *)part->application;
+    model.application = part->application;
     model.number = next_number(state, part->application);
-    model.created_at = state->stamp_ms;
-    model.create_index = state->index;
     model.changes_supervisor = part->changes_supervisor;
     if (keeps_commit && application != NULL)
         model.git_sha = application_newest(application)->git_sha;
-    const Brood__ReleaseRecord *target =
+    const struct release *target =
         part->target != NULL ? application_release(application, part->target->release) : NULL;
     if (target != NULL) {
         model.git_sha = part->target->git_sha;
@@ -110,19 +108,19 @@ static Brood__ReleaseRecord *release_new(const struct state *state, const struct
     }
     /* If the command goes on to store other settings, releases_record_supervisor replaces these. */
     Brood__SupervisorSpec plain = BROOD__SUPERVISOR_SPEC__INIT;
-    plain.name = model.application;
+    plain.name = (char *)model.application;
     const struct supervisor_record *supervisor = state_supervisor(state, part->application);
     if (part->is_supervisor) model.supervisor = supervisor != NULL ? supervisor->spec : &plain;
-    return message_copy(&model.base);
+    return application_add_release(state, &model);
 }
 
-static Brood__ReleaseRecord model_of_put(bool worked)
+static struct release model_of_put(bool worked, uint64_t created_at, uint64_t create_index)
 {
-    Brood__ReleaseRecord model = BROOD__RELEASE_RECORD__INIT;
-    model.kind = RELEASE_KIND(PUT);
-    model.status = RELEASE_STATUS(SUCCEEDED);
-    model.worked = worked;
-    return model;
+    return (struct release){.kind = RELEASE_KIND(PUT),
+                            .status = RELEASE_STATUS(SUCCEEDED),
+                            .worked = worked,
+                            .created_at = created_at,
+                            .create_index = create_index};
 }
 
 /* Stores what a workload has at present as its entry of the release `number`. */
@@ -154,10 +152,9 @@ static void record_creations(struct state *state, const struct part *part)
         if (number > 1 && (last == NULL || last->revision != NULL)) continue;
         if (application == NULL) {
             struct part put = {part->application, .is_supervisor = part->is_supervisor};
-            Brood__ReleaseRecord *release = release_new(state, &put, model_of_put(true), false);
-            release->created_at = state_date_of(state, child->spec_ms);
-            release->create_index = workload->create_index;
-            application = application_add_release(state, release);
+            struct release model =
+                model_of_put(true, state_date_of(state, child->spec_ms), workload->create_index);
+            application = add_release(state, &put, model, false);
         }
         put_wanted(state, application, workload, number);
     }
@@ -178,8 +175,7 @@ static void restore_entry(const struct state *state, const struct application *a
 }
 
 static void record_entry(struct state *state, struct application *application,
-                         Brood__ReleaseRecord *release, struct release_entry entry,
-                         bool keeps_commit)
+                         struct release *release, struct release_entry entry, bool keeps_commit)
 {
     /* A workload that exists, but not in this history, must survive a rollback of the release. */
     const struct workload *workload = state_workload(state, entry.name);
@@ -206,7 +202,7 @@ static void record_entry(struct state *state, struct application *application,
     application_put_entry(state, application, &entry);
 }
 
-static void record_parts(struct state *state, GTree *parts, const Brood__ReleaseRecord *model,
+static void record_parts(struct state *state, GTree *parts, const struct release *model,
                          bool keeps_commit)
 {
     EACH_TREE_VALUE (const struct part, part, parts) {
@@ -214,8 +210,8 @@ static void record_parts(struct state *state, GTree *parts, const Brood__Release
         if (part->is_supervisor) drop_namesake(state, part->application);
         record_creations(state, part);
         application_evaluate_current(state, part->application);
-        Brood__ReleaseRecord *release = release_new(state, part, *model, keeps_commit);
-        struct application *application = application_add_release(state, release);
+        struct application *application = add_release(state, part, *model, keeps_commit);
+        struct release *release = application->releases[application->n_releases - 1];
         EACH_ELEMENT (const struct release_entry, entry, part->entries)
             record_entry(state, application, release, *entry, keeps_commit);
         if (model->rollout == 0) application_trim(state, application);
@@ -239,7 +235,7 @@ static bool alters_workload(const struct state *state, const struct change *chan
     if (last == NULL || !spec_equal(entry_spec(last), to->spec)) return true;
     if (change->unchanged) return false;
     if (rollout_is_rollback(change->rollout)) return true;
-    const Brood__ReleaseRecord *release = application_release(application, last->release);
+    const struct release *release = application_release(application, last->release);
     return release != NULL && release->status != RELEASE_STATUS(SUCCEEDED);
 }
 
@@ -268,7 +264,7 @@ static void parts_add_targets(const struct state *state, GTree *parts, const GPt
 void releases_begin(struct state *state, const struct rollout *draft, const GPtrArray *targets)
 {
     const Brood__Rollout *head = draft->head;
-    Brood__ReleaseRecord model = BROOD__RELEASE_RECORD__INIT;
+    struct release model = {.status = RELEASE_STATUS(RUNNING)};
     switch (head->kind) {
     case ROLLOUT_KIND(APPLY): model.kind = RELEASE_KIND(APPLY); break;
     case ROLLOUT_KIND(ROLLBACK): model.kind = RELEASE_KIND(ROLLBACK); break;
@@ -281,7 +277,8 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
     model.by = head->by;
     model.caller = head->caller;
     model.automatic = head->automatic;
-    model.rollout = head->create_index;
+    model.created_at = state->stamp_ms;
+    model.rollout = model.create_index = head->create_index;
 
     g_autoptr(GTree) parts = g_tree_new_full(compare_keys, NULL, NULL, part_free);
     EACH_IN (const struct change, change, draft->changes, draft->change_count) {
@@ -306,7 +303,7 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
 void releases_trim(struct state *state, uint64_t rollout)
 {
     g_autoptr(GPtrArray) releases = rollout_releases(state, rollout);
-    EACH_POINTER (const Brood__ReleaseRecord, release, releases)
+    EACH_POINTER (const struct release, release, releases)
         application_trim(state, application_edit(state, release->application));
 }
 
@@ -328,7 +325,7 @@ void releases_record_put(struct state *state, const char *name, struct revision 
         if (revision->release == 0) revision->release = (uint32_t)MAX(newest, 1);
         return;
     }
-    Brood__ReleaseRecord model = model_of_put(!workload->deployed);
+    struct release model = model_of_put(!workload->deployed, state->stamp_ms, state->index);
     model.caller = state->caller != NULL ? state->caller->name : NULL;
     g_autoptr(GTree) parts = g_tree_new_full(compare_keys, NULL, NULL, part_free);
     parts_add_workload(
@@ -346,10 +343,9 @@ void releases_record_supervisor(struct state *state, const struct supervisor_rec
 {
     if (!application_is_named(supervisor->name)) return;
     drop_namesake(state, supervisor->name);
-    const Brood__ReleaseRecord *newest =
-        application_newest(state_application(state, supervisor->name));
+    const struct release *newest = application_newest(state_application(state, supervisor->name));
     if (newest == NULL || newest->create_index != state->index) return;
-    Brood__ReleaseRecord *release = release_edit(state, newest);
+    struct release *release = release_edit(state, newest);
     message_free(release->supervisor);
     release->supervisor = message_copy(&supervisor->spec->base);
 }
@@ -357,7 +353,7 @@ void releases_record_supervisor(struct state *state, const struct supervisor_rec
 /* ----------------------------------------------------------------- outcomes */
 
 static void record_success(struct state *state, const struct rollout *rollout,
-                           Brood__ReleaseRecord *release)
+                           struct release *release)
 {
     release->status = RELEASE_STATUS(SUCCEEDED);
     release->worked = true;
@@ -365,7 +361,7 @@ static void record_success(struct state *state, const struct rollout *rollout,
     if (!rollout_is_rollback(rollout)) return;
     bool is_whole = release->returns_to != 0 && !release->partial;
     const struct application *application = state_application(state, release->application);
-    EACH_POINTER (Brood__ReleaseRecord, earlier, application->releases) {
+    EACH_REPEATED (struct release, earlier, application, releases) {
         bool is_undone = (is_whole && earlier->number > release->returns_to) ||
                          (rollout->undoes != 0 && earlier->rollout == rollout->undoes);
         if (is_undone && earlier->number < release->number && earlier->rolled_back_by == 0)
@@ -377,8 +373,8 @@ void releases_record_end(struct state *state, const struct rollout *rollout)
 {
     Brood__Rollout__State end = rollout->head->state;
     g_autoptr(GPtrArray) releases = rollout_releases(state, rollout->head->create_index);
-    EACH_POINTER (const Brood__ReleaseRecord, found, releases) {
-        Brood__ReleaseRecord *release = release_edit(state, found);
+    EACH_POINTER (const struct release, found, releases) {
+        struct release *release = release_edit(state, found);
         if (end == ROLLOUT(SUCCEEDED)) record_success(state, rollout, release);
         else if (end == ROLLOUT(FAILED)) release->status = RELEASE_STATUS(FAILED);
         else release->status = RELEASE_STATUS(ABORTED);
@@ -394,15 +390,15 @@ static void drop_if_abandoned(struct state *state, const char *name)
     if (application == NULL || !application_is_single(application)) return;
     if (application_stored_spec(state, name, name) != NULL) return;
     bool has_rollout = false;
-    EACH_POINTER (const Brood__ReleaseRecord, release, application->releases)
+    EACH_REPEATED (const struct release, release, application, releases)
         if (state_rollout(state, release->rollout) != NULL) has_rollout = true;
-    if (!has_rollout || g_tree_nnodes(application->entries) == 0) application_drop(state, name);
+    if (!has_rollout || application->n_entries == 0) application_drop(state, name);
 }
 
 void releases_record_expiry(struct state *state, uint64_t rollout)
 {
     g_autoptr(GPtrArray) releases = rollout_releases(state, rollout);
-    EACH_POINTER (const Brood__ReleaseRecord, release, releases)
+    EACH_POINTER (const struct release, release, releases)
         drop_if_abandoned(state, release->application);
 }
 

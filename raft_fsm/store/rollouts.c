@@ -314,15 +314,14 @@ uint64_t rollout_number(const struct state *state, const char *id)
         return rollout != NULL && strcmp(rollout->head->id, id) == 0 ? number : 0;
     }
     g_autofree char *name = g_strndup(id, (gsize)(mark - id));
-    const Brood__ReleaseRecord *release =
-        application_release(state_application(state, name), number);
+    const struct release *release = application_release(state_application(state, name), number);
     return release != NULL && state_rollout(state, release->rollout) != NULL ? release->rollout : 0;
 }
 
 void rollout_name_after_releases(struct state *state, struct rollout *draft)
 {
     g_autoptr(GPtrArray) releases = rollout_releases(state, draft->head->create_index);
-    EACH_POINTER (const Brood__ReleaseRecord, release, releases) {
+    EACH_POINTER (const struct release, release, releases) {
         g_autofree char *name = release_name(release);
         if (release == releases->pdata[0]) string_set(&draft->head->id, name);
         const uint64_t *number = g_hash_table_lookup(state->rollouts->numbers, name);

@@ -165,7 +165,7 @@ static void index_children(struct state *state, struct secret_scope scope)
                                         ? workload_children(state, scope.workload)
                                         : state_supervised(state, scope.application);
     EACH_POINTER (const struct child_record, child, children)
-        if (child_assigned_spec(child)->secrets != NULL) drift_index(state, child);
+        if (child_assigned_spec(child)->rare->secrets != NULL) drift_index(state, child);
 }
 
 void secrets_end_pending(struct state *state, uint64_t rollout, bool commits)
@@ -189,7 +189,7 @@ void secrets_follow_rollback(struct state *state, const char *workload, const st
 {
     struct secret_scope from = secret_scope_of(present->application, workload);
     struct secret_scope to = secret_scope_of(target->application, workload);
-    for (char **name = target->secrets; *name != NULL; name++) {
+    for (char **name = target->rare->secrets; *name != NULL; name++) {
         const Brood__SecretRecord *newer = state_secret(state, from, *name);
         const Brood__SecretRecord *older = state_secret(state, to, *name);
         if (newer == NULL || older == NULL || !spec_uses_secret(present, *name)) continue;
@@ -230,8 +230,8 @@ void secrets_drop_workload(struct state *state, const char *name)
 
 bool spec_uses_secret(const struct spec *spec, const char *name)
 {
-    return spec != NULL && spec->secrets != NULL &&
-           g_strv_contains((const char *const *)spec->secrets, name);
+    return spec != NULL && spec->rare->secrets != NULL &&
+           g_strv_contains((const char *const *)spec->rare->secrets, name);
 }
 
 struct user_walk {
@@ -243,7 +243,7 @@ struct user_walk {
 
 static void visit_spec(struct user_walk *walk, const char *workload, const struct spec *spec)
 {
-    if (spec == NULL || spec->secrets == NULL || spec == walk->previous) return;
+    if (spec == NULL || spec->rare->secrets == NULL || spec == walk->previous) return;
     if (compare_scopes(secret_scope_of(spec->application, workload), walk->scope) != 0) return;
     walk->previous = spec;
     walk->visit(workload, spec, walk->data);
@@ -315,7 +315,7 @@ static bool is_needed(const struct state *state, struct secret_scope scope, cons
 {
     const struct application *application = state_application(state, secret_scope_name(scope));
     if (application != NULL)
-        EACH_TREE_KEY (const struct release_entry, entry, application->entries)
+        EACH_REPEATED (const struct release_entry, entry, application, entries)
             if (spec_uses_secret(entry_spec(entry), name)) return true;
     g_autoptr(GTree) users = state_secret_users(state, scope, name);
     return g_tree_nnodes(users) > 0;
@@ -324,7 +324,7 @@ static bool is_needed(const struct state *state, struct secret_scope scope, cons
 void secrets_drop_spec(struct state *state, const char *workload, const struct spec *spec)
 {
     struct secret_scope scope = secret_scope_of(spec->application, workload);
-    for (char **name = spec->secrets; name != NULL && *name != NULL; name++) {
+    for (char **name = spec->rare->secrets; name != NULL && *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret(state, scope, *name);
         if (record != NULL && !is_needed(state, scope, *name))
             g_tree_remove(state->secrets, record);
@@ -335,7 +335,7 @@ bool state_check_has_secrets(const struct state *state, const char *workload,
                              const struct spec *spec, struct fault *fault)
 {
     struct secret_scope scope = secret_scope_of(spec->application, workload);
-    for (char **name = spec->secrets; name != NULL && *name != NULL; name++) {
+    for (char **name = spec->rare->secrets; name != NULL && *name != NULL; name++) {
         if (state_secret(state, scope, *name) != NULL) continue;
         fault_set(fault, FAULT_CONFLICT, "",
                   "'%s' needs the secret '%.64s', which has been deleted", workload, *name);
@@ -357,7 +357,7 @@ static bool depends_on_epoch(const struct child_record *child)
 uint64_t child_secrets_rollout(const struct state *state, const struct child_record *child)
 {
     const struct spec *spec = child_assigned_spec(child);
-    if (spec->secrets == NULL) return 0;
+    if (spec->rare->secrets == NULL) return 0;
     const struct step *step = state_step_in(state, LAYER_RELEASE, child->name);
     g_autofree char *workload = child_workload_name(child);
     const struct change *change = state_change_in(state, LAYER_RELEASE, workload);
@@ -388,7 +388,7 @@ static struct values values_of(const struct state *state, const struct child_rec
     const struct spec *spec = child_assigned_spec(child);
     g_autofree char *workload = child_workload_name(child);
     struct secret_scope scope = secret_scope_of(spec->application, workload);
-    for (char **name = spec->secrets; *name != NULL; name++) {
+    for (char **name = spec->rare->secrets; *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret_for(state, scope, *name, rollout);
         if (record == NULL) return (struct values){.digest = child->secrets_digest}; /* deleted */
         if (record->index > child->epoch) values.has_newer = true;
@@ -399,14 +399,14 @@ static struct values values_of(const struct state *state, const struct child_rec
 
 void child_record_secrets(const struct state *state, struct child_record *next)
 {
-    if (next->spec->secrets != NULL)
+    if (next->spec->rare->secrets != NULL)
         next->secrets_digest = values_of(state, next, child_secrets_rollout(state, next)).digest;
 }
 
 enum secrets_match child_match_secrets(const struct state *state, const struct child_record *child,
                                        uint64_t rollout)
 {
-    if (child_assigned_spec(child)->secrets == NULL || !depends_on_epoch(child))
+    if (child_assigned_spec(child)->rare->secrets == NULL || !depends_on_epoch(child))
         return SECRETS_CURRENT;
     struct values values = values_of(state, child, rollout);
     if (values.has_newer) return SECRETS_OUTDATED;

@@ -197,8 +197,8 @@ static bool is_failing(const struct state *state, const struct workload *workloa
 
 static bool needs_other_secrets(const struct spec *earlier, const struct spec *current)
 {
-    if (earlier->secrets == NULL) return false;
-    for (char **name = earlier->secrets; *name != NULL; name++)
+    if (earlier->rare->secrets == NULL) return false;
+    for (char **name = earlier->rare->secrets; *name != NULL; name++)
         if (!spec_uses_secret(current, *name)) return true;
     return false;
 }
@@ -211,7 +211,7 @@ static bool can_return(const struct state *state, const struct workload *workloa
     g_autoptr(GPtrArray) children = workload_children(state, workload->name);
     EACH_POINTER (const struct child_record, child, children)
         if (spec_equal(child->spec, good)) return true;
-    for (char **sum = good->blobs; sum != NULL && *sum != NULL; sum++)
+    for (char **sum = good->rare->blobs; sum != NULL && *sum != NULL; sum++)
         if (state_blob(state, *sum) == NULL) return false;
     return g_strcmp0(good->service, wanted->service) == 0 &&
            strcmp(good->application, wanted->application) == 0 &&
@@ -278,7 +278,7 @@ static enum evidence evidence_of(const struct state *state, const struct release
     return any_child(state, workload, is_ready) ? WORKED : UNTRIED;
 }
 
-bool release_has_worked(const struct state *state, const Brood__ReleaseRecord *release)
+bool release_has_worked(const struct state *state, const struct release *release)
 {
     const struct application *application = state_application(state, release->application);
     if (release != application_newest(application)) return release->worked;
@@ -298,7 +298,7 @@ bool release_has_worked(const struct state *state, const Brood__ReleaseRecord *r
 
 void application_evaluate_current(struct state *state, const char *name)
 {
-    const Brood__ReleaseRecord *current = application_newest(state_application(state, name));
+    const struct release *current = application_newest(state_application(state, name));
     if (current == NULL) return;
     bool worked = release_has_worked(state, current);
     if (worked != current->worked) release_edit(state, current)->worked = worked;

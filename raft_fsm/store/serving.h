@@ -22,7 +22,7 @@ bool child_ran_well(const struct state *state, const struct child_record *child)
 const struct revision *workload_serving(const struct state *state, const struct workload *workload);
 /* Whether a kept release has worked. The application's current release is evaluated by its
  * workloads, at a cost of O(their children); for the others, this returns the stored flag. */
-bool release_has_worked(const struct state *state, const Brood__ReleaseRecord *release);
+bool release_has_worked(const struct state *state, const struct release *release);
 
 /* ---- Inside raft_fsm/. These invalidate pointers to the records that they change. */
 

@@ -550,7 +550,7 @@ const char *node_refuses_child(const struct node_record *node, const struct chil
     const char *refusal = binding_refuses(child, node);
     if (refusal != NULL) return refusal;
     enum tie tie = TIE_NONE;
-    if (replica_leaves_with_node(child) || child->spec->follows != NULL) tie = TIE_PINNED;
+    if (replica_leaves_with_node(child) || child->spec->rare->follows != NULL) tie = TIE_PINNED;
     else if (child_bound_node(child) != NULL) tie = TIE_BOUND;
     return find_refusal(node, tie, spec, constraint);
 }

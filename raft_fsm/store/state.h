@@ -19,29 +19,35 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* Copies of the fields of a spec that decisions need, but that most specs leave at their defaults.
+ */
+struct spec_rare {
+    uint64_t memory_bytes; /* its limit; 0: none */
+    int64_t retain_ms;     /* -1: for ever */
+    uint32_t retries, keep_runs;
+    uint32_t wait_for_sleep_ms; /* of on_demand */
+    uint32_t group_count;
+    char **groups;
+    char *follows;      /* placement.same_node_as, or NULL */
+    char **blobs;       /* that its artifacts name; NULL-terminated, or NULL */
+    char **stop_before; /* NULL-terminated, or NULL */
+    char **secrets;     /* the names of those that it uses; NULL-terminated, or NULL */
+};
+
 /* A spec as it is stored: packed, with the few facts that decisions need often. Shared by all
  * records of one generation, and by all replicas of one revision. */
 struct spec {
     gatomicrefcount references;
-    uint32_t size;         /* of `packed` */
-    char *application;     /* stored after `packed`, like the next */
-    char *service;         /* whose template it is, or NULL */
-    char *follows;         /* placement.same_node_as, or NULL */
-    uint64_t memory_bytes; /* its limit; 0: none */
-    Brood__RestartPolicy restart;
-    Brood__PartitionPolicy partition; /* see spec_partition */
-    int64_t retain_ms;                /* -1: for ever */
-    uint32_t retries, keep_runs;
-    bool hands_off;             /* see spec_hands_off */
-    uint32_t wait_for_sleep_ms; /* of on_demand */
-    char **blobs;               /* that its artifacts name; NULL-terminated, or NULL */
-    char **stop_before;         /* NULL-terminated, or NULL */
-    char **secrets;             /* the names of those that it uses; NULL-terminated, or NULL */
-    char **groups;
-    uint32_t group_count;
-    uint8_t level;        /* see SPEC_LEVEL */
-    bool constrained : 1; /* it has placement rules */
-    bool apart : 1;       /* placement.apart_from is not empty */
+    uint32_t size;                /* of `packed` */
+    char *application;            /* stored after `packed`, like the next */
+    char *service;                /* whose template it is, or NULL */
+    const struct spec_rare *rare; /* never NULL; the defaults are shared */
+    uint8_t restart;              /* Brood__RestartPolicy */
+    uint8_t partition;            /* Brood__PartitionPolicy: see spec_partition */
+    uint8_t level;                /* see SPEC_LEVEL */
+    bool hands_off : 1;           /* see spec_hands_off */
+    bool constrained : 1;         /* it has placement rules */
+    bool apart : 1;               /* placement.apart_from is not empty */
     bool channel : 1;
     bool exposed : 1; /* it has `expose` */
     bool may_run_twice : 1;

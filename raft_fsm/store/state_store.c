@@ -109,9 +109,9 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (child->rare->turn != TURN(NONE)) supervisor->waiting += step;
     if (child->removing) supervisor->removing += step;
     if (child->rare->awaits_place || child_is_asleep(child)) supervisor->dormant += step;
-    if (child->spec->follows != NULL && one_more)
+    if (child->spec->rare->follows != NULL && one_more)
         g_tree_insert(state->sidecars, (void *)child, NULL);
-    else if (child->spec->follows != NULL) g_tree_remove(state->sidecars, child);
+    else if (child->spec->rare->follows != NULL) g_tree_remove(state->sidecars, child);
     availability_count(state->availability, child, one_more);
     replica_counts_update(state->workloads->replica_counts, child, one_more);
     memory_sums_count(state->memory, child, one_more);

@@ -10,6 +10,8 @@
 #include "raft_fsm/store/records.h"
 #include <string.h>
 
+static const struct spec_rare usual_rare = {.retain_ms = -1, .keep_runs = 10};
+
 /* With room for `size` packed bytes. */
 static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
 {
@@ -26,39 +28,70 @@ static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
     return spec;
 }
 
-static void spec_copy_stop_before(struct spec *spec, const Brood__ChildSpec *message)
+static void spec_copy_stop_before(struct spec_rare *rare, const Brood__ChildSpec *message)
 {
     if (message->n_stop_before == 0) return;
-    spec->stop_before = g_new0(char *, message->n_stop_before + 1);
+    rare->stop_before = g_new0(char *, message->n_stop_before + 1);
     for (size_t i = 0; i < message->n_stop_before; i++)
-        spec->stop_before[i] = g_strdup(message->stop_before[i]);
+        rare->stop_before[i] = g_strdup(message->stop_before[i]);
 }
 
-static void spec_copy_secrets(struct spec *spec, const Brood__ChildSpec *message)
+static void spec_copy_secrets(struct spec_rare *rare, const Brood__ChildSpec *message)
 {
     if (message->n_secrets == 0) return;
-    spec->secrets = g_new0(char *, message->n_secrets + 1);
+    rare->secrets = g_new0(char *, message->n_secrets + 1);
     for (size_t i = 0; i < message->n_secrets; i++)
-        spec->secrets[i] = g_strdup(secret_name(message->secrets[i]));
+        rare->secrets[i] = g_strdup(secret_name(message->secrets[i]));
 }
 
-static void spec_copy_blobs(struct spec *spec, const Brood__ChildSpec *message)
+static void spec_copy_blobs(struct spec_rare *rare, const Brood__ChildSpec *message)
 {
     for (size_t i = 0, count = 0; i < message->n_artifacts; i++) {
         const char *sum = parameters_blob(message, message->artifacts[i], PARAMETERS_NONE);
         if (sum == NULL) continue;
-        if (spec->blobs == NULL) spec->blobs = g_new0(char *, message->n_artifacts + 1);
-        spec->blobs[count++] = g_strdup(sum);
+        if (rare->blobs == NULL) rare->blobs = g_new0(char *, message->n_artifacts + 1);
+        rare->blobs[count++] = g_strdup(sum);
     }
+}
+
+static const struct spec_rare *rare_new(const Brood__ChildSpec *message)
+{
+    struct spec_rare rare = {.retain_ms = message->has_retain_ms ? message->retain_ms : -1,
+                             .retries = message->retries,
+                             .keep_runs = message->keep_runs,
+                             .group_count = (uint32_t)message->n_groups,
+                             .groups = g_new0(char *, message->n_groups)};
+    for (size_t i = 0; i < message->n_groups; i++)
+        rare.groups[i] = g_strdup(message->groups[i]);
+    if (message->limits != NULL) rare.memory_bytes = message->limits->memory_bytes;
+    if (message->placement != NULL) rare.follows = g_strdup(message->placement->same_node_as);
+    if (message->on_demand != NULL)
+        rare.wait_for_sleep_ms = (uint32_t)message->on_demand->wait_for_sleep_ms;
+    spec_copy_blobs(&rare, message);
+    spec_copy_secrets(&rare, message);
+    spec_copy_stop_before(&rare, message);
+    if (memcmp(&rare, &usual_rare, sizeof rare) == 0) return &usual_rare;
+    return g_memdup2(&rare, sizeof rare);
+}
+
+static void rare_free(const struct spec_rare *rare)
+{
+    if (rare == &usual_rare) return;
+    g_strfreev(rare->blobs);
+    g_strfreev(rare->secrets);
+    g_strfreev(rare->stop_before);
+    g_free(rare->follows);
+    for (size_t i = 0; i < rare->group_count; i++)
+        g_free(rare->groups[i]);
+    g_free(rare->groups);
+    g_free((void *)rare);
 }
 
 static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
 {
-    spec->restart = message->restart;
-    spec->partition = spec_partition(message);
-    spec->retain_ms = message->has_retain_ms ? message->retain_ms : -1;
-    spec->retries = message->retries;
-    spec->keep_runs = message->keep_runs;
+    spec->rare = rare_new(message);
+    spec->restart = (uint8_t)message->restart;
+    spec->partition = (uint8_t)spec_partition(message);
     spec->channel = message->channel;
     spec->exposed = message->expose != NULL;
     spec->may_run_twice = message->may_run_twice;
@@ -73,24 +106,12 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->has_readiness = spec_checks_readiness(message) || (ready != NULL && ready->stable_ms > 0);
     spec->has_time_limit = message->has_time_limit_ms;
     spec->hands_off = spec_hands_off(message);
-    spec->wait_for_sleep_ms =
-        message->on_demand != NULL ? (uint32_t)message->on_demand->wait_for_sleep_ms : 0;
     const Brood__Placement *placement = message->placement;
     spec->apart = placement != NULL && placement->n_apart_from > 0;
-    spec->follows = placement != NULL ? g_strdup(placement->same_node_as) : NULL;
-    spec->memory_bytes = message->limits != NULL ? message->limits->memory_bytes : 0;
     spec->constrained =
         placement != NULL &&
         (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
-         spec->follows != NULL || placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
-    spec_copy_blobs(spec, message);
-    spec_copy_secrets(spec, message);
-    spec_copy_stop_before(spec, message);
-    spec->group_count = (uint32_t)message->n_groups;
-    if (message->n_groups == 0) return;
-    spec->groups = g_new0(char *, message->n_groups);
-    for (size_t i = 0; i < message->n_groups; i++)
-        spec->groups[i] = g_strdup(message->groups[i]);
+         spec->rare->follows != NULL || placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
 }
 
 struct spec *spec_new(const Brood__ChildSpec *message)
@@ -131,13 +152,7 @@ bool spec_equal(const struct spec *a, const struct spec *b)
 void spec_unref(struct spec *spec)
 {
     if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) return;
-    g_strfreev(spec->blobs);
-    g_strfreev(spec->secrets);
-    g_strfreev(spec->stop_before);
-    g_free(spec->follows);
-    for (size_t i = 0; i < spec->group_count; i++)
-        g_free(spec->groups[i]);
-    g_free(spec->groups);
+    rare_free(spec->rare);
     g_free(spec);
 }
 
@@ -155,5 +170,5 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 
 bool spec_in_group(const struct spec *spec, const char *group)
 {
-    return strings_contain(spec->groups, spec->group_count, group);
+    return strings_contain(spec->rare->groups, spec->rare->group_count, group);
 }

@@ -99,7 +99,7 @@ void worker_places_count(struct worker_places *places, const struct child_record
     if (worker->state == BROOD__CHILD_STATE__STARTING ||
         worker->state == BROOD__CHILD_STATE__BACKOFF)
         index_worker(places->unready, worker, one_more);
-    if (worker->no_node_fits && worker->spec->memory_bytes > 0)
+    if (worker->no_node_fits && worker->spec->rare->memory_bytes > 0)
         index_worker(places->unplaced, worker, one_more);
 }
 
@@ -265,7 +265,7 @@ bool worker_needs_memory_on(const struct state *state, const struct child_record
 
 bool worker_awaits_memory(const struct state *state, const struct child_record *worker)
 {
-    if (!worker->no_node_fits || worker->spec->memory_bytes == 0) return false;
+    if (!worker->no_node_fits || worker->spec->rare->memory_bytes == 0) return false;
     g_auto(fit_scope) fit = fit_open(state, worker, worker);
     EACH_NODE (node, state, NULL)
         if (fit_allows(&fit, node) || needs_memory_on(&fit, node)) return true;

@@ -142,7 +142,8 @@ static const struct workload *unless_single(const struct workload *workload)
 static void replace_record(struct state *state, const struct workload *old, struct workload *next,
                            char *name)
 {
-    static const struct spec none;
+    static const struct spec_rare no_fields;
+    static const struct spec none = {.rare = &no_fields};
     struct workloads *store = state->workloads;
     const struct spec *from = old != NULL ? old->wanted->spec : &none;
     const struct spec *to = next != NULL ? next->wanted->spec : &none;

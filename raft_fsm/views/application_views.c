@@ -173,8 +173,7 @@ const char *application_candidate_after(const struct state *state, const char *a
 
 /* Returns NULL if `release` is NULL, or the token may not read it. */
 static Brood__ApplicationRelease *describe_recorded(const struct application_view *view,
-                                                    const Brood__ReleaseRecord *release,
-                                                    size_t limit)
+                                                    const struct release *release, size_t limit)
 {
     if (!release_is_readable(view->record, release, view->token)) return NULL;
     return release_describe(view->state, view->record, release, view->token, limit);
@@ -187,11 +186,11 @@ static Brood__ApplicationRelease *describe_unrecorded(const struct application_v
     const struct child_record *child =
         workload != NULL ? state_child(view->state, workload->name) : NULL;
     if (child == NULL) return NULL;
-    Brood__ReleaseRecord release = {.number = 1,
-                                    .kind = RELEASE_KIND(PUT),
-                                    .status = RELEASE_STATUS(SUCCEEDED),
-                                    .worked = true,
-                                    .created_at = state_date_of(view->state, child->spec_ms)};
+    struct release release = {.number = 1,
+                              .kind = RELEASE_KIND(PUT),
+                              .status = RELEASE_STATUS(SUCCEEDED),
+                              .worked = true,
+                              .created_at = state_date_of(view->state, child->spec_ms)};
     return release_describe(view->state, NULL, &release, view->token, 0);
 }
 
@@ -203,7 +202,7 @@ GPtrArray *application_describe_releases(const struct application_view *view, ui
         if (shown != NULL) g_ptr_array_add(found, shown);
         return found;
     }
-    EACH_POINTER (const Brood__ReleaseRecord, release, view->record->releases) {
+    EACH_REPEATED (const struct release, release, view->record, releases) {
         if (number != 0 && release->number != number) continue;
         Brood__ApplicationRelease *shown =
             describe_recorded(view, release, number != 0 ? SIZE_MAX : RELEASE_CHANGES_LISTED);
@@ -218,8 +217,8 @@ static void add_releases(const struct application_view *view, Brood__Application
         shown->release = describe_unrecorded(view);
         return;
     }
-    const Brood__ReleaseRecord *current = application_newest(view->record);
-    const Brood__ReleaseRecord *target = application_rollback_target(view->record);
+    const struct release *current = application_newest(view->record);
+    const struct release *target = application_rollback_target(view->record);
     shown->release = describe_recorded(view, current, RELEASE_CHANGES_LISTED);
     if (release_is_readable(view->record, target, view->token))
         shown->rollback_target = label_of_release(target);
@@ -338,7 +337,7 @@ static void record_secret_user(const char *workload, const struct spec *spec, vo
     struct subject subject =
         access_subject(workload, spec, state_child(users->view->state, workload));
     if (!token_allows(users->view->token, READ, &subject)) return;
-    for (char **name = spec->secrets; *name != NULL; name++) {
+    for (char **name = spec->rare->secrets; *name != NULL; name++) {
         GTree *workloads = g_hash_table_lookup(users->by_secret, *name);
         if (workloads != NULL) g_tree_insert(workloads, g_strdup(workload), NULL);
     }

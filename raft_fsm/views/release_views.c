@@ -31,7 +31,7 @@ bool entry_is_readable(const struct application *application, const struct relea
     return token_allows(token, READ, &subject);
 }
 
-bool release_is_readable(const struct application *application, const Brood__ReleaseRecord *release,
+bool release_is_readable(const struct application *application, const struct release *release,
                          const Brood__Token *token)
 {
     if (release == NULL) return false;
@@ -46,7 +46,7 @@ bool release_is_readable(const struct application *application, const Brood__Rel
 /* ------------------------------------------------------------------ labels */
 
 static Brood__ReleaseLabel *label_new(const char *application, struct release_label found,
-                                      const Brood__ReleaseRecord *release)
+                                      const struct release *release)
 {
     Brood__ReleaseLabel *label = message_new(&brood__release_label__descriptor);
     label->application = g_strdup(application);
@@ -58,7 +58,7 @@ static Brood__ReleaseLabel *label_new(const char *application, struct release_la
     return label;
 }
 
-Brood__ReleaseLabel *label_of_release(const Brood__ReleaseRecord *release)
+Brood__ReleaseLabel *label_of_release(const struct release *release)
 {
     struct release_label found = {release->number, release->git_sha};
     return label_new(release->application, found, release);
@@ -87,7 +87,7 @@ Brood__ReleaseLabel *label_of_child(const struct state *state, const struct chil
 
 /* ------------------------------------------------------------------ one release */
 
-static const char *status_of(const Brood__ReleaseRecord *release)
+static const char *status_of(const struct release *release)
 {
     if (release->rolled_back_by != 0 && release->status == RELEASE_STATUS(SUCCEEDED))
         return "rolled_back";
@@ -114,7 +114,7 @@ static Brood__ReleaseChange *describe_change(const struct application *applicati
     return change;
 }
 
-static Brood__ReleaseJob__Result result_of(const Brood__ReleaseRecord *release,
+static Brood__ReleaseJob__Result result_of(const struct release *release,
                                            const struct release_entry *entry)
 {
     if (entry->job == JOB_RESULT(COMPLETED)) return SHOWN_RESULT(RAN);
@@ -125,8 +125,7 @@ static Brood__ReleaseJob__Result result_of(const Brood__ReleaseRecord *release,
 }
 
 static void add_entries(Brood__ApplicationRelease *shown, const struct application *application,
-                        const Brood__ReleaseRecord *release, const Brood__Token *token,
-                        size_t limit)
+                        const struct release *release, const Brood__Token *token, size_t limit)
 {
     g_autoptr(GPtrArray) entries = release_entries(application, release->number);
     EACH_POINTER (const struct release_entry, entry, entries) {
@@ -146,7 +145,7 @@ static void add_entries(Brood__ApplicationRelease *shown, const struct applicati
 
 Brood__ApplicationRelease *release_describe(const struct state *state,
                                             const struct application *application,
-                                            const Brood__ReleaseRecord *release,
+                                            const struct release *release,
                                             const Brood__Token *token, size_t limit)
 {
     Brood__ApplicationRelease *shown = message_new(&brood__application_release__descriptor);

@@ -10,10 +10,10 @@
 bool entry_is_readable(const struct application *application, const struct release_entry *entry,
                        const Brood__Token *token);
 /* Returns false if `release` is NULL. */
-bool release_is_readable(const struct application *application, const Brood__ReleaseRecord *release,
+bool release_is_readable(const struct application *application, const struct release *release,
                          const Brood__Token *token);
 
-Brood__ReleaseLabel *label_of_release(const Brood__ReleaseRecord *release);
+Brood__ReleaseLabel *label_of_release(const struct release *release);
 /* These describe workload_release and child_release_label. They return NULL if there is no release.
  */
 Brood__ReleaseLabel *label_of_spec(const struct state *state, const char *workload,
@@ -28,7 +28,7 @@ const struct release_entry *entry_predecessor(const struct application *applicat
  * NULL for the first release of one that has no record. */
 Brood__ApplicationRelease *release_describe(const struct state *state,
                                             const struct application *application,
-                                            const Brood__ReleaseRecord *release,
+                                            const struct release *release,
                                             const Brood__Token *token, size_t limit);
 
 #endif

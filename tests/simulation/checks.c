@@ -632,8 +632,9 @@ static bool waits_for_memory_or_target(const struct state *state, const struct c
 {
     const struct step *step = state_step(state, child->name);
     bool is_halted = step != NULL && step->change->rollout->head->halt == HALT(NODES_LOST);
-    if (!child->no_node_fits || (child->spec->memory_bytes == 0 && child->spec->follows == NULL &&
-                                 !child->spec->has_state && !is_halted))
+    if (!child->no_node_fits ||
+        (child->spec->rare->memory_bytes == 0 && child->spec->rare->follows == NULL &&
+         !child->spec->has_state && !is_halted))
         return false;
     char reason[256];
     struct scheduler *scheduler = scheduler_new(state);

@@ -16,7 +16,7 @@ static void check_commit(const char *name, const struct spec *spec, const char *
 static void check_service(const struct state *state, const struct workload *service)
 {
     const struct application *application = state_application_of(state, service->name);
-    const Brood__ReleaseRecord *newest = application_newest(application);
+    const struct release *newest = application_newest(application);
     EACH_CHILD (replica, walk_replicas(state, service->name, NULL)) {
         if (replica->modify_index != state_index(state)) continue;
         struct release_label label = child_release_label(state, replica);
@@ -42,7 +42,7 @@ static void check_history(const struct state *state, const struct workload *serv
     const struct release_entry *entry = application_entry(application, service->name, RELEASE_NOW);
     if (entry_spec(entry) != NULL && !spec_equal(entry_spec(entry), service->wanted->spec))
         world_fail("%s does not want the spec of its newest entry", service->name);
-    const Brood__ReleaseRecord *newest = application_newest(application);
+    const struct release *newest = application_newest(application);
     if (newest == NULL || newest->create_index != state_index(state) || !newest->automatic) return;
     const struct rollout *failed =
         state_rollout(state, state_rollout(state, newest->rollout)->undoes);

@@ -131,7 +131,8 @@ void rollout_checks_before(const struct state *state)
     g_ptr_array_set_size(checks.leaves, 0);
     EACH_CHILD (child, walk_children(state, NULL))
         if (serves(child) && child->spec->service == NULL && !child->ordered &&
-            child_assigned_spec(child)->stop_before == NULL && child->spec->follows == NULL)
+            child_assigned_spec(child)->rare->stop_before == NULL &&
+            child->spec->rare->follows == NULL)
             g_ptr_array_add(checks.leaves, child_ref(child));
     g_ptr_array_set_size(checks.serving, 0);
     g_hash_table_remove_all(checks.stranded);
@@ -380,7 +381,7 @@ static void check_successor(const struct state *state, const Brood__Command *com
     if (stop->limit == NO_LIMIT || child->removing ||
         (stop->may_be_move && (is_forced || !own->draining || child->spec->bound)))
         return;
-    uint64_t needed = stop->may_be_move ? 0 : child->spec->memory_bytes;
+    uint64_t needed = stop->may_be_move ? 0 : child->spec->rare->memory_bytes;
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (at.node->state == BROOD__NODE_STATE__NODE_READY &&
             needed <= at.node->registration->memory_bytes &&
@@ -417,7 +418,7 @@ static void check_drain_order(const struct state *state, const Brood__Command *c
         return;
     const char *dependent = NULL;
     EACH_CHILD (other, walk_assigned(state, child->node, 0)) {
-        if (g_strcmp0(other->spec->follows, child->name) == 0) return;
+        if (g_strcmp0(other->spec->rare->follows, child->name) == 0) return;
         message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(other));
         for (size_t i = 0; i < spec->n_stop_before; i++)
             if (strcmp(spec->stop_before[i], child->name) == 0) dependent = other->name;
@@ -454,7 +455,9 @@ static void check_wait_ends(const struct state *state, const struct child_record
 static void check_stop_order(const struct state *state, const struct child_record *child)
 {
     if (child == NULL || !child->want_down || child->assigned->stop_after != NULL) return;
-    if (child->ordered || child->spec->follows != NULL || child->spec->stop_before != NULL) return;
+    if (child->ordered || child->spec->rare->follows != NULL ||
+        child->spec->rare->stop_before != NULL)
+        return;
     EACH_CHILD (other, walk_children(state, NULL)) {
         if (other == child || !is_expected_to_exit(state, other)) continue;
         if (child_needs(other, child))

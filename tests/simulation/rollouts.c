@@ -206,7 +206,7 @@ static Brood__Command *rollback_command(const char *name, uint64_t to, const cha
 static Brood__Command *draw_numbered_rollback(const struct state *state, const char *name,
                                               Brood__Pace *pace)
 {
-    const Brood__ReleaseRecord *newest = application_newest(state_application_of(state, name));
+    const struct release *newest = application_newest(state_application_of(state, name));
     uint64_t to = 1 + draw(newest != NULL ? (unsigned)newest->number : 1);
     return rollback_command(name, to, draw(3) == 0 ? name : NULL, pace);
 }
@@ -470,8 +470,7 @@ void rollouts_assist(const struct state *state)
 }
 
 /* Whether the release has only services, and their programs exist. It need not have run. */
-static bool is_good_release(const struct application *application,
-                            const Brood__ReleaseRecord *release)
+static bool is_good_release(const struct application *application, const struct release *release)
 {
     bool has_service = false;
     g_autoptr(GPtrArray) content = application_content(application, release->number);
@@ -487,10 +486,9 @@ static bool is_good_release(const struct application *application,
 /* Returns 0 if there is none. */
 static uint64_t draw_good_release(const struct application *application)
 {
-    const GPtrArray *releases = application->releases;
-    unsigned first = draw(releases->len);
-    for (guint i = 0; i < releases->len; i++) {
-        const Brood__ReleaseRecord *release = releases->pdata[(first + i) % releases->len];
+    unsigned count = application->n_releases, first = draw(count);
+    for (unsigned i = 0; i < count; i++) {
+        const struct release *release = application->releases[(first + i) % count];
         if (release->status == RELEASE_STATUS(RUNNING)) continue;
         if (is_good_release(application, release)) return release->number;
     }

@@ -83,7 +83,8 @@ void blobs_content(struct request *request)
 static bool names_blob(const struct child_record *child, const struct spec *stored, const char *sum)
 {
     if (child->rare->n_parameters == 0)
-        return stored->blobs != NULL && g_strv_contains((const char *const *)stored->blobs, sum);
+        return stored->rare->blobs != NULL &&
+               g_strv_contains((const char *const *)stored->rare->blobs, sum);
     message_autofree Brood__ChildSpec *spec = spec_unpack(stored);
     EACH_REPEATED (const Brood__Artifact, artifact, spec, artifacts)
         if (g_strcmp0(parameters_blob(spec, artifact, PARAMETERS_OF(child->rare)), sum) == 0)

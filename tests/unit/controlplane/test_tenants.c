@@ -483,7 +483,7 @@ static bool audit_spec(struct audit *audit, const char *name, const struct spec 
 {
     if (initial != NULL && spec_equal(spec, initial)) return true;
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
-    const char *target = spec->follows, *finding = NULL;
+    const char *target = spec->rare->follows, *finding = NULL;
     if (!is_in_scope(audit->scope, name, spec)) finding = "is outside of the scope";
     else if (g_strcmp0(message->user, INTRUDER) != 0) finding = "runs as another user";
     else if (initial != NULL && !runs_as_intruder(initial)) finding = "has replaced a spec of root";

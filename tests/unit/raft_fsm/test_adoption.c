@@ -45,7 +45,7 @@ static void finds(const char *node, const char *name, Brood__Command *manifest, 
     MESSAGE_SET(live, spec_digest, spec_digest(spec));
     MESSAGE_SET(live, partition, spec->partition);
     MESSAGE_SET(live, bound, spec->bound);
-    MESSAGE_SET(live, memory_bytes, spec->memory_bytes);
+    MESSAGE_SET(live, memory_bytes, spec->rare->memory_bytes);
     string_set(&registration->boot_id, "a boot after the copy");
     DO(command);
     spec_unref(spec);

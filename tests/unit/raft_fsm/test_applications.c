@@ -38,7 +38,7 @@ static void deploy_commit(int number)
 static void expect_history(const char *name, const char *expected)
 {
     g_autoptr(GString) text = g_string_new(NULL);
-    EACH_POINTER (const Brood__ReleaseRecord, each, state_application(state, name)->releases) {
+    EACH_REPEATED (const struct release, each, state_application(state, name), releases) {
         g_string_append_printf(
             text, " %d:%s", (int)each->number,
             json_enum_name(&brood__release_record__status__descriptor, (int)each->status));
@@ -211,8 +211,8 @@ START_TEST(failures_do_not_displace_the_release_that_worked)
 {
     for (int i = 2; i < LIMIT_KEPT_RELEASES + 5; i++)
         ck_assert_int_eq(apply_code(state, release(i, "")), FAULT_NONE);
-    ck_assert_uint_eq(SHOP->releases->len, LIMIT_KEPT_RELEASES + 1);
-    ck_assert_int_eq(g_tree_nnodes(SHOP->entries), LIMIT_KEPT_RELEASES + 1);
+    ck_assert_uint_eq(SHOP->n_releases, LIMIT_KEPT_RELEASES + 1);
+    ck_assert_uint_eq(SHOP->n_entries, LIMIT_KEPT_RELEASES + 1);
     ck_assert_uint_eq(application_rollback_target(SHOP)->number, 1);
     expect_content("shop", 1, "web=1");
 }

@@ -45,7 +45,7 @@ START_TEST(the_answer_to_an_earlier_prefetch_stops_nothing)
     DONE(with_blob(put_child("web", "/run"), C));
     DONE(late);
     ck_assert(!web()->want_down);
-    ck_assert_str_eq(child_assigned_spec(web())->blobs[0], A);
+    ck_assert_str_eq(child_assigned_spec(web())->rare->blobs[0], A);
     DONE(report_fetched(state, "web", NULL));
     ck_assert(web()->want_down);
 }

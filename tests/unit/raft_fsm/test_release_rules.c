@@ -105,7 +105,9 @@ static char program_of(const struct spec *spec)
 static char *describe_entries(void)
 {
     GString *text = g_string_new(NULL);
-    EACH_TREE_KEY (const struct release_entry, entry, state_application(state, "shop")->by_release)
+    const struct application *shop = state_application(state, "shop");
+    EACH_INDEXED (const struct release_entry, entry, shop->n_entries,
+                  shop->entries[shop->n_entries + entry_index])
         g_string_append_printf(text, "%d %s %c\n", (int)entry->release, entry->name,
                                program_of(entry_spec(entry)));
     return g_string_free(text, FALSE);
@@ -115,7 +117,7 @@ static void expect_history(const char *expected)
 {
     const struct application *application = state_application(state, "shop");
     g_autoptr(GString) text = g_string_new(NULL);
-    EACH_POINTER (const Brood__ReleaseRecord, release, application->releases) {
+    EACH_REPEATED (const struct release, release, application, releases) {
         message_autofree Brood__ApplicationRelease *shown =
             release_describe(state, application, release, NULL, 0);
         g_autofree char *id = g_strdup_printf("shop@%d", (int)shown->number);

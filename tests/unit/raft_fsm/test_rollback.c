@@ -28,7 +28,7 @@ static Brood__Command *only(const char *workload)
     return command;
 }
 
-static const Brood__ReleaseRecord *newest(void)
+static const struct release *newest(void)
 {
     return application_newest(state_application(state, "shop"));
 }
