@@ -79,7 +79,7 @@ static void release_free(struct release *release)
     g_free(release);
 }
 
-static struct application *record_of(const char *name)
+struct application *application_of_name(const char *name)
 {
     return name != NULL ? (void *)(name - offsetof(struct application, name)) : NULL;
 }
@@ -107,7 +107,7 @@ void application_unref(struct application *application)
 
 static void unref_record(char *name)
 {
-    application_unref(record_of(name));
+    application_unref(application_of_name(name));
 }
 
 struct applications *applications_new(void)
@@ -161,12 +161,12 @@ const struct workload *application_lone_workload(const struct state *state, cons
 
 const struct application *state_application(const struct state *state, const char *name)
 {
-    return record_of(name_set_get(state->applications->all, name));
+    return application_of_name(name_set_get(state->applications->all, name));
 }
 
 static const void *next_application(struct record_walk *walk)
 {
-    return record_of(name_cursor_next(&walk->names));
+    return application_of_name(name_cursor_next(&walk->names));
 }
 
 struct record_walk walk_applications(const struct state *state, const char *after)

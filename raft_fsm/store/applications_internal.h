@@ -13,6 +13,8 @@ struct applications {
 struct applications *applications_new(void);
 void applications_free(struct applications *applications);
 
+/* The application whose `name` is a member of `all`. Accepts NULL. */
+struct application *application_of_name(const char *name);
 DEFINE_RECORD_REF(application_ref, struct application)
 void application_unref(struct application *application);
 

@@ -69,11 +69,15 @@ STRINGS = "for (char **item = $; item != NULL && *item != NULL; item++) VISIT(te
 
 # The code for members whose type does not say enough. `it` is the struct, and $ is the member.
 RULES = {
-    "application.by_release": TREE_INDEX,
-    "application.entries": tree("release_entry"),
-    "application.releases": pointers("message"),
-    "applications.all": tree("application"),
-    "applications.by_rollout": TREE_INDEX,
+    "application.entries": each("EACH_REPEATED (const void, item, it, entries)", "release_entry"),
+    "application.name": "VISIT(text, $);",
+    "application.releases": each("EACH_REPEATED (const void, item, it, releases)", "release"),
+    "applications.all": each(
+        "struct name_cursor at = name_set_after($, NULL); "
+        "for (const void *item; (item = application_of_name(name_cursor_next(&at))) != NULL;)",
+        "application",
+    ),
+    "applications.by_rollout": "NUMBER(name_set_count($));",
     "blobs.records": tree("message"),
     "blobs.uses": HASH_INDEX,
     "canary_state.canaries": each("if ($ != NULL) EACH_TREE_KEY (const char, item, $)", "text"),
