@@ -367,7 +367,7 @@ static bool may_displace_removed(struct auth_context *auth, const char *name)
 {
     const struct application *removed = state_application(auth->state, name);
     if (removed == NULL || application_has_supervisor(auth->state, name)) return true;
-    EACH_TREE_KEY (const struct release_entry, entry, removed->entries) {
+    EACH_REPEATED (const struct release_entry, entry, removed, entries) {
         if (entry->revision == NULL) continue;
         struct subject former = access_subject(name, entry_spec(entry), NULL);
         if (token_allows(auth->token, DEPLOY, &former)) return true;

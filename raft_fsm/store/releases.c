@@ -125,7 +125,7 @@ static struct release model_of_put(bool worked, uint64_t created_at, uint64_t cr
 
 /* Stores what a workload has at present as its entry of the release `number`. */
 static void put_wanted(struct state *state, struct application *application,
-                       const struct workload *workload, uint64_t number)
+                       const struct workload *workload, uint32_t number)
 {
     struct release_entry entry = {
         .name = (char *)workload->name,
@@ -140,7 +140,7 @@ static void put_wanted(struct state *state, struct application *application,
  * none, or if its history says that the workload does not exist. */
 static void record_creations(struct state *state, const struct part *part)
 {
-    uint64_t number = next_number(state, part->application);
+    uint32_t number = next_number(state, part->application);
     struct application *application = NULL;
     EACH_ELEMENT (const struct release_entry, entry, part->entries) {
         const struct workload *workload = state_workload(state, entry->name);
@@ -195,8 +195,8 @@ static void record_entry(struct state *state, struct application *application,
         entry.job = last->job;
     release->size_bytes += ENTRY_BYTES;
     if (spec != NULL) {
-        if (entry.revision->release == 0) entry.revision->release = (uint32_t)release->number;
-        release->size_bytes += entry.revision->rule->n_after * LIMIT_NAME_SIZE;
+        if (entry.revision->release == 0) entry.revision->release = release->number;
+        release->size_bytes += (uint32_t)entry.revision->rule->n_after * LIMIT_NAME_SIZE;
         if (!repeats) release->size_bytes += spec->size;
     }
     application_put_entry(state, application, &entry);
@@ -463,7 +463,8 @@ static void record_job(struct state *state, const struct child_record *job,
         if (entry->job == JOB_RESULT(COMPLETED)) return;
         Brood__ReleaseRecord__JobResult result = outcome;
         if (outcome == JOB_RESULT(NO_JOB)) result = result_of(job, spec, entry->job);
-        entry->job = spec->service != NULL ? result_of_replicas(state, entry, result) : result;
+        if (spec->service != NULL) result = result_of_replicas(state, entry, result);
+        entry->job = (uint8_t)result;
         if (entry->changed) is_older = true;
     }
 }
