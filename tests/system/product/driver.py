@@ -337,6 +337,10 @@ class Driver:
 
         self.wait(f"{name} is released", has_worked)
 
+    def expect_commit(self, name, commit):
+        release = self.get(f"applications/{name}")["release"]
+        assert (release["git_sha"], release["status"]) == (commit, "succeeded"), release
+
     def finish_rollouts(self):
         """A rollout pauses on purpose if it loses two nodes, or all of its new replicas."""
 

@@ -32,6 +32,7 @@ class Workload(typing.NamedTuple):
     bound: bool = False  # to its data
     uses_secret: bool = False  # that of its application
     stable_ms: int = 0  # of the update policy
+    readme: str | None = None  # is not part of the entry, and so changes only the commit
 
     @property
     def budget(self):

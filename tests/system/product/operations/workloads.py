@@ -96,6 +96,12 @@ def release(model, dice):
     yield deploy(model, edited(model, dice))
 
 
+@operation(Kind.RELEASE)
+def release_only_a_commit(model, dice):
+    yield deploy(model, model.changed("web", readme=model.unique("text")))
+    yield Step(call("expect_commit", "shop", commit_of(model.workloads)), None)
+
+
 @operation(Kind.RELEASE, "rollback")
 def undo_a_release(model, dice):
     earlier, label = model.workloads, model.unique("release")
