@@ -472,8 +472,8 @@ END_TEST
 
 START_TEST(a_waiting_job_that_gets_a_schedule_does_not_run)
 {
-    submit(
-        apply_manifest("{'children':[{'name':'job','command':['/bin/a'],'restart':'temporary'}]}"));
+    submit(apply_manifest("{'application':'shop','children':["
+                          "{'name':'job','command':['/bin/a'],'restart':'temporary'}]}"));
     apply_job(_i == 0 ? "/bin/a" : "/bin/b", EVERY_MINUTE);
     ck_is_idle();
     ck_assert_int_eq(job()->state, BROOD__CHILD_STATE__SCHEDULED);
@@ -508,8 +508,8 @@ END_TEST
 START_TEST(a_job_that_loses_its_schedule_before_any_run_is_started)
 {
     apply_job("/bin/a", EVERY_MINUTE);
-    submit(
-        apply_manifest("{'children':[{'name':'job','command':['/bin/a'],'restart':'temporary'}]}"));
+    submit(apply_manifest("{'application':'shop','children':["
+                          "{'name':'job','command':['/bin/a'],'restart':'temporary'}]}"));
     ck_assert_uint_eq(lead_at(MIDNIGHT + DAY), 0);
     ck_runs_for(0);
     ck_assert_int_eq(request(REQUEST(PAUSE)), FAULT_CONFLICT);
