@@ -14,6 +14,7 @@
 #include <err.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -99,21 +100,26 @@ static void handle_call(int channel, const char *line)
     crash_in_version("crashes-after-replies");
 }
 
+/* Such a version answers no call, because brood keeps the state of a process that has. */
+static bool botches_states(void)
+{
+    return strcmp(variable("VERSION"), "botches-the-conversion") == 0;
+}
+
 static void handle_state(int channel, const char *line)
 {
     count = strtoll(field(line, "\"state\""), NULL, 10);
     if (strstr(line, "\"alarm_at\"") != NULL)
         alarm_at_ms = strtoll(field(line, "\"alarm_at\""), NULL, 10);
     record("import", "-");
-    if (strcmp(variable("VERSION"), "botches-the-conversion") == 0)
-        dprintf(channel, "{\"type\":\"save\",\"id\":1,\"state\":-1}\n");
+    if (botches_states()) dprintf(channel, "{\"type\":\"save\",\"id\":1,\"state\":-1}\n");
 }
 
 static void handle(int channel, const char *line)
 {
     if (strstr(line, "}\n") == NULL) return; /* the agent died while it wrote this line */
     if (strstr(line, "\"message\"") != NULL) {
-        handle_call(channel, line);
+        if (!botches_states()) handle_call(channel, line);
     } else if (strstr(line, "\"begin_handoff\"") != NULL) {
         record("export", field(line, "\"reason\""));
         dprintf(channel, "{\"type\":\"resume\",\"id\":%s,\"state\":%lld}\n", field(line, "\"id\""),

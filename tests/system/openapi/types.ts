@@ -12,7 +12,7 @@ const manifest: components["schemas"]["Manifest"] = { children: [{ ...nested, co
 const incomplete: Request = { name: "web" };
 
 function read(child: Response): [string, string, number, boolean] {
-    return [child.state, child.spec.application, child.spec.backoff.max_ms, child.spec.secrets.PASSWORD.set];
+    return [child.state, child.spec.restart, child.spec.backoff.max_ms, child.spec.secrets.PASSWORD.set];
 }
 
 function probe(child: Response): string {

@@ -31,7 +31,6 @@ QUERIES = {
 # Directs a request to an object that supports it.
 SUBJECTS = {
     r"api(?=/workers)": "room",
-    r"api(?=/(logs|reload))": "few",
     r"web(?=/(trigger|pause|resume))": "job0",
     r"(?<=POST /v1/children/)web(?=/runs)": "once",
     r"(?<=PUT /v1/children/)web$": "another",

@@ -333,13 +333,15 @@ def new_releases(seen):
 
 def history_is_only_appended_to(seen):
     """Old releases may expire, and a purge deletes a workload from all of them."""
-    fixed = "kind", "git_sha", "message", "by", "created_at", "returns_to", "automatic", "partial"
+    fixed = "kind", "git_sha", "message", "by", "returns_to", "automatic", "partial"
     unpurged = {*seen.after.workloads, *seen.after.services}
 
     def content(release):
         changes = [each for each in release["changes"] if each["name"] in unpurged]
         removals = {each["name"]: each["action"] == "delete" for each in changes}
-        return [release[field] for field in fixed], removals
+        # The date of a `put` is computed from its age, so it follows the leader's clock.
+        date = release["kind"] != "put" and release["created_at"]
+        return [release[field] for field in fixed], date, removals
 
     for name in seen.histories.keys() & seen.histories_before.keys():
         before, after = seen.histories_before[name], seen.histories[name]

@@ -124,7 +124,7 @@ post applications/shop/rollback  # prints succeeded
 versions  # prints 1.1 1.1 1.1
 post applications/shop/rollback '{"to": 1, "pace": {"max_parallel": 2}}'  # prints succeeded
 versions  # prints 1.0 1.0 1.0
-post applications/web/restart  # prints succeeded
+post workloads '{"verb": "restart", "names": ["web"]}'  # prints succeeded
 post services/web/scale '{"count": 2}'  # prints succeeded
 versions  # prints 1.0 1.0
 

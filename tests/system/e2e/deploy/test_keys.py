@@ -59,9 +59,9 @@ def test_a_pattern_restricts_new_keys_and_no_key_leaves_a_path(cluster):
     deploy(cluster, key_pattern=".+")
     call(cluster, "../up")
     home = {"HOME": "/srv/${BROOD_KEY}"}
-    assert "must not contain '/'" in json.dumps(deploy(cluster, 409, home, key_pattern=".+"))
+    (failed,) = deploy(cluster, env=home, key_pattern=".+")["result"]["failed_keys"]
+    assert "must not contain '/'" in failed["reason"]
     cluster.api("DELETE", path("../up") + "?wait")
-    deploy(cluster, env=home, key_pattern=".+")
     assert "must not contain '/'" in call(cluster, "../up", 400)["detail"]
 
 
