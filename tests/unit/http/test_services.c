@@ -116,7 +116,8 @@ START_TEST(requests_reach_all_replicas_or_name_their_rollout)
     ck_assert_ptr_nonnull(text_of(response->json, "rollout"));
     ck_assert_double_eq(number_of(expect(200, "GET", WEB, NULL)->json, "count"), 3);
 
-    ck_assert_str_eq(text_of(expect(200, "POST", WEB "/stop", NULL)->json, "desired"), "stopped");
+    expect(200, "POST", "/v1/workloads", "{\"verb\":\"stop\",\"names\":[\"web\"]}");
+    ck_assert_str_eq(text_of(expect(200, "GET", WEB, NULL)->json, "desired"), "stopped");
     ck_assert_str_eq(text_of(expect(200, "GET", "/v1/children/web-0", NULL)->json, "desired"),
                      "stopped");
     expect(200, "DELETE", WEB "?dry_run", NULL);
