@@ -208,7 +208,7 @@ static void send_attempt(struct attempt *attempt, const struct child_record *chi
     g_strlcpy(frame->name, child->name, sizeof frame->name);
     g_strlcpy(frame->receipt_id, attempt->operation->receipt_id, sizeof frame->receipt_id);
     frame->body = (struct json_text){attempt->body, strlen(attempt->body)};
-    frame->epoch = child->epoch;
+    attempt->checked.epoch = frame->epoch = child->epoch;
     frame->timeout_ms =
         draw(4) == 0 ? 50 : 5000; /* an impatient caller repeats a call in progress */
     attempt->node = node_named(child->node);

@@ -415,6 +415,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     state_checks_applied(state, command, result);
     key_checks_applied(state, command);
     file_checks_applied(state, command, result);
+    state_checks_follow_trials(state);
     rollout_checks_applied(state, command);
     scheduled_jobs_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN ||

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/era.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
+#include "tests/simulation/state_checks.h"
 #include "tests/simulation/workload.h"
 #include <inttypes.h>
 
@@ -25,6 +26,8 @@ struct promise {
     /* The last write of the newest epoch that has written: */
     uint64_t written, written_epoch;
     unsigned written_on;
+    uint64_t restored; /* the number of its last version that has repeated an earlier one */
+    uint64_t restored_files_id;
     const Brood__FilesCopy *committed; /* the header of its last version, or NULL */
 };
 
@@ -265,6 +268,36 @@ static void abandon(const char *name)
     promise_of(name)->written_epoch = files.index;
 }
 
+/* Unless an operator has asked for it, only the end of a trial returns to an earlier version. */
+static void follow_restore(const struct state *state, const Brood__Command *command,
+                           const struct named_files *list)
+{
+    struct promise *promise = promise_of(list->name);
+    Brood__FilesVersion newest = saved_files_newest(list->files);
+    uint64_t files_id = saved_files_id(list->files);
+    if (newest.origin != ORIGIN(RESTORE) ||
+        (promise->restored == newest.number && promise->restored_files_id == files_id))
+        return;
+    promise->restored = newest.number;
+    promise->restored_files_id = files_id;
+    if (command->kind_case == BROOD__COMMAND__KIND_REPLACE_FILES) return;
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, list->name);
+    const struct trial_start *start = child != NULL ? state_checks_discarded(child) : NULL;
+    if (start == NULL) return;
+    coverage_count(COVERED_FILES_DISCARDED);
+    if (objects_contents(&newest) != objects_contents(&start->files))
+        world_fail("%s has not returned to the files that its trial has found", list->name);
+    abandon(list->name);
+}
+
+static void follow_restores(const struct state *state, const Brood__Command *command)
+{
+    g_autofree char *after = NULL;
+    g_autoptr(GPtrArray) lists = state_files_page(state, &after, SIZE_MAX);
+    EACH_POINTER (const struct named_files, list, lists)
+        follow_restore(state, command, list);
+}
+
 /* Gives the last object of the child's new version its header. */
 static void follow_commit(const struct state *state, const char *name, uint64_t files_id,
                           uint64_t copy_epoch)
@@ -348,6 +381,7 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
         break;
     default: break;
     }
+    follow_restores(state, command);
 }
 
 /* ---- the operator */

@@ -3,6 +3,7 @@
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/rollouts.h"
+#include "tests/simulation/coverage.h"
 #include "tests/simulation/rollout_checks.h"
 #include "tests/simulation/world.h"
 
@@ -50,8 +51,26 @@ static void check_history(const struct state *state, const struct workload *serv
         world_fail("the failed rollback %s has begun another", failed->head->id);
 }
 
-void release_checks_applied(const struct state *state)
+/* An apply records its commit even if it changes nothing else. */
+static void check_applied_commit(const struct state *state, const Brood__ApplyManifest *apply)
 {
+    const struct application *application = state_application_of(state, SERVICE_COUNTED);
+    const struct release *newest = application_newest(application);
+    if (apply->release->git_sha == NULL || newest == NULL ||
+        newest->create_index != state_index(state))
+        return;
+    const struct release_entry *entry =
+        application_entry(application, SERVICE_COUNTED, RELEASE_NOW);
+    if (g_strcmp0(entry->git_sha, apply->release->git_sha) != 0)
+        world_fail("the commit %s is not recorded", apply->release->git_sha);
+    if (state_service(state, SERVICE_COUNTED)->modify_index != state_index(state))
+        coverage_count(COVERED_COMMIT_ONLY);
+}
+
+void release_checks_applied(const struct state *state, const Brood__Command *command)
+{
+    if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST)
+        check_applied_commit(state, command->apply_manifest);
     static const char *const names[] = {SERVICE_COUNTED, SERVICE_PER_NODE};
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
         const struct workload *service = state_service(state, names[i]);

@@ -674,11 +674,13 @@ static void check_end(const struct state *state, const struct rollout *rollout)
         if (!succeeded && !has_stopped_at_recovered_spec(state, rollout))
             world_fail("the rollback %s has not succeeded: %s", head->id, head->reason);
     }
-    if (secrets_pending(state, head->create_index) != 0)
+    if (!rollout_is_active(rollout) && secrets_pending(state, head->create_index) != 0)
         world_fail("%s has ended, and still has pending secrets", head->id);
     if (!succeeded) return;
     coverage_count(head->automatic ? COVERED_ROLLED_BACK : COVERED_ROLLED_OUT);
     if (head->promoted) coverage_count(COVERED_PROMOTED);
+    if (head->kind == ROLLOUT_KIND(RESTART) && rollout->change_count > 1)
+        coverage_count(COVERED_SEVERAL_RESTARTED);
     if (head->rollback_of != NULL && head->supersedes == NULL)
         coverage_count(COVERED_ENDED_TAKEN_BACK);
     unsigned requested = GPOINTER_TO_UINT(g_hash_table_lookup(checks.targets, head->id));
@@ -757,6 +759,6 @@ void rollout_checks_applied(const struct state *state, const Brood__Command *com
     }
     EACH_CHILD (child, walk_children(state, NULL))
         check_wait_ends(state, child);
-    release_checks_applied(state);
+    release_checks_applied(state, command);
     canary_checks_applied(state, command);
 }

@@ -28,6 +28,7 @@ static struct {
     moment down_until[NODES_MAX + 1];
     unsigned releases, requests;
     bool release_is_broken; /* the newest one */
+    char manifest[2048];    /* of the newest apply, without its commit and its first brace */
 } rollouts;
 
 void rollouts_open(void)
@@ -124,6 +125,21 @@ Brood__Command *rollouts_apply_command(char *text)
     return command;
 }
 
+/* The number of the program is the beginning of the commit: see release_checks.c. */
+static Brood__Command *commit_command(void)
+{
+    g_autofree char *text = g_strdup_printf("{'git_sha':'%uc%u',%s", rollouts.releases,
+                                            rollouts.requests, rollouts.manifest);
+    return rollouts_apply_command(text);
+}
+
+static Brood__Command *commit_only_command(void)
+{
+    Brood__Command *command = commit_command();
+    set_key(command, "apply release %u with another commit", rollouts.releases);
+    return command;
+}
+
 /* Mostly a new release; otherwise the last one again, with another count and policy. */
 static Brood__Command *draw_apply(void)
 {
@@ -133,14 +149,17 @@ static Brood__Command *draw_apply(void)
     g_autofree char *count =
         g_strdup_printf("%u", limit_count(draw(2) == 0 ? 4 : 2 + draw(COUNT_MAX - 1)));
     g_autoptr(GString) text = g_string_new(NULL);
-    g_string_printf(text, "{'application':'app','message':'%u','git_sha':'%u',%s'children':[",
-                    rollouts.releases, rollouts.releases, update);
+    g_string_printf(text, "'application':'app','message':'%u',%s'children':[", rollouts.releases,
+                    update);
     append_entry(text, SERVICE_COUNTED, count);
     if (rollouts.has_per_node)
         append_entry(g_string_append_c(text, ','), SERVICE_PER_NODE, "'" COUNT_PER_NODE_TEXT "'");
     if (rollouts.has_workers && strstr(update, "'start_first':true") == NULL)
         append_entry(g_string_append_c(text, ','), SERVICE_ON_DEMAND, "'" COUNT_ON_DEMAND_TEXT "'");
-    Brood__Command *command = rollouts_apply_command(g_string_append(text, "]}")->str);
+    g_string_append(text, "]}");
+    g_assert(text->len < sizeof rollouts.manifest);
+    g_strlcpy(rollouts.manifest, text->str, sizeof rollouts.manifest);
+    Brood__Command *command = commit_command();
     set_key(command, "apply %srelease %u, count %s %s", rollouts.release_is_broken ? "broken " : "",
             rollouts.releases, count, update);
     return command;
@@ -185,6 +204,22 @@ static Brood__Command *service_command(const char *name, Brood__WorkloadRequest_
     return command;
 }
 
+/* For both services, by their names or as their application. Takes ownership of `pace`. */
+static Brood__Command *draw_request_for_several(Brood__Pace *pace)
+{
+    Brood__WorkloadRequest__Kind kind =
+        draw(3) == 0 ? SERVICE_REQUEST(RELOAD) : SERVICE_REQUEST(RESTART);
+    Brood__Command *command = service_command(SERVICE_COUNTED, kind, 0, pace);
+    Brood__WorkloadRequest *request = command->workload_request;
+    g_autofree char *key = command->idempotency_key;
+    bool is_by_name = draw(2) == 0;
+    if (is_by_name) MESSAGE_APPEND(request, names, g_strdup(SERVICE_PER_NODE));
+    else MESSAGE_APPEND(request, applications, g_strdup("app"));
+    command->idempotency_key =
+        g_strconcat(key, ", and ", is_by_name ? SERVICE_PER_NODE : "app", NULL);
+    return command;
+}
+
 /* `to` is 0 for the default target, and `only` may be NULL. Takes ownership of `pace`. */
 static Brood__Command *rollback_command(const char *name, uint64_t to, const char *only,
                                         Brood__Pace *pace)
@@ -218,6 +253,7 @@ static Brood__Command *draw_service_request(const struct state *state)
     Brood__Pace *pace = draw_pace();
     if (service == NULL) return rollback_command(name, 0, NULL, pace);
     if (draw(16) == 0) return service_command(name, SERVICE_REQUEST(REMOVE), 0, pace);
+    if (rollouts.has_per_node && draw(5) == 0) return draw_request_for_several(pace);
     switch (draw(6)) {
     case 0: return service_command(name, SERVICE_REQUEST(RELOAD), 0, pace);
     case 1:
@@ -340,6 +376,7 @@ static Brood__Command *draw_command(void)
     if (service != NULL && revision_starts_first(service->wanted) && draw(3) == 0)
         return draw_move();
     unsigned dice = draw(100);
+    if (dice < 4 && rollouts.releases > 0) return commit_only_command();
     return dice < 30   ? draw_apply()
            : dice < 68 ? draw_service_request(server_state(leader))
            : dice < 84 ? draw_rollout_request(all)

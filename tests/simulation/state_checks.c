@@ -1,4 +1,5 @@
 #include "tests/simulation/state_checks.h"
+#include "lib/model/saved_files.h"
 #include "raft_fsm/store/keys.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
@@ -15,9 +16,10 @@ struct kept {
 };
 
 static struct {
-    GArray *versions; /* struct version, by number */
-    GArray *kept;     /* struct kept */
-    GArray *removed;  /* struct kept: what must return with its name */
+    GArray *versions;   /* struct version, by number */
+    GArray *kept;       /* struct kept */
+    GArray *removed;    /* struct kept: what must return with its name */
+    GHashTable *trials; /* name → struct trial_start, of its latest assignment */
     bool has_recovered;
 } checks;
 
@@ -26,6 +28,7 @@ void state_checks_open(void)
     checks.versions = g_array_new(FALSE, FALSE, sizeof(struct version));
     checks.kept = g_array_new(FALSE, FALSE, sizeof(struct kept));
     checks.removed = g_array_new(FALSE, FALSE, sizeof(struct kept));
+    checks.trials = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.has_recovered = false;
     version_add((struct version){.is_committed = true});
 }
@@ -35,6 +38,7 @@ void state_checks_close(void)
     g_array_unref(checks.versions);
     g_array_unref(checks.kept);
     g_array_unref(checks.removed);
+    g_hash_table_unref(checks.trials);
 }
 
 unsigned version_add(struct version version)
@@ -65,6 +69,54 @@ unsigned version_committed(const char *name)
 static unsigned parse_version(const char *text)
 {
     return text != NULL ? (unsigned)strtoul(text, NULL, 10) : 0;
+}
+
+/* ---- trials */
+
+void state_checks_follow_trials(const struct state *state)
+{
+    EACH_CHILD (child, walk_children(state, NULL)) {
+        if (child->node == NULL) continue;
+        const struct trial_start *known = g_hash_table_lookup(checks.trials, child->name);
+        if (child->rare->trial == NULL) {
+            g_hash_table_remove(checks.trials, child->name);
+        } else if (known == NULL || known->index != child->rare->trial->index) {
+            struct trial_start start = {.index = child->rare->trial->index,
+                                        .version = parse_version(stored_state_text(child->stored)),
+                                        .files = saved_files_newest(child->files)};
+            g_hash_table_insert(checks.trials, g_strdup(child->name),
+                                g_memdup2(&start, sizeof start));
+        }
+    }
+}
+
+const struct trial_start *state_checks_discarded(const struct child_record *child)
+{
+    const struct trial_start *start = g_hash_table_lookup(checks.trials, child->name);
+    if (start == NULL) world_fail("%s has lost data, though it was not on trial", child->name);
+    else if (start->has_replied) world_fail("%s has lost data after it has replied", child->name);
+    else if (child->node != NULL) world_fail("%s has lost data while it is assigned", child->name);
+    else return start;
+    return NULL;
+}
+
+static void follow_discard(const struct child_record *child, struct kept *kept)
+{
+    const struct trial_start *start = state_checks_discarded(child);
+    if (start == NULL) return;
+    coverage_count(COVERED_STATE_DISCARDED);
+    for (; kept->version > start->version; kept->version = version_get(kept->version)->parent) {
+        struct version *version = version_get(kept->version);
+        if (version->attempt != NULL) world_fail("an addition to %s is discarded", kept->name);
+        version->is_discarded = true;
+    }
+}
+
+static unsigned last_undiscarded(unsigned number)
+{
+    while (version_get(number)->is_discarded)
+        number = version_get(number)->parent;
+    return number;
 }
 
 /* ---- commits */
@@ -128,12 +180,13 @@ static void follow_write(const struct state *state, const Brood__StateRequest *r
 }
 
 /* Returns false if the name has been removed. */
-static bool check_kept(const struct state *state, const struct kept *kept)
+static bool check_kept(const struct state *state, struct kept *kept)
 {
     struct child_record *child = state_child_or_sleeper(state, kept->name);
     bool exists = child != NULL && !child->removing && child->create_index == kept->create_index;
     if (exists) {
         unsigned stored = parse_version(stored_state_text(child->stored));
+        if (stored < kept->version) follow_discard(child, kept);
         /* An alarm may outlast its reply, if a new agent has read that. It then fires again, which
          * callers_unsettled checks. */
         uint64_t alarm_at_ms = version_get(stored)->alarm_at_ms;
@@ -179,7 +232,7 @@ void state_checks_applied(const struct state *state, const Brood__Command *comma
     for (guint i = 0; result->states != NULL && i < result->states->len; i++)
         follow_write(state, command->report->report->states[i], result->states->pdata[i]);
     for (guint i = checks.kept->len; i > 0; i--) {
-        const struct kept *kept = &g_array_index(checks.kept, struct kept, i - 1);
+        struct kept *kept = &g_array_index(checks.kept, struct kept, i - 1);
         if (check_kept(state, kept)) continue;
         expect_return(state, *kept);
         g_array_remove_index(checks.kept, i - 1);
@@ -194,6 +247,7 @@ void state_checks_recovered(void)
     checks.has_recovered = true;
     g_array_set_size(checks.kept, 0);
     g_array_set_size(checks.removed, 0);
+    g_hash_table_remove_all(checks.trials);
 }
 
 /* ---- what callers are told */
@@ -202,17 +256,20 @@ void state_checks_replied(const struct counter_attempt *attempt, unsigned versio
                           bool may_be_stale)
 {
     const struct counter_operation *operation = attempt->operation;
-    if (!version_get(version)->is_committed)
+    struct trial_start *start = g_hash_table_lookup(checks.trials, operation->name);
+    bool is_replayed = operation->adds && !attempt->is_committed; /* from a receipt */
+    if (start != NULL && attempt->epoch >= start->index && !is_replayed) start->has_replied = true;
+    if (!version_get(version)->is_committed || version_get(version)->is_discarded)
         world_fail("a reply reveals version %u of %s, which is not committed", version,
                    operation->name);
     else if (operation->adds && version != operation->committed_as)
         world_fail("an addition to %s returns version %u, but has resulted in %u", operation->name,
                    version, operation->committed_as);
-    else if (!operation->adds && version < attempt->oldest_allowed && !may_be_stale)
+    else if (!operation->adds && version < last_undiscarded(attempt->oldest_allowed) &&
+             !may_be_stale)
         world_fail("a read of %s returns version %u, after %u was committed", operation->name,
                    version, attempt->oldest_allowed);
-    if (operation->adds)
-        coverage_count(attempt->is_committed ? COVERED_CALL_STORED : COVERED_CALL_REPLAYED);
+    if (operation->adds) coverage_count(is_replayed ? COVERED_CALL_REPLAYED : COVERED_CALL_STORED);
 }
 
 void state_checks_refused(struct counter_attempt *attempt)

@@ -4,6 +4,8 @@
  * from. Its JSON is its number. Version 0 is the state of a program that has not received any.
  *
  *   - A committed version stays until a descendant replaces it, or its name is removed.
+ *     The exception is a trial that ends before it has served a caller: the name may then return to
+ *     exactly what the trial has found.
  *   - Only the current epoch of a name commits.
  *   - No addition is committed twice, and no call that was reported as having no effect.
  *   - A reply shows a committed version, which is at least as new as the call. */
@@ -21,6 +23,7 @@ struct counter_operation {
 };
 struct counter_attempt {
     struct counter_operation *operation;
+    uint64_t epoch;          /* to which it was sent */
     unsigned oldest_allowed; /* the version that was committed when it began */
     bool is_committed, is_refused;
 };
@@ -30,6 +33,15 @@ struct version {
     struct counter_attempt *attempt; /* that has led to it, borrowed; or NULL */
     uint64_t alarm_at_ms;
     bool is_committed; /* itself or a descendant */
+    bool is_discarded; /* with the trial that has committed it */
+};
+
+/* What a name had when its trial began (raft_fsm/child/trial_data.h). */
+struct trial_start {
+    uint64_t index;
+    unsigned version;
+    Brood__FilesVersion files;
+    bool has_replied; /* since then */
 };
 
 void state_checks_open(void);
@@ -45,6 +57,11 @@ unsigned version_committed(const char *name);
 /* Called when a command succeeds on the first server to apply it. `state` is the result. */
 void state_checks_applied(const struct state *state, const Brood__Command *command,
                           const struct apply_result *result);
+/* Call it for each command, after the checks of states and files. */
+void state_checks_follow_trials(const struct state *state);
+/* The last command has put back the state or files of `child`. Fails the world and returns NULL if
+ * it was not allowed to. The result is borrowed until state_checks_follow_trials. */
+const struct trial_start *state_checks_discarded(const struct child_record *child);
 /* The servers continue from an older copy, so only later commits must be kept. */
 void state_checks_recovered(void);
 /* An agent has released this reply. `may_be_stale`: its node may have outlived its lease. */
