@@ -125,7 +125,7 @@ static enum MHD_Result handle_request(struct MHD_Connection *connection, const c
                        late_requests < 4
                            ? "{\"name\":\"late\",\"spec\":{},\"node\":\"n1\",\"epoch\":5}"
                            : "{\"name\":\"late\",\"spec\":{},\"epoch\":5}");
-    if (strcmp(url, "/v1/names/late/outcome") == 0)
+    if (strcmp(url, "/v1/outcome") == 0)
         return respond(connection, 200,
                        "{\"outcome\":\"succeeded\",\"detail\":\"\",\"epoch\":5,"
                        "\"on_timeout\":\"timed_out\",\"bounded\":false}");
