@@ -282,7 +282,7 @@ static void follow_restore(const struct state *state, const Brood__Command *comm
     promise->restored_files_id = files_id;
     if (command->kind_case == BROOD__COMMAND__KIND_REPLACE_FILES) return;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, list->name);
-    const struct trial_start *start = child != NULL ? state_checks_discarded(child) : NULL;
+    const struct trial_start *start = child != NULL ? state_checks_discarded(state, child) : NULL;
     if (start == NULL) return;
     coverage_count(COVERED_FILES_DISCARDED);
     if (objects_contents(&newest) != objects_contents(&start->files))

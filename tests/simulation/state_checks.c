@@ -90,19 +90,22 @@ void state_checks_follow_trials(const struct state *state)
     }
 }
 
-const struct trial_start *state_checks_discarded(const struct child_record *child)
+const struct trial_start *state_checks_discarded(const struct state *state,
+                                                 const struct child_record *child)
 {
     const struct trial_start *start = g_hash_table_lookup(checks.trials, child->name);
     if (start == NULL) world_fail("%s has lost data, though it was not on trial", child->name);
     else if (start->has_replied) world_fail("%s has lost data after it has replied", child->name);
-    else if (child->node != NULL) world_fail("%s has lost data while it is assigned", child->name);
+    else if (child->node != NULL && child->epoch != state_index(state))
+        world_fail("%s has lost data while it is assigned", child->name);
     else return start;
     return NULL;
 }
 
-static void follow_discard(const struct child_record *child, struct kept *kept)
+static void follow_discard(const struct state *state, const struct child_record *child,
+                           struct kept *kept)
 {
-    const struct trial_start *start = state_checks_discarded(child);
+    const struct trial_start *start = state_checks_discarded(state, child);
     if (start == NULL) return;
     coverage_count(COVERED_STATE_DISCARDED);
     for (; kept->version > start->version; kept->version = version_get(kept->version)->parent) {
@@ -186,7 +189,7 @@ static bool check_kept(const struct state *state, struct kept *kept)
     bool exists = child != NULL && !child->removing && child->create_index == kept->create_index;
     if (exists) {
         unsigned stored = parse_version(stored_state_text(child->stored));
-        if (stored < kept->version) follow_discard(child, kept);
+        if (stored < kept->version) follow_discard(state, child, kept);
         /* An alarm may outlast its reply, if a new agent has read that. It then fires again, which
          * callers_unsettled checks. */
         uint64_t alarm_at_ms = version_get(stored)->alarm_at_ms;

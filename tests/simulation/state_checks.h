@@ -61,7 +61,8 @@ void state_checks_applied(const struct state *state, const Brood__Command *comma
 void state_checks_follow_trials(const struct state *state);
 /* The last command has put back the state or files of `child`. Fails the world and returns NULL if
  * it was not allowed to. The result is borrowed until state_checks_follow_trials. */
-const struct trial_start *state_checks_discarded(const struct child_record *child);
+const struct trial_start *state_checks_discarded(const struct state *state,
+                                                 const struct child_record *child);
 /* The servers continue from an older copy, so only later commits must be kept. */
 void state_checks_recovered(void);
 /* An agent has released this reply. `may_be_stale`: its node may have outlived its lease. */
