@@ -119,7 +119,7 @@ def test_the_plan_of_a_reversal_restarts_only_what_got_a_new_secret(cluster):
     plan = cluster.api("POST", "/v1/applications/shop/rollback?dry_run", {})["plan"]
     assert {step["name"] for step in plan if step["restarts"]} == {"web"}
     before = cluster.child("mailer")["pid"]
-    says(cluster, DONE, "shop: undoing release 2", "rollback", "shop")
+    says(cluster, DONE, "from release 2 to release 1", "rollback", "shop")
     assert cluster.child("mailer")["pid"] == before
 
 
