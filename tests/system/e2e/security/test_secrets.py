@@ -316,7 +316,9 @@ def test_a_write_keeps_the_values_of_the_secrets_that_it_names(cluster):
         dict(bare, secrets=["A", "B"]),
         dict(bare, secrets={"A": {}, "B": "from a file"}),
     ):
-        assert cluster.put(spec)["release"]["number"] == 1, f"the generation after {spec}"
+        stored = cluster.put(spec)
+        assert (stored["epoch"], stored["state"]) == (child["epoch"], "running"), spec
+        assert stored["spec"] == child["spec"]
         assert cluster.apply([spec])["plan"][0]["action"] == "none"
     assert (
         cluster.put(dict(child["spec"], name="copy"), status=400)["field"] == "/secrets/A"

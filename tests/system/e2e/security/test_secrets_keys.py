@@ -253,8 +253,10 @@ def test_a_reseal_allows_backup_tokens_and_dry_runs_reveal_no_secret(cluster):
     assert b"/bin/sleep" in saved.body, "specs can be found in the backup"
     for part in (b"earlier", b"current-value"):
         assert part not in saved.body, f"the backup contains {part}"
-    assert plan("wrong", reader) == plan("current-value", reader), "the plans of two guesses"
-    changed = [plan(value, {})["changed"] for value in ("wrong", "current-value")]
+    # Without an agent, the second release cannot succeed, so its value stays pending.
+    for value in ("earlier-value", "current-value"):
+        assert plan("wrong", reader) == plan(value, reader), "the plans of two guesses"
+    changed = [plan(value, {})["changed"] for value in ("wrong", "earlier-value")]
     assert changed == [True, False], "whether an admin's plans change something"
 
 
