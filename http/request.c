@@ -85,6 +85,17 @@ static void set_id(struct request *request)
     *out = '\0';
 }
 
+/* What to use instead of an unknown path. Users often guess paths below a service. */
+static const char *advice_on_path(const struct target *target)
+{
+    static const char *const verbs[] = {"start", "stop", "restart", "reload", "signal", NULL};
+    if (target->segment_count != 4 || strcmp(target->segments[1], "services") != 0)
+        return ROUTES_ADVICE;
+    if (strcmp(target->segments[3], "logs") == 0) return "use GET /v1/logs?about=NAME";
+    if (!g_strv_contains(verbs, target->segments[3])) return ROUTES_ADVICE;
+    return "use POST /v1/workloads with {\"verb\": VERB, \"names\": [NAME]}";
+}
+
 /* Finds the route; also reports every fault that can be detected from the headers. */
 static bool find_route(struct request *request, const char *method, struct fault *fault,
                        char allow[64])
@@ -96,8 +107,8 @@ static bool find_route(struct request *request, const char *method, struct fault
     switch (routes_find(request->method, &request->target, &request->route, request->arguments,
                         allow)) {
     case ROUTE_UNKNOWN:
-        return fault_set(fault, FAULT_NOT_FOUND, "", "route '%.100s' not found; " ROUTES_ADVICE,
-                         request->raw);
+        return fault_set(fault, FAULT_NOT_FOUND, "", "route '%.100s' not found; %s", request->raw,
+                         advice_on_path(&request->target));
     case ROUTE_WRONG_METHOD:
         return fault_set(fault, FAULT_NOT_ALLOWED, "", "%s is not allowed here; use %s", method,
                          allow);
