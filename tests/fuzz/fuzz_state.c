@@ -21,7 +21,8 @@ void fuzz_run_child(struct state *state, const char *name, const char *node)
 Brood__Command *fuzz_release(const char *program)
 {
     return apply_manifest(
-        "{'application':'shop','prune':true,'update':{'start_first':true},'children':["
+        "{'application':'shop','prune':true,'adopt':true,'update':{'start_first':true},"
+        "'children':["
         "{'name':'web','command':['%s']},{'name':'waiting','command':['%s']},"
         "{'name':'last','count':2,'command':['a'],'after':{'web':'ready'}}]}",
         program, program);
