@@ -4,6 +4,7 @@
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/worker_places.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
@@ -355,10 +356,24 @@ void callers_begin(moment until, bool is_crowded)
     world_in(5 * SECOND, NULL, change_parameter, NULL, NULL);
 }
 
+/* Another operator may have aborted, paused or rolled back the repair of a broken release. */
+static bool needs_repair(const struct state *state)
+{
+    const struct change *change = state_change(state, SERVICE);
+    if (!workload_is_idle() || (change != NULL && change->rollout->head->state == ROLLOUT(RUNNING)))
+        return false;
+    EACH_CHILD (worker, walk_replicas(state, SERVICE, NULL)) {
+        message_autofree Brood__ChildSpec *spec = spec_unpack(worker->spec);
+        if (strcmp(spec->command[0], "/no/such") == 0) return true;
+    }
+    return false;
+}
+
 /* A program may decline to sleep for ever, and one that is silent is not asked again for ten
  * minutes: docs/guides/on-demand.md#sleep. Nothing is done while another worker could give way. */
 void callers_assist(const struct state *state)
 {
+    if (needs_repair(state)) release_good(NULL);
     if (!callers.is_crowded || state_service(state, SERVICE) == NULL ||
         service_place_shortage(state, SERVICE) == 0)
         return;

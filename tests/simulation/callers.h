@@ -25,7 +25,8 @@ bool callers_use(const char *name);
 struct counter_attempt *callers_attempt(uint64_t number);
 /* The node's agent has sent the result of a call. */
 void callers_take_result(const struct agent_node *node, const struct link_frame *result);
-/* After the last fault: restarts workers whose failed hand-offs keep others from a place. */
+/* After the last fault: repairs a broken release, and restarts workers whose failed hand-offs keep
+ * others from a place. */
 void callers_assist(const struct state *state);
 /* After the last fault: describes a call or an alarm that is outstanding (for g_free), or NULL. */
 char *callers_unsettled(void);
