@@ -252,4 +252,5 @@ class Step:
     discards: typing.Collection = ()  # likewise, and their data is deleted or may be lost
     # The machines that may be lost, and with them the drafts that they have not saved yet.
     loses: typing.Collection = ()
+    rewinds: bool = False  # the servers return to an older state, and so may forget releases
     reports: typing.Collection = ()  # codes of the problems that the step is meant to raise

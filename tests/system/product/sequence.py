@@ -209,6 +209,8 @@ class Sequence:
         seen.homes = {target: users.home(target) for target in model.targets}
         found = violations([properties.every_alarm_fires], seen)
         seen.histories = self.driver.histories(seen.histories_before)
+        if seen.step.rewinds:
+            seen.histories_before = seen.histories
         seen.status = self.driver.admin.inspect("status").returncode
         seen.visits = users.visit_all(
             model, is_recovering=seen.has_fault or bool(seen.step.may_fail)

@@ -539,7 +539,7 @@ def recover_from_one_server(model, dice):
         actions += [call("join", name, is_server=True) for name in lost]
     actions += [begin_a_slow_release(model), *confirm_the_new_era(model)]
     actions += [AWAIT_MACHINES, call("abandon_files", deletes=True), call("finish_rollouts")]
-    yield fault(*actions, avoids=[*SERVICES, "names"], **UPHEAVAL)
+    yield fault(*actions, avoids=[*SERVICES, "names"], rewinds=True, **UPHEAVAL)
 
 
 def restore(model, dice):
@@ -556,6 +556,7 @@ def restore(model, dice):
         runs=model.migrate(model.workloads),
         may_fail=[ANY],
         avoids=[COUNTER, "names"],
+        rewinds=True,
     )
 
 
