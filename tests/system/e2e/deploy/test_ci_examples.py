@@ -132,7 +132,7 @@ post children/migrate/runs '{"restart": "temporary", "command": ["true"]}'  # pr
 post apply "$(manifest Pipeline)"  # prints succeeded
 versions  # prints 1.2 1.2 1.2
 post applications/shop/rollback  # prints succeeded
-versions  # prints 1.0 1.0
+versions  # prints 1.0 1.0 1.0
 """
 
 

@@ -364,9 +364,8 @@ def test_a_write_keeps_the_values_of_the_secrets_that_it_names(cluster):
         cluster.apply(release, update=slowly)["rollout"] == first["rollout"]
     ), "the same manifest again"
     cluster.apply([dict(bare, name="many", count=3, secrets=["A"])], update={"max_parallel": 0})
-    assert (
-        variables_of(cluster, "many-2")["A"] == "rotated"
-    ), "a manifest without values, in the middle of their rollout"
+    values = {variables_of(cluster, f"many-{number}")["A"] for number in range(3)}
+    assert values == {"from a file"}, "a superseded release leaves its value in no process"
 
     backup = os.path.join(cluster.directory, "backup")
     assert "--plain-secrets" in brood(
