@@ -139,6 +139,7 @@ static void set_up(void)
 {
     table = usage_table_new();
     brood__child_spec__init(&spec);
+    spec.name = (char *)"web";
     web = (struct usage_child){{.name = "web", .epoch = 7, .incarnation = 1, .pid = 42}, &spec};
     children = g_array_new(FALSE, FALSE, sizeof web);
     g_array_set_size(children, 1);
