@@ -364,8 +364,10 @@ def test_a_write_keeps_the_values_of_the_secrets_that_it_names(cluster):
         cluster.apply(release, update=slowly)["rollout"] == first["rollout"]
     ), "the same manifest again"
     cluster.apply([dict(bare, name="many", count=3, secrets=["A"])], update={"max_parallel": 0})
-    values = {variables_of(cluster, f"many-{number}")["A"] for number in range(3)}
-    assert values == {"from a file"}, "a superseded release leaves its value in no process"
+    wait_until(
+        "no process has the value of the superseded release",
+        lambda: {variables_of(cluster, f"many-{n}")["A"] for n in range(3)} == {"from a file"},
+    )
 
     backup = os.path.join(cluster.directory, "backup")
     assert "--plain-secrets" in brood(
