@@ -196,7 +196,7 @@ START_TEST(a_limit_is_reported_from_80_percent)
         run(put_supervisor(name, -1));
     }
     g_autofree char *text = capacity_describe_shortage(state);
-    ck_assert_pstr_eq(text, "800 of 1000 supervisors");
+    ck_assert_pstr_eq(text, "800 of 1000 applications");
 }
 END_TEST
 
