@@ -6,7 +6,7 @@ import {updateList} from './cluster.js';
 import {confirmAction, perform} from './dialogs.js';
 import {Drawer, note} from './drawer.js';
 import {applicationAddress, childLink, element, formatNumber, redraw, releaseLink, releaseText, setText, stateElement, tableElement, timeElement, workloadLink} from './format.js';
-import {planList} from './plan.js';
+import {planList, sentenceList} from './plan.js';
 import {drawReleases, jobResult, rollBack} from './releases.js';
 import {readyText} from './services.js';
 
