@@ -252,6 +252,14 @@ static bool read_files(struct manifest_set *set, GError **error)
     return true;
 }
 
+/* A directory is taken to have all manifests of its applications, and so is standard input. */
+static bool lists_only_files(void)
+{
+    for (char **file = options.files; *file != NULL; file++)
+        if (strcmp(*file, "-") == 0 || g_file_test(*file, G_FILE_TEST_IS_DIR)) return false;
+    return true;
+}
+
 int manifest_set_read(struct manifest_set *set, enum secret_values values)
 {
     *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
@@ -260,6 +268,7 @@ int manifest_set_read(struct manifest_set *set, enum secret_values values)
     g_autoptr(GError) error = NULL;
     if (options.files == NULL)
         return command_fail(EXIT_USAGE, "no manifest given; use -f FILE|DIR");
+    set->may_be_partial = lists_only_files() && !json_true(options.of_manifest, "prune");
     if (!read_files(set, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     g_autoptr(GArray) diagnostics = diagnostics_new();
     int exit_code = fill_in(set, diagnostics);
@@ -301,6 +310,34 @@ static char *apply_path(bool dry_run, const char *plan_id)
     return g_string_free(path, FALSE);
 }
 
+/* A manifest that prunes what another file of its application may list; or NULL. */
+static const cJSON *find_blind_prune(const struct manifest_set *set)
+{
+    JSON_EACH (manifest, set->manifests)
+        if (set->may_be_partial && json_true(manifest, "prune")) return manifest;
+    return NULL;
+}
+
+static int check_pruning(const struct manifest_set *set, const cJSON *manifest,
+                         const Brood__ApplyResponse *result)
+{
+    g_autoptr(GPtrArray) names = g_ptr_array_new();
+    EACH_REPEATED (const Brood__PlanStep, step, result, plan) {
+        if (g_strcmp0(step->action, "delete") == 0)
+            g_ptr_array_add(names, (char *)text_or(step->name, ""));
+    }
+    if (names->len == 0) return EXIT_DONE;
+    const char *cluster = text_or(result->cluster_name, "");
+    const char *place =
+        manifest_file_at(set->files, &(int){json_line(json_member(manifest, "prune"))});
+    g_autofree char *list = words_text((char **)names->pdata, names->len);
+    return command_fail(
+        EXIT_CONFLICT,
+        "%s: 'prune' would remove %s%s%s, which another manifest may still list; pass the "
+        "directory with all of the application's manifests, or confirm with --prune",
+        place, list, *cluster != '\0' ? " from cluster " : "", cluster);
+}
+
 void apply_report_clear(apply_report *report)
 {
     g_clear_pointer(&report->message, message_free);
@@ -338,6 +375,14 @@ static void warn_of_ignored(GPtrArray *ignored)
 int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_run,
                       const char *plan_id, apply_report *report)
 {
+    const cJSON *pruning = find_blind_prune(set);
+    if (pruning != NULL) {
+        g_autofree char *path = apply_path(true, plan_id);
+        g_auto(apply_report) preview = {0};
+        int exit_code = post(set, api, path, !dry_run, &preview);
+        if (exit_code == EXIT_DONE) exit_code = check_pruning(set, pruning, preview.message);
+        if (exit_code != EXIT_DONE) return exit_code;
+    }
     g_autofree char *path = apply_path(dry_run, plan_id);
     int exit_code = post(set, api, path, !dry_run, report);
     if (exit_code == EXIT_DONE && plan_count(report->message, "delete") > 0)

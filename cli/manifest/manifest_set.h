@@ -19,6 +19,8 @@ struct manifest_set {
     cJSON *manifests;   /* an array */
     GPtrArray *files;   /* see manifests_read */
     GPtrArray *ignored; /* see manifest_search */
+    /* It may be only a part of an application: files were named, and there is no --prune. */
+    bool may_be_partial;
 };
 void manifest_set_clear(struct manifest_set *set);
 #define manifest_set_autoclear __attribute__((cleanup(manifest_set_clear)))

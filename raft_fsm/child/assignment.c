@@ -23,6 +23,7 @@
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/releases.h"
+#include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
@@ -348,15 +349,17 @@ static struct child_record *without_node(struct state *state, const struct child
 static void unassign_removed(struct state *state, const struct child_record *child,
                              const Brood__ChildStatus *status)
 {
-    if (child->rare->data != NULL || child_owes_handoff(child) ||
+    if (child->rare->data != NULL || child_owes_handoff(child) || child->rare->trial != NULL ||
         child->assigned->saves_release != 0) {
         struct child_record *next = child_copy(child);
         handoff_apply_end(state, next, status);
         data_apply_end(next, status);
         if (child->assigned->saves_release != 0) copy_end_assignment(state, next, status);
+        trial_apply_end(next, status);
         child_store(state, next, NULL);
         child = next;
     }
+    if (child->rare->trial == NULL) removed_data_end_trial(state, child);
     releases_record_job(state, child, NULL);
     state_remove_child(state, child->name);
 }

@@ -70,7 +70,6 @@ static struct child_record *successor_of(struct state *state, const struct child
     runs_clear(next);
     g_clear_pointer(&next->rare->schedule, message_free);
     child_set_stored(next, NULL);
-    trial_keep(next);
     worker_keep_awake(state, next);
     if (removed->is_worker) {
         g_clear_pointer(&next->rare->data, message_free);
@@ -131,6 +130,7 @@ void child_create(struct state *state, const char *name, const struct revision *
     bool resumes = removed_data_inherit(state, next, removed);
     if (removed != NULL && !resumes) {
         next->assigned->state_replaced = true;
+        trial_keep(next);
         handoff_skip(state, next);
     }
     found_files_inherit(state, next);
@@ -232,7 +232,7 @@ void child_update(struct state *state, const struct child_record *child,
     else update_assigned(state, next, &step, restarts);
     if (!restarts && spec_changes_health(before, message))
         request_health_check(state, next, message->health);
-    if (!spec->channel) handoff_skip(state, next);
+    if (!spec->channel) g_clear_pointer(&next->rare->conflict_state, message_free);
     runs_follow_spec(state, old, next, is_new_work);
     schedule_follow_spec(state, next, stored, message);
     data_follow_spec(state, next);

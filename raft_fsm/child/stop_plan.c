@@ -56,7 +56,8 @@ void child_plan_stop(struct state *state, struct child_record *next,
     }
     const struct spec *running = child_assigned_spec(state_child(state, next->name));
     bool discards = cause != STOP_FOR(IDLE) && handoff_is_unwanted(state, next);
-    bool hands_off = running->hands_off && next->spec->hands_off && !discards;
+    bool keeps_timeout = next->spec->hands_off || next->assigned->stop_settings != NULL;
+    bool hands_off = running->hands_off && keeps_timeout && !discards;
     if (hands_off && !child_stop_is_offered(next)) {
         string_set(&next->rare->handoff_error, NULL);
         state_record_child(state, next, "handoff_begun", reason);

@@ -11,8 +11,14 @@
 static bool is_undecided(const struct state *state, const struct child_record *child, uint32_t spec)
 {
     const struct change *change = state_change(state, child->spec->service ?: child->name);
-    if (change == NULL || change->from == NULL) return false;
-    return rollout_is_rollback(change->rollout) || spec_fingerprint(change->from->spec) != spec;
+    if (change == NULL) return false;
+    if (change->from == NULL) /* a new child may have got the data of a removed one */
+        return child->rare->trial != NULL ||
+               (!child->has_run &&
+                (child->stored != NULL || saved_files_has_versions(child->files)));
+    bool cuts_short =
+        rollout_is_rollback(change->rollout) && change->rollout->head->supersedes != NULL;
+    return cuts_short || spec_fingerprint(change->from->spec) != spec;
 }
 
 void trial_begin(const struct state *state, struct child_record *next)

@@ -6,6 +6,7 @@
 #include "raft_fsm/commands/secret_rights.h"
 #include "raft_fsm/store/access.h"
 
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/arena.h"
@@ -699,8 +700,14 @@ static bool may_request(struct auth_context *auth, const Brood__Command *command
 {
     const Brood__WorkloadRequest *request = command->workload_request;
     g_autoptr(GPtrArray) names = request_workloads(auth->state, request, &(struct fault){0});
-    EACH_POINTER (const char, name, names)
+    EACH_POINTER (const char, name, names) {
+        /* The refusal must not reveal what another tenant's application consists of. */
+        if (!strings_contain(request->names, request->n_names, name) &&
+            !access_name(auth->state, auth->token, READ, name, NULL))
+            return token_lacks(auth->token, OPERATE, "all workloads of the application", NULL,
+                               auth->fault);
         if (!may_request_one(auth, request, name)) return false;
+    }
     return true;
 }
 

@@ -489,6 +489,7 @@ static uint64_t amend_count(struct state *state, const char *name, struct intent
         }
         revision_set(&change->to, intent->to);
         change->rollout->progress_index = state->index;
+        canary_follow_count(state, change);
         change_amend(state, change);
         change_put_workload(state, change);
     }

@@ -127,6 +127,24 @@ void canary_record_begin(struct step *step)
         canary_add(&change->canary_state, step->name);
 }
 
+void canary_follow_count(struct state *state, struct change *change)
+{
+    struct canary_state *canary_state = &change->canary_state;
+    size_t count = canary_count(change);
+    if (count == 0 || change->to->count == 0 || !needs_canaries(change)) return;
+    g_autoptr(GPtrArray) surplus = g_ptr_array_new();
+    EACH_TREE_KEY (char, name, canary_state->canaries)
+        if (replica_index(change->name, name) >= change->to->count) g_ptr_array_add(surplus, name);
+    EACH_POINTER (const char, name, surplus)
+        g_tree_remove(canary_state->canaries, name);
+    if (surplus->len == count) {
+        g_clear_pointer(&canary_state->canaries, g_tree_unref);
+        canary_state->has_begun = canary_state->has_passed = false;
+    }
+    if (surplus->len > 0 && change->rollout->head->awaits_promotion)
+        rollout_enter(state, change->rollout, ROLLOUT(RUNNING), "");
+}
+
 static bool is_exempt(const struct state *state, const struct step *step)
 {
     return step->excused || state_sleeper(state, step->name) != NULL;

@@ -85,8 +85,7 @@ uint64_t workloads_remove(struct state *state, const GPtrArray *names)
 
 void workload_purge(struct state *state, const char *name)
 {
-    const struct change *change = state_change(state, name);
-    if (change != NULL) {
+    for (const struct change *change; (change = state_change(state, name)) != NULL;) {
         g_autofree char *reason = g_strdup_printf("'%s' was purged", name);
         rollout_end(state, rollout_edit(state, change->rollout), ROLLOUT(ABORTED), reason);
     }

@@ -7,6 +7,7 @@
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/suspension.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_locations.h"
@@ -527,8 +528,12 @@ static bool keeps_slot(const struct pacer *pacer, const struct step *step)
 static bool is_down_already(const struct pacer *pacer, const struct step *step,
                             const struct child_record *child)
 {
-    return !tally_of(pacer, step->change)->has_had_slot && child != NULL && !child->is_worker &&
-           child_is_unavailable(child) && !child_is_stranded(pacer->state, child);
+    if (tally_of(pacer, step->change)->has_had_slot || child == NULL || child->is_worker)
+        return false;
+    if (!child_is_unavailable(child) || child_is_stranded(pacer->state, child)) return false;
+    /* Those that are only back from a suspension must not all get an untried spec. */
+    return step->action != STEP_ACTION(UPDATE) || child_is_member(child) ||
+           !dependency_has_step(pacer->state, step, STEPS_HAD_SLOT);
 }
 
 static bool joins_shared_slot(const struct pacer *pacer, const struct step *step,

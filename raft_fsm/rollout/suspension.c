@@ -88,20 +88,26 @@ void suspend_dependents(struct state *state, const struct step *step)
     }
 }
 
-static bool awaits_step(const struct state *state, const struct child_record *child)
+bool dependency_has_step(const struct state *state, const struct step *step, uint32_t classes)
 {
-    const struct step *step = find_waiting_step(state, child);
-    if (step == NULL || child->ordered || child->spec->rare->stop_before == NULL) return false;
-    /* A process that its step would only interrupt again is not started meanwhile. */
-    bool is_next = step->action == STEP_ACTION(UPDATE) && change_interrupts(step->change);
-    for (char **name = child->spec->rare->stop_before; *name != NULL; name++) {
+    const struct child_record *child = state_child(state, step->name);
+    for (char **name = child->spec->rare->stop_before; name != NULL && *name != NULL; name++) {
         const struct change *change =
             state_change_in(state, rollout_layer(step->change->rollout), *name);
         if (change == NULL || change->rollout != step->change->rollout) continue;
         if (!change_interrupts(change) || change->to->spec->rare->follows != NULL) continue;
-        if (change_has_step(change, is_next ? STEPS_IN_PROGRESS : STEPS_STARTING)) return true;
+        if (change_has_step(change, classes)) return true;
     }
     return false;
+}
+
+static bool awaits_step(const struct state *state, const struct child_record *child)
+{
+    const struct step *step = find_waiting_step(state, child);
+    if (step == NULL || child->ordered || child->rare->surge) return false;
+    /* A process that its step would only interrupt again is not started meanwhile. */
+    bool is_next = step->action == STEP_ACTION(UPDATE) && change_interrupts(step->change);
+    return dependency_has_step(state, step, is_next ? STEPS_IN_PROGRESS : STEPS_STARTING);
 }
 
 /* Whether the child is on its way to becoming ready, outside of a rollout, and has not failed. */

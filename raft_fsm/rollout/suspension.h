@@ -14,6 +14,9 @@
 
 /* Whether no process of the workload serves at some point of the change. */
 bool change_interrupts(const struct change *change);
+/* Whether the rollout interrupts a dependency of the step's child, which must exist, and has a step
+ * of these classes for that. */
+bool dependency_has_step(const struct state *state, const struct step *step, uint32_t classes);
 /* Suspends those children of the workloads (char *), which have just been started, whose `after`
  * names a workload that is still starting. */
 void suspend_early_starts(struct state *state, const GPtrArray *names);

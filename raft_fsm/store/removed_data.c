@@ -119,12 +119,17 @@ void removed_data_keep(struct state *state, const struct workload *workload,
         return;
     }
     bool may_hand_off = child->node != NULL && child_assigned_spec(child)->hands_off;
-    bool keeps_state = child->stored != NULL || may_hand_off;
+    bool keeps_state = child->stored != NULL || may_hand_off || child->rare->trial != NULL;
     if (!keeps_state && !has_files_to_keep(child)) return;
     struct key_record *record = key_record_new(child->name);
     if (keeps_state) record->create_index = child->create_index;
     record->stored = stored_state_ref(child->stored);
     if (has_files_to_keep(child)) copy_files_of_child(record, child);
+    if (child->rare->trial != NULL) {
+        if (record->rare == NULL) record->rare = message_new(&brood__child_rare__descriptor);
+        record->rare->trial = message_copy(&child->rare->trial->base);
+        record->rare->trial->spec = 0; /* whichever spec returns, it gets the earlier data */
+    }
     const struct spec *spec = workload->wanted->spec;
     Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
     head.workload = (char *)workload->name;
@@ -167,6 +172,15 @@ void removed_data_update_state(struct state *state, const struct child_record *c
     key_table_put(table, record);
 }
 
+void removed_data_end_trial(struct state *state, const struct child_record *child)
+{
+    struct key_table *table = keeper_of(state, child);
+    if (table == NULL || key_table_get(table, child->name)->rare == NULL) return;
+    struct key_record *record = key_copy(key_table_get(table, child->name));
+    g_clear_pointer(&record->rare->trial, message_free);
+    key_table_put(table, record);
+}
+
 static void inherit_files(const struct state *state, struct child_record *next,
                           const struct key_record *record)
 {
@@ -197,6 +211,8 @@ bool removed_data_inherit(struct state *state, struct child_record *next,
     bool resumes = removed != NULL && record->create_index == removed->create_index;
     child_set_stored(next, stored_state_ref(record->stored));
     if (record->files != NULL) inherit_files(state, next, record);
+    if (removed == NULL && record->rare != NULL && record->rare->trial != NULL)
+        next->rare->trial = message_copy(&record->rare->trial->base);
     removed_table_remove(state, table, record);
     return resumes;
 }
@@ -302,6 +318,8 @@ void workload_discard_idle_states(struct state *state, const struct workload *wo
     for (const char *name; (name = name_cursor_next(&names)) != NULL;) {
         struct key_record *record = key_copy(key_of_name(name));
         g_clear_pointer(&record->stored, stored_state_unref);
+        if (record->rare != NULL && record->rare->trial != NULL)
+            g_clear_pointer(&record->rare->trial->stored, message_free);
         record->create_index = 0; /* a process that is still stopping cannot store it again */
         key_table_put(table, record);
     }

@@ -37,6 +37,8 @@ void removed_data_keep(struct state *state, const struct workload *workload,
 bool removed_data_has_state(const struct state *state, const struct child_record *child);
 /* Replaces that kept state, which must exist, with the child's. */
 void removed_data_update_state(struct state *state, const struct child_record *child);
+/* What the removed child has stored during its trial (child/trial_data.h) stays. */
+void removed_data_end_trial(struct state *state, const struct child_record *child);
 /* Gives a new child, which is being edited, the state and the files of its name. Returns whether
  * that is the state of `removed`, its predecessor that is still stopping, which may be NULL. */
 bool removed_data_inherit(struct state *state, struct child_record *next,

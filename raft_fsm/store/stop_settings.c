@@ -1,5 +1,6 @@
 #include "raft_fsm/store/stop_settings.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
 
 /* The limit of 30 days on durations fits into 32 bits. */
@@ -54,6 +55,7 @@ Brood__ChildSpec *child_unpack_stop_spec(const struct child_record *child)
     MESSAGE_SET(spec, shutdown_ms, kept->has_shutdown_ms ? (int64_t)kept->shutdown_ms : -1);
     MESSAGE_SET(spec, stop_delay_ms, kept->stop_delay_ms);
     MESSAGE_SET(spec, handoff_timeout_ms, kept->handoff_timeout_ms);
+    if (child_owes_handoff(child)) MESSAGE_SET(spec, channel, true);
     STRINGS_SET(spec, stop_before, kept->stop_before, kept->n_stop_before);
     STRINGS_SET(spec, success_signals, kept->success_signals, kept->n_success_signals);
     g_free(spec->success_exit_codes);

@@ -85,6 +85,13 @@ static gboolean has_given_way(void *name, void *value, void *state)
     return key != NULL ? key_failure(key) != NULL : state_child(state, name) == NULL;
 }
 
+static gboolean is_scaled_away(void *name, void *value, void *data)
+{
+    (void)value;
+    const struct change *change = data;
+    return change->to->count > 0 && replica_index(change->name, name) >= change->to->count;
+}
+
 static void check_steps(const struct state *state, const struct change *change,
                         struct account *account)
 {
@@ -93,6 +100,7 @@ static void check_steps(const struct state *state, const struct change *change,
     unsigned updates = 0;
     if (revision_count(change->to) == COUNT_ON_DEMAND)
         g_hash_table_foreach_remove(account->touched, has_given_way, (void *)state);
+    g_hash_table_foreach_remove(account->touched, is_scaled_away, (void *)change);
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = &change->rollout->steps[change->first_step + i];
         if (step->action == STEP_ACTION(DELETE)) continue;

@@ -158,6 +158,32 @@ START_TEST(a_restart_does_not_bring_the_count_of_a_release_that_waits)
 }
 END_TEST
 
+START_TEST(another_replica_takes_the_place_of_a_canary_that_is_scaled_away)
+{
+    crash("web-2");
+    DO(release(2, "'canary':1"));
+    uint64_t held = current;
+    if (_i == 1) settle();
+    expect_children("web-0=1 web-1=1 web-2=2");
+    DO(WEB("'scale','count':2"));
+    REFUSED(rollout_request(held, REQUEST(PROMOTE)), CONFLICT);
+    settle_with(held);
+    expect_children("web-0=2 web-1=1");
+    deploy(rollout_request(held, REQUEST(PROMOTE)));
+}
+END_TEST
+
+START_TEST(a_purge_ends_a_release_and_the_operation_beside_it)
+{
+    uint64_t held = hold_release(AWAITS_PROMOTION, "3");
+    DO(WEB("'restart'"));
+    DO(WEB("'remove','purge':true"));
+    ck_assert_ptr_null(state_change(state, "web"));
+    EACH_ROLLOUT (rollout, state, UINT64_MAX)
+        ck_assert(rollout->head->create_index < held || rollout->change_count == 0);
+}
+END_TEST
+
 START_TEST(a_canary_returns_with_its_name)
 {
     hold_release(AWAITS_PROMOTION, "3");
@@ -375,6 +401,9 @@ Suite *suite_canaries(void)
     tcase_add_loop_test(tests, a_promotion_does_not_end_an_operation, 0, OPERATIONS);
     tcase_add_loop_test(tests, a_restart_does_not_bring_the_count_of_a_release_that_waits, 0, 2);
     tcase_add_loop_test(tests, a_waiting_release_lets_its_other_workloads_restart, 0, 3);
+    tcase_add_loop_test(tests, another_replica_takes_the_place_of_a_canary_that_is_scaled_away, 0,
+                        2);
+    tcase_add_test(tests, a_purge_ends_a_release_and_the_operation_beside_it);
     tcase_add_test(tests, a_canary_returns_with_its_name);
     tcase_add_test(tests, a_rotation_that_waits_for_a_release_begins_when_that_pauses);
     tcase_add_test(tests, a_node_that_joins_after_an_abort_gets_the_proven_revision);

@@ -524,6 +524,25 @@ START_TEST(an_undone_removal_brings_back_the_final_save_and_a_purge_erases_it)
 }
 END_TEST
 
+START_TEST(a_child_that_is_removed_during_its_trial_leaves_the_earlier_files)
+{
+    deploy(web_with(1, "'files':'saved','count':2"));
+    uint64_t object = save("web-1");
+    deploy(web_with(1, "'files':'saved','count':1"));
+    DO(web_with(2, "'files':'saved','count':2"));
+    bring_up("web-1");
+    save("web-1");
+    DO(rollout_request(current, REQUEST(ROLLBACK)));
+    pass("web-0");
+    Brood__Command *end = report(state, "web-1", BROOD__CHILD_STATE__STOPPED, true);
+    MESSAGE_SET(end->report->report->children[0], served, SERVED(NO));
+    DO(end);
+    settle();
+    deploy(web_with(1, "'files':'saved','count':2"));
+    ck_assert_uint_eq(newest("web-1").base_id, object);
+}
+END_TEST
+
 START_TEST(a_replica_that_was_scaled_away_returns_to_its_files)
 {
     deploy(web_with(1, "'files':'saved','count':2"));
@@ -646,6 +665,7 @@ Suite *suite_files(void)
     tcase_add_checked_fixture(tests, set_up_nodes, tear_down);
     tcase_add_loop_test(tests, an_undone_removal_brings_back_the_final_save_and_a_purge_erases_it,
                         0, G_N_ELEMENTS(workloads));
+    tcase_add_test(tests, a_child_that_is_removed_during_its_trial_leaves_the_earlier_files);
     tcase_add_loop_test(tests, a_replica_that_was_scaled_away_returns_to_its_files, 0, 2);
     tcase_add_loop_test(tests, files_from_before_saves_bind_the_key_until_they_are_saved, 0,
                         G_N_ELEMENTS(unsaved_modes));

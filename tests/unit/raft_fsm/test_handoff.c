@@ -1,6 +1,9 @@
 /* Hand-off of state: what is asked, what an answer leads to, and what a crash does not lose. */
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/planned_stop.h"
+#include "raft_fsm/store/stop_settings.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
@@ -205,6 +208,21 @@ START_TEST(a_new_answer_replaces_a_state_that_waits)
 }
 END_TEST
 
+START_TEST(a_process_hands_off_although_its_successor_does_not)
+{
+    begin();
+    Brood__Command *put = put_child("web", "/bin/other");
+    MESSAGE_SET(put->put_child->spec, channel, _i == 1);
+    ck_done(put);
+    ck_assert(child_owes_handoff(web()));
+    message_autofree Brood__ChildSpec *assigned = child_unpack_stop_spec(web());
+    ck_assert(spec_hands_off(assigned));
+    ck_done(report_handoff(state, "web", ANSWER(RESUME), "7"));
+    ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
+    ck_assert_str_eq(stored(), "7");
+}
+END_TEST
+
 START_TEST(the_state_survives_a_spec_without_a_channel)
 {
     begin();
@@ -391,6 +409,7 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_node_lost_before_the_answer_loses_the_question_and_not_the_child);
     tcase_add_test(tests, a_child_that_ends_after_its_answer_is_moved_with_its_state);
     tcase_add_test(tests, a_new_answer_replaces_a_state_that_waits);
+    tcase_add_loop_test(tests, a_process_hands_off_although_its_successor_does_not, 0, 2);
     tcase_add_test(tests, the_state_survives_a_spec_without_a_channel);
     tcase_add_test(tests, only_the_current_epoch_writes_the_state);
     tcase_add_test(tests, a_full_disk_refuses_all_but_the_last_state_of_a_process);

@@ -430,6 +430,30 @@ START_TEST(the_state_returns_with_the_name_however_that_was_removed)
 }
 END_TEST
 
+START_TEST(a_removal_during_a_trial_leaves_the_earlier_state_unless_the_process_has_served)
+{
+    enum shape shape = _i % SHAPES;
+    bool has_served = _i / SHAPES % 2 == 1, returns_early = _i >= 2 * SHAPES;
+    const char *name = store_and_depart(shape, BY_REMOVAL);
+    DO(apply_manifest("{'application':'shop','update':{},'children':[{'name':'api','command':"
+                      "['3']},{'name':'web','command':['2'],%s}]}",
+                      shape_fields[shape]));
+    if (shape >= AWAKE) wake("a");
+    else bring_up(name);
+    DO(report_state(state, name, "8"));
+    DO(rollout_request(current, REQUEST(ROLLBACK)));
+    if (!state_child(state, name)->removing) pass("api");
+    if (returns_early) DO(web_in("shop", shape));
+    Brood__Command *end = report(state, name, BROOD__CHILD_STATE__STOPPED, true);
+    MESSAGE_SET(end->report->report->children[0], served, has_served ? SERVED(YES) : SERVED(NO));
+    DO(end);
+    settle();
+    if (!returns_early) deploy(web_in("shop", shape));
+    if (shape >= AWAKE) wake("a");
+    ck_assert_str_eq(state_of(name), has_served ? "8" : "7");
+}
+END_TEST
+
 START_TEST(another_application_gets_no_state_and_deletes_none)
 {
     const char *name = store_and_depart(_i, BY_REMOVAL);
@@ -814,6 +838,9 @@ Suite *suite_keys(void)
                         2 * SHAPES);
     tcase_add_loop_test(tests, the_state_returns_with_the_name_however_that_was_removed, 0,
                         SHAPES * DEPARTURES);
+    tcase_add_loop_test(
+        tests, a_removal_during_a_trial_leaves_the_earlier_state_unless_the_process_has_served, 0,
+        4 * SHAPES);
     tcase_add_loop_test(tests, another_application_gets_no_state_and_deletes_none, 0, SHAPES);
     tcase_add_loop_test(tests, a_workload_of_another_kind_leaves_the_data_for_the_next_one, 0, 2);
     tcase_add_loop_test(

@@ -1,5 +1,6 @@
 /* The order of planned stops. The rig checks each command on a restored snapshot as well. */
 #include "lib/base/message.h"
+#include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/dependents.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
@@ -128,6 +129,21 @@ END_TEST
 
 #define BOTH(verb) workload_request("{'kind':'" verb "','names':['app','db']}")
 
+START_TEST(suspended_replicas_get_a_new_spec_one_at_a_time)
+{
+    deploy(stack(1, "", ",'count':3"));
+    DO(stack(2, "", ",'count':3"));
+    end("app-0");
+    end("app-1");
+    end("app-2");
+    ck_assert(child("app-2")->rare->suspended);
+    pass("db");
+    expect_children("app-0=2 app-1=1 app-2=1 db=2");
+    settle();
+    expect_children("app-0=2 app-1=2 app-2=2 db=2");
+}
+END_TEST
+
 START_TEST(a_dependency_is_not_taken_down_alone)
 {
     deploy(stack(1, "", ",'count':2"));
@@ -139,6 +155,18 @@ START_TEST(a_dependency_is_not_taken_down_alone)
     REFUSED(CHILD("db", REMOVE), CONFLICT);
     DO(BOTH("stop"));
     ck_assert_ptr_nonnull(child("db")->assigned->stop_after);
+}
+END_TEST
+
+START_TEST(a_refusal_names_no_workload_of_a_foreign_application)
+{
+    run("db", "n1", "");
+    g_autofree char *token = token_with("{'right':'deploy','scope':'application:other'}");
+    message_autofree Brood__Command *stop =
+        by_token(token, workload_request("{'kind':'stop','applications':['shop']}"));
+    struct fault fault = {0};
+    ck_assert(!access_command(state, stop, &fault));
+    ck_assert_ptr_null(strstr(fault.detail, "'db'"));
 }
 END_TEST
 
@@ -186,9 +214,11 @@ Suite *suite_stop_plan(void)
     tcase_add_test(tests, a_cycle_is_broken_in_one_place);
     tcase_add_loop_test(
         tests, a_release_suspends_a_dependent_until_its_dependency_has_passed_or_failed, 0, 3);
-    tcase_add_loop_test(tests, a_release_suspends_dependents_unless_the_dependency_stays_available, 0,
-                        2 * G_N_ELEMENTS(available));
+    tcase_add_loop_test(tests, a_release_suspends_dependents_unless_the_dependency_stays_available,
+                        0, 2 * G_N_ELEMENTS(available));
+    tcase_add_test(tests, suspended_replicas_get_a_new_spec_one_at_a_time);
     tcase_add_test(tests, a_dependency_is_not_taken_down_alone);
+    tcase_add_test(tests, a_refusal_names_no_workload_of_a_foreign_application);
     tcase_add_test(tests, a_start_waits_until_the_dependency_is_ready);
     tcase_add_test(tests, a_restart_keeps_rolling_dependents_down_while_their_dependency_is);
     suite_add_tcase(suite, tests);

@@ -359,6 +359,21 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count
 
 
 @pytest.mark.cluster(servers=1, agents=1)
+def test_applying_one_file_of_an_application_does_not_prune_the_others(cluster, tmp_path):
+    db, front = tmp_path / "db.json", tmp_path / "front.json"
+    for path in (db, front):
+        children = [{"name": path.stem, "command": SLEEP}]
+        path.write_text(json.dumps({"application": "shop", "prune": True, "children": children}))
+    check(cluster, DONE, "apply", "-f", str(tmp_path), "--stable", "0")
+    for command in ("apply", "diff"):
+        says(cluster, CONFLICT, "would remove db", command, "-f", str(front))
+    assert cluster.child("db")["desired"] == "running", "db after the refusal"
+    says(cluster, FAILED, "- db: delete", "diff", "-f", str(front), "--prune")
+    db.unlink()
+    says(cluster, DONE, "1 deleted", "apply", "-f", str(tmp_path))
+
+
+@pytest.mark.cluster(servers=1, agents=1)
 def test_the_options_of_an_apply_are_checked_and_are_not_stored(cluster):
     apply(cluster, DONE, web(1))
     for options, field in (
