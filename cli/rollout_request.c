@@ -175,21 +175,6 @@ static int await_workload(struct api *api, const struct wait *wait)
     return exit_code;
 }
 
-int rollout_follow_workloads(struct api *api, const Brood__WorkloadsResponse *done, uint64_t since)
-{
-    struct wait wait = {.goal = GOAL_DEPLOYED,
-                        .since = since,
-                        .deadline_ms = wait_deadline(wait_options.timeout_ms)};
-    bool lists = done->n_workloads > 0 && done->n_workloads <= WAIT_LISTED_MAX;
-    int exit_code = follow_id(api, done->rollout, wait.goal, lists ? done->workloads[0] : NULL);
-    if (!exit_code_is_reached(exit_code) || wait_options.no_wait || !lists) return exit_code;
-    EACH_REPEATED (const char, name, done, workloads) {
-        wait.name = name;
-        exit_code = exit_code_worse(exit_code, await_workload(api, &wait));
-    }
-    return exit_code;
-}
-
 int rollout_change(struct api *api, struct resource *resource, const char *method,
                    const char *suffix, const cJSON *body)
 {

@@ -23,10 +23,6 @@ int rollout_body_new(cJSON **body);
 int rollout_change(struct api *api, struct resource *resource, const char *method,
                    const char *suffix, const cJSON *body);
 
-/* The same wait for a restart or reload of several workloads. `done` must have a rollout, and
- * `since` is the index of the write. */
-int rollout_follow_workloads(struct api *api, const Brood__WorkloadsResponse *done, uint64_t since);
-
 /* Waits for the rollout with this id, unless --no-wait was given. */
 int rollout_follow(struct api *api, const char *id);
 

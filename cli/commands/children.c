@@ -335,8 +335,7 @@ static int act_on_workloads(struct api *api, const target_list *targets,
     if (action->goal == GOAL_REMOVED && output_is_for_people()) show_removal(done->plan);
     if (options.dry_run && global_options.output == OUTPUT_JSON) show_json(response.json);
     if (options.dry_run) return EXIT_DONE;
-    if (is_rolling(action) && done->rollout != NULL)
-        return rollout_follow_workloads(api, done, response.index);
+    if (is_rolling(action) && done->rollout != NULL) return rollout_follow(api, done->rollout);
     int worst = EXIT_DONE;
     int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
     EACH_REPEATED (const char, name, done, workloads) {

@@ -7,7 +7,6 @@
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
-#include "lib/model/advice.h"
 #include "lib/model/json/yaml.h"
 #include "lib/model/spec/spec.h"
 #include <stdio.h>
@@ -186,7 +185,7 @@ struct pass {
     struct table *table;  /* NULL: the output is not a table */
     GString *text;        /* any other output that is not printed yet */
     GChecksum *checksum;  /* of the children, with --watch */
-    GHashTable *services; /* the names of those whose replicas are listed */
+    GHashTable *services; /* the names of the workloads whose children are listed */
     struct usage_lookup usage;
     bool folds_workers; /* an on-demand service has one row in place of its workers */
     size_t children;
@@ -248,8 +247,7 @@ static void add_child(struct pass *pass, const Brood__Child *child, cJSON *tree)
     } else if (global_options.output == OUTPUT_NAME) {
         g_string_append_printf(pass->text, "%s\n", child->name);
     } else if (!pass->folds_workers || child->key == NULL) {
-        if (child->spec->service != NULL)
-            g_hash_table_add(pass->services, g_strdup(child->spec->service));
+        g_hash_table_add(pass->services, g_strdup(child->spec->service ?: child->name));
         add_row(pass, child, child_state_text(child));
     }
     pass->children++;
@@ -269,16 +267,22 @@ static void visit_child(void *item, cJSON *tree, void *data)
     g_string_truncate(pass->text, 0);
 }
 
-/* Warns of each listed service that is left on mixed releases. The warning goes to stderr, so that
+/* Warns of each listed workload that is left on mixed releases. The warning goes to stderr, so that
  * the table remains a table. */
-static void warn_of_mixed(const struct pass *pass, const GPtrArray *services)
+static void warn_of_mixed(struct api *api, const struct pass *pass)
 {
     fflush(stdout);
-    EACH_POINTER (const Brood__Service, item, services) {
-        if (!item->mixed || !g_hash_table_contains(pass->services, item->name)) continue;
-        g_autofree char *detail = advice_describe_mixed_service(item),
-                        *advice = advice_for_mixed_service(item);
-        fprintf(stderr, "warning: service %s has %s; %s\n", item->name, detail, advice);
+    if (g_hash_table_size(pass->services) == 0) return;
+    g_auto(api_response) response = {0};
+    api_send(api, &(struct api_request){.method = "GET", .path = "/v1/problems", .once = true},
+             &response);
+    message_autofree Brood__ClusterProblems *problems =
+        api_decode(&response, &brood__cluster_problems__descriptor);
+    if (problems == NULL) return;
+    EACH_REPEATED (const Brood__ClusterProblem, item, problems, items) {
+        if (strcmp(item->code, "service_mixed") != 0) continue;
+        if (!g_hash_table_contains(pass->services, item->subject)) continue;
+        fprintf(stderr, "warning: %s has %s; %s\n", item->subject, item->detail, item->advice);
     }
 }
 
@@ -298,11 +302,11 @@ static void add_on_demand_rows(struct pass *pass, const GPtrArray *services)
     }
 }
 
-static void keep_mixed_or_on_demand(void *item, cJSON *json, void *services)
+static void keep_on_demand(void *item, cJSON *json, void *services)
 {
     (void)json;
     Brood__Service *service = item;
-    if (service->mixed || service->on_demand) g_ptr_array_add(services, service);
+    if (service->on_demand) g_ptr_array_add(services, service);
     else message_free(service);
 }
 
@@ -310,11 +314,11 @@ static int print_table(struct api *api, struct pass *pass)
 {
     bool wide = global_options.output == OUTPUT_WIDE;
     g_autoptr(GPtrArray) services = g_ptr_array_new_with_free_func(message_free);
-    if (pass->folds_workers || g_hash_table_size(pass->services) > 0) {
+    if (pass->folds_workers) {
         const char *path = wide ? "/v1/services?specs" : "/v1/services";
         const struct pages_query query = {.path = path, .type = &brood__service__descriptor};
         g_auto(api_response) response = {0};
-        if (pages_each(api, &query, keep_mixed_or_on_demand, services, &response) == 0)
+        if (pages_each(api, &query, keep_on_demand, services, &response) == 0)
             return api_fail(&response);
     }
     if (pass->folds_workers) add_on_demand_rows(pass, services);
@@ -324,7 +328,7 @@ static int print_table(struct api *api, struct pass *pass)
         table_format(pass->table, terminal_has_colours(), wide ? 0 : terminal_width());
     if (options.watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
     fputs(text, stdout);
-    warn_of_mixed(pass, services);
+    warn_of_mixed(api, pass);
     if (options.watch && !terminal_has_colours()) putchar('\n');
     return EXIT_DONE;
 }
@@ -441,6 +445,13 @@ static int print_service(struct api *api, const struct resource *resource)
     return EXIT_DONE;
 }
 
+/* Whether the application has only the default restart strategy, which needs no mention. */
+static bool is_plain(const Brood__Supervisor *supervisor)
+{
+    return strcmp(ENUM_TEXT(supervisor, strategy), "one_for_one") == 0 &&
+           !supervisor->has_max_children && !supervisor->has_max_restarts;
+}
+
 /* Prints the row that a node or application has in its list, and then its children. */
 static int show_with_children(const struct invocation *call, const struct listing *listing,
                               const char *name)
@@ -451,6 +462,7 @@ static int show_with_children(const struct invocation *call, const struct listin
         api_fetch(call->api, pattern, name, listing->columns->type, &response);
     if (item == NULL) return api_fail(&response);
     if (!output_is_for_people()) return show_outcome(name, response.body, "");
+    if (listing == supervisors_command.data && is_plain(item)) return run_ps(call);
     show_rows(listing->columns, &item, 1);
     putchar('\n');
     return run_ps(call);

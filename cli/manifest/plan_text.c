@@ -28,7 +28,11 @@ char *plan_data_text(const Brood__PlanStep *step)
     } fates[] = {{"kept", "the data is kept, and returns with the name"},
                  {"restored", "the data from before its removal returns"},
                  {"discarded", "stored states are deleted"}};
-    GString *text = g_string_new(NULL);
+    if (g_strcmp0(step->data, "discarded") == 0 && g_strcmp0(step->action, "delete") == 0)
+        return step->keys > 0 ? g_strdup_printf("%u %s erased, with all states and saved files",
+                                                step->keys, step->keys == 1 ? "key is" : "keys are")
+                              : g_strdup("all states and saved files are erased");
+    GString *text = g_string_new(step->keys > 0 && step->data == NULL ? "affects " : NULL);
     if (step->keys > 0)
         g_string_append_printf(text, "%u %s", step->keys, step->keys == 1 ? "key" : "keys");
     for (size_t i = 0; i < G_N_ELEMENTS(fates); i++)

@@ -496,8 +496,9 @@ void show_service_line(const Brood__Service *service)
     const char *name = service->name;
     g_autofree char *release = release_text(service->release);
     printf("%s: ", name);
-    if (*release != '\0') printf("release %s, ", release);
+    if (*release != '\0' && service->outdated == 0) printf("release %s, ", release);
     printf("%u of %u replicas are ready", service->ready, service->count);
+    if (service->outdated > 0) printf(", %u with an earlier release", service->outdated);
     if (g_strcmp0(service->desired, "stopped") == 0)
         printf("; the service is stopped, run 'brood start %s' to start it", name);
     putchar('\n');

@@ -179,7 +179,7 @@ static bool should_explain(struct subject *subject, const char *reason)
 
 /* ---------------------------------------------------------------- the rollout */
 
-/* Such as "shop@5: rolls back shop@4 (commit 9fceb02, Fix the cart)". */
+/* Such as "shop@5: rolls back shop@4 (back to commit 9fceb02, Fix the cart)". */
 static void print_heading(struct rollout_log *log, const Brood__Rollout *rollout)
 {
     g_autoptr(GString) text = g_string_new(NULL);
@@ -188,7 +188,14 @@ static void print_heading(struct rollout_log *log, const Brood__Rollout *rollout
         g_string_printf(text, "supersedes %s, which had not finished", rollout->supersedes);
     else g_string_assign(text, ENUM_TEXT(rollout, kind));
     const char *commit = rollout->git_sha, *message = rollout->message;
-    if (commit != NULL || message != NULL) g_string_append(text, " (");
+    bool returns = rollout->kind == BROOD__ROLLOUT__KIND__ROLLBACK;
+    /* The message of an operation, such as "restart 'web'", already says what it is. */
+    if (!returns && rollout->kind != BROOD__ROLLOUT__KIND__APPLY && message != NULL &&
+        rollout->supersedes == NULL) {
+        print_timed(log, stdout, rollout->id, message, "");
+        return;
+    }
+    if (commit != NULL || message != NULL) g_string_append(text, returns ? " (back to " : " (");
     if (commit != NULL) g_string_append_printf(text, "commit %.*s", commit_length(commit), commit);
     if (commit != NULL && message != NULL) g_string_append(text, ", ");
     if (message != NULL) g_string_append_len(text, message, (gssize)strcspn(message, "\n"));

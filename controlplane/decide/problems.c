@@ -264,6 +264,21 @@ static void evaluate_selected_sleeper(struct problem_search *search)
                             key_failure(key));
 }
 
+/* A plain rollback would repeat the failed one, not undo it. For g_free; NULL if none has failed,
+ * or if the release that it was leaving has never worked. */
+static char *advice_after_failed_rollback(const struct state *state, const struct workload *record)
+{
+    const struct application *application = state_application_of(state, record->name);
+    const struct release *newest = application_newest(application);
+    if (newest == NULL || newest->returns_to == 0 || newest->status != RELEASE_STATUS(FAILED))
+        return NULL;
+    const struct release *good = application_last_good(application, newest->number);
+    if (good == NULL || good->number == newest->returns_to) return NULL;
+    return g_strdup_printf("to undo the failed rollback: brood rollback %s --to %u; to try it "
+                           "again: brood rollback %s",
+                           record->name, good->number, record->name);
+}
+
 static bool evaluate_workload(const struct workload *record, struct problem_search *search)
 {
     bool is_single = record->wanted->count == COUNT_SINGLE;
@@ -282,7 +297,8 @@ static bool evaluate_workload(const struct workload *record, struct problem_sear
     message_autofree Brood__Service *service = workload_describe(search->state, record);
     if (difference == SERVICE_MIXED) {
         g_autofree char *detail = advice_describe_mixed_service(service);
-        g_autofree char *advice = advice_for_mixed_service(service);
+        g_autofree char *advice = advice_after_failed_rollback(search->state, record)
+                                      ?: advice_for_mixed_service(service);
         problem_advise(
             problem_raise(search->list, PROBLEM_SERVICE_MIXED, service->name, "%s", detail), "%s",
             advice);

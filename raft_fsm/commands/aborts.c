@@ -59,12 +59,6 @@ static bool is_new_rival(const struct rollout *rollout, GHashTable *seen)
     return is_release_in_progress(rollout);
 }
 
-static void warn_of(const struct rollout *rival, GHashTable *names, Brood__PlanStep *step)
-{
-    g_autofree char *text = describe_abort(rival, count_others(rival, names));
-    MESSAGE_APPEND(step, warnings, g_strconcat("this supersedes ", text, NULL));
-}
-
 void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManifest *command,
                              struct apply_result *result)
 {
@@ -94,8 +88,12 @@ void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManife
         const struct rollout *only = rivals->pdata[0];
         if (manifest_joined_rollout(state, command, &plan) == only->head->create_index) return;
     }
-    for (guint i = 0; i < rivals->len; i++)
-        warn_of(rivals->pdata[i], names, causes->pdata[i]);
+    for (guint i = 0; i < rivals->len; i++) {
+        const struct rollout *rival = rivals->pdata[i];
+        Brood__PlanStep *step = causes->pdata[i];
+        g_autofree char *text = describe_abort(rival, count_others(rival, names));
+        MESSAGE_APPEND(step, warnings, g_strconcat("this supersedes ", text, NULL));
+    }
 }
 
 /* ------------------------------------------------------------ other commands */

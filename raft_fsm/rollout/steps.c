@@ -122,9 +122,10 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
         step->trusted = !step->disrupts && child_ran_well(derivation->state, child);
         return true;
     }
-    /* If it was being replaced when its rollout was superseded, it keeps its turn. */
+    /* It keeps the turn that it had in a superseded rollout, or in a rollback that is repeated. */
     step->action = STEP_ACTION(NONE);
-    step->disrupts = disrupts(derivation, revision_spec(change->from));
+    step->disrupts = disrupts(derivation, revision_spec(change->from)) ||
+                     (rollout_is_rollback(rollout) && !rollout->head->automatic);
     return child->prefetch != NULL || needs_watching(derivation, child);
 }
 

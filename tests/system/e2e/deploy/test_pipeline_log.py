@@ -8,7 +8,13 @@ import pytest
 
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.cli.test_commands import DONE, check
-from tests.system.e2e.deploy.test_pipeline import ROLLED_BACK, SLEEP, begun, read_until
+from tests.system.e2e.deploy.test_pipeline import (
+    ROLLED_BACK,
+    ROLLOUT_FAILED,
+    SLEEP,
+    begun,
+    read_until,
+)
 
 AWAITS_PROMOTION = 12
 TIMED = re.compile(r"^ *\d+\.\ds  (.*)", re.MULTILINE)
@@ -75,7 +81,8 @@ def test_the_log_has_a_line_for_each_process_and_all_output_of_the_jobs(cluster)
 
     done = release(cluster, ROLLED_BACK, "bbb", migrate="echo cause; seq 40; exit 1", retries=2)
     assert job_output(done.stdout) == ["cause", *map(str, range(1, 41))] * 3
-    assert "shop@3: rolls back shop@2" in done.stdout and "  | " not in done.stderr
+    assert "shop@3: rolls back shop@2 (back to commit aaa)" in done.stdout
+    assert "  | " not in done.stderr
     assert done.stderr.splitlines()[-1].startswith("brood: shop@2: rolled back: ")
     assert "cause\n" in check(cluster, DONE, *re.search("run: brood (.*)", done.stderr)[1].split())
 
@@ -126,3 +133,41 @@ def test_a_running_job_is_streamed_and_a_new_commit_is_a_release_without_restart
 
     check(cluster, DONE, "rollback", "shop", "--to", "1")
     assert (pids()[1], shown(cluster, "web-1")) == (before[1], (3, "aaa"))
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_operations_beside_a_canary_report_their_own_result(cluster):
+    def apply(code, build, *more, canary=0):
+        web = {"name": "web", "count": 2, "command": SLEEP, "env": {"BUILD": build}}
+        update = {"stable_ms": 0, "canary": canary}
+        manifest = {"application": "shop", "update": update, "children": [web, *more]}
+        check(cluster, code, "apply", "-f", "-", stdin=json.dumps(manifest))
+
+    apply(DONE, "1")
+    apply(AWAITS_PROMOTION, "2", {"name": "later", "command": SLEEP}, canary=1)
+    log = check(cluster, DONE, "restart", "shop")
+    assert re.search(r"\nrestart-\d+: succeeded\n$", log), log
+    log = check(cluster, DONE, "scale", "web", "3")
+    assert TIMED.findall(log)[0].endswith(": scale 'web' to 3"), log
+    assert log.endswith(" replicas are ready, 2 with an earlier release\n"), log
+    assert "STRATEGY" not in check(cluster, DONE, "show", "shop")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_status_names_the_way_out_of_a_failed_rollback(cluster):
+    broken = pathlib.Path(cluster.directory, "broken")
+    for build in "12":
+        script = f"[ {build} = 2 -o ! -e {broken} ] && exec sleep 1000"
+        web = {"name": "web", "count": 2, "command": ["/bin/sh", "-c", script]}
+        manifest = {"application": "shop", "update": {"stable_ms": 0}, "children": [web]}
+        check(cluster, DONE, "apply", "-f", "-", stdin=json.dumps(manifest))
+    broken.touch()
+    serving = cluster.child("web-1")["pid"]
+    for _ in range(2):
+        check(cluster, ROLLOUT_FAILED, "rollback", "shop", "--stable", "60s")
+        assert cluster.child("web-1")["pid"] == serving
+    advice = re.search("to undo the failed rollback: brood (.*?);", cluster.run("status").stdout)
+    check(cluster, DONE, *advice[1].split())
+    assert [shown(cluster, name)[0] for name in ("web-0", "web-1")] == [5, 5]

@@ -303,6 +303,7 @@ def test_the_workloads_that_an_aborted_release_has_not_reached_are_reported(clus
     exported = json.loads(check(cluster, DONE, "export", "web", "-o", "json"))
     assert exported[0]["children"][0]["env"] == {"V": "2"}
     status = says(cluster, FAILED, "service web: mixed releases: 1 of 1", "status")
+    says(cluster, DONE, "warning: web has mixed releases", "ps")
     assert "service new: has fewer replicas than its count" in status
 
     check(cluster, DONE, "rollback", "shop")

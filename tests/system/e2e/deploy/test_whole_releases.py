@@ -49,7 +49,7 @@ def test_keys_return_with_their_name_and_plans_count_them(cluster):
     apply(cluster, DONE, web(1, 1), room)
     assert cluster.api("GET", state) == {"visits": 7}
     says(cluster, DONE, "1 key; the data is kept", "rm", "--dry-run", "room")
-    says(cluster, DONE, "1 key; stored states are deleted", "rm", "--purge", "room")
+    says(cluster, DONE, "1 key is erased, with all states and saved", "rm", "--purge", "room")
     apply(cluster, DONE, web(1, 1), room)
     assert cluster.get(state).status == 404
 
