@@ -161,6 +161,7 @@ def test_status_names_the_way_out_of_a_failed_rollback(cluster):
     for build in "12":
         script = f"[ {build} = 2 -o ! -e {broken} ] && exec sleep 1000"
         web = {"name": "web", "count": 2, "command": ["/bin/sh", "-c", script]}
+        web["backoff"] = {"initial_ms": 60000, "max_ms": 60000, "min_ms": 60000}
         manifest = {"application": "shop", "update": {"stable_ms": 0}, "children": [web]}
         check(cluster, DONE, "apply", "-f", "-", stdin=json.dumps(manifest))
     broken.touch()
