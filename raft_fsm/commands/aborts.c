@@ -51,48 +51,25 @@ static char *describe_abort(const struct rollout *rollout, size_t others)
 
 /* ---------------------------------------------------------------- manifests */
 
-/* `seen` is the set of rollouts that have been considered. `rollout` may be NULL. */
-static bool is_new_rival(const struct rollout *rollout, GHashTable *seen)
-{
-    if (rollout == NULL) return false;
-    if (!g_hash_table_add(seen, (void *)rollout)) return false;
-    return is_release_in_progress(rollout);
-}
-
 void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManifest *command,
                              struct apply_result *result)
 {
     if (result->plan->len == 0) return;
-    g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
-    g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
-    g_autoptr(GPtrArray) rivals = g_ptr_array_new();
-    g_autoptr(GPtrArray) causes = g_ptr_array_new(); /* a step for each rival */
-    EACH_POINTER (Brood__PlanStep, step, result->plan) {
-        g_hash_table_add(names, step->name);
-        const struct rollout *holder = rollout_holding(state, LAYER_RELEASE, step->name);
-        /* A manifest takes over the remaining work of a rotation. */
-        if (holder != NULL && rollout_only_rotates(holder)) continue;
-        if (!is_new_rival(holder, seen)) continue;
-        g_ptr_array_add(rivals, (void *)holder);
-        g_ptr_array_add(causes, step);
-    }
-    EACH_ACTIVE_ROLLOUT (older, state) {
-        if (!manifest_prunes_rollout(command, older)) continue;
-        if (!is_new_rival(older, seen)) continue;
-        g_ptr_array_add(rivals, (void *)older);
-        g_ptr_array_add(causes, result->plan->pdata[0]);
-    }
+    g_autoptr(GPtrArray) rivals = manifest_rivals(state, command, result->plan);
     struct manifest_plan plan = {
         .steps = result->plan, .has_changes = result->changed, .supervisors = result->supervisors};
-    if (rivals->len == 1 && !secrets_have_changes(result->secrets)) {
-        const struct rollout *only = rivals->pdata[0];
-        if (manifest_joined_rollout(state, command, &plan) == only->head->create_index) return;
-    }
-    for (guint i = 0; i < rivals->len; i++) {
-        const struct rollout *rival = rivals->pdata[i];
-        Brood__PlanStep *step = causes->pdata[i];
+    EACH_POINTER (const struct rollout, rival, rivals) {
+        /* A manifest takes over the remaining work of a rotation. */
+        if (rollout_only_rotates(rival) || !is_release_in_progress(rival)) continue;
+        if (rivals->len == 1 && !secrets_have_changes(result->secrets) &&
+            manifest_joined_rollout(state, command, &plan) == rival->head->create_index)
+            return;
+        g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
+        EACH_POINTER (Brood__PlanStep, step, result->plan)
+            g_hash_table_add(names, step->name);
         g_autofree char *text = describe_abort(rival, count_others(rival, names));
-        MESSAGE_APPEND(step, warnings, g_strconcat("this supersedes ", text, NULL));
+        Brood__PlanStep *first = result->plan->pdata[0];
+        MESSAGE_APPEND(first, warnings, g_strconcat("this supersedes ", text, NULL));
     }
 }
 
@@ -177,7 +154,9 @@ bool check_aborts_no_release(const struct state *state, const Brood__Command *co
         g_hash_table_add(claimed, name);
     EACH_POINTER (const char, name, names) {
         const struct rollout *holder = rollout_holding(state, first, name);
-        if (!is_new_rival(holder, seen)) continue;
+        if (holder == NULL || !g_hash_table_add(seen, (void *)holder) ||
+            !is_release_in_progress(holder))
+            continue;
         if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST &&
             rollout_only_rotates(holder))
             continue;

@@ -1,6 +1,5 @@
 #include "raft_fsm/commands/capacity.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/tokens.h"
@@ -26,7 +25,7 @@ char *capacity_describe_shortage(const struct state *state)
     check(text, "tokens", (size_t)g_tree_nnodes(state->tokens->by_id), LIMIT_TOKENS);
     check(text, "blobs", (size_t)g_tree_nnodes(state->blobs->records), LIMIT_BLOBS);
     check(text, "active rollouts", rollout_count(state), LIMIT_ACTIVE_ROLLOUTS);
-    check(text, "removals that can be undone", removal_count(state), LIMIT_KEPT_ROLLOUTS);
+    check(text, "removals that can be undone", state->rollouts->removed_count, LIMIT_KEPT_ROLLOUTS);
     check(text, "bindings of removed children", data_retained_count(state),
           LIMIT_RETAINED_LOCATIONS);
     check(text, "indexes", state->index, LIMIT_INDEX);

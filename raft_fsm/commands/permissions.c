@@ -542,14 +542,6 @@ static bool may_apply(struct auth_context *auth, const Brood__Command *command)
     return may_follow_plan(auth, command);
 }
 
-static bool may_restore_supervisors(struct auth_context *auth, const struct rollout *rollout)
-{
-    EACH_POINTER (const Brood__SupervisorSpec, spec, rollout->supervisors_before) {
-        if (!may_change_supervisor(auth, spec->name)) return false;
-    }
-    return true;
-}
-
 /* Running a rollout counts as writing the resulting specs. */
 static bool may_carry_out(struct auth_context *auth, const struct rollout *rollout)
 {
@@ -611,7 +603,10 @@ static bool may_roll_back(struct auth_context *auth, const Brood__RolloutRequest
         if (!may_control(auth, *undone)) return false;
         if (!may_halt(auth, state_rollout(auth->state, *undone))) return false;
     }
-    return may_carry_out(auth, plan.draft) && may_restore_supervisors(auth, plan.draft);
+    if (!may_carry_out(auth, plan.draft)) return false;
+    EACH_POINTER (const Brood__SupervisorSpec, spec, plan.settings)
+        if (!may_change_supervisor(auth, spec->name)) return false;
+    return true;
 }
 
 static bool may_steer(struct auth_context *auth, const Brood__Command *command)
@@ -650,8 +645,9 @@ static bool may_erase_history(struct auth_context *auth, const char *name)
 /* A workload that has been removed is in the scope of the specs that it had. */
 static bool may_purge(struct auth_context *auth, const char *name)
 {
-    g_autoptr(GPtrArray) changes = workload_stored_changes(auth->state, name);
-    EACH_POINTER (const struct change, change, changes) {
+    EACH_ROLLOUT (rollout, auth->state, UINT64_MAX) {
+        const struct change *change = rollout_find_change(rollout, name);
+        if (change == NULL) continue;
         const struct spec *spec = change_spec(change);
         if (!access_change(auth->state, auth->token, DEPLOY, change, auth->fault)) return false;
         if (spec != NULL && !may_replace(auth, name, spec, state_child(auth->state, name)))

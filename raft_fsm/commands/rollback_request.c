@@ -13,11 +13,6 @@ struct planning {
     struct fault *fault;
 };
 
-static bool is_undoable(const struct change *change)
-{
-    return !change->unchanged && !change->only_rotates && !change_is_irreversible(change);
-}
-
 /* ---------------------------------------------------------------- rollouts */
 
 /* Joins a rollback that is under way. */
@@ -36,40 +31,20 @@ static bool plan_existing(struct planning *planning, const struct rollout *rollo
     return true;
 }
 
-/* A late rollback must not undo somebody else's release. */
-static bool check_is_latest(struct planning *planning, const struct change *change)
+/* A late rollback must not undo somebody else's release, and a rollout cannot be reported as rolled
+ * back while its specs may be running again. */
+static bool check_is_latest(struct planning *planning, const struct rollout *ended)
 {
-    const struct state *state = planning->state;
-    const Brood__Rollout *head = change->rollout->head;
-    const struct change *later = state_change(state, change->name);
-    if (later != NULL && later->rollout != change->rollout && later->rollout->head->release)
-        return fault_set(planning->fault, FAULT_CONFLICT, "",
-                         "'%s' is being deployed by %s: roll back or abort that rollout",
-                         change->name, later->rollout->head->id);
-    const struct workload *workload = state_workload(state, change->name);
-    bool exists = workload != NULL;
-    const struct spec *now = exists ? workload->wanted->spec : NULL;
-    if (spec_equal(now, revision_spec(change->to)) || spec_equal(now, revision_spec(change->from)))
-        return true;
-    fault_set(planning->fault, FAULT_CONFLICT, "", "'%s' has been %s since %s", change->name,
-              exists ? "changed" : "removed", head->id);
-    return fault_advise(planning->fault, ADVICE_ROLL_BACK_LATER_CHANGE, change->name, NULL);
-}
-
-/* A rollout cannot be reported as rolled back while its specs are running again. */
-static bool check_still_undone(struct planning *planning, const struct rollout *undone)
-{
-    EACH_IN (const struct change, change, undone->changes, undone->change_count) {
-        if (!is_undoable(change)) continue;
-        const struct spec *introduced = revision_spec(change->to);
-        if (spec_equal(revision_spec(change->from), introduced)) continue;
-        const struct workload *now = state_workload(planning->state, change->name);
-        if (now == NULL) continue;
-        if (spec_equal(now->wanted->spec, introduced))
-            return fault_set(planning->fault, FAULT_CONFLICT, "",
-                             "%s was already rolled back, but a later change gave '%s' the same "
-                             "spec again: roll back that change",
-                             undone->head->id, change->name);
+    uint64_t number = ended->head->create_index;
+    g_autoptr(GPtrArray) releases = rollout_releases(planning->state, number);
+    EACH_POINTER (const struct release, release, releases) {
+        const struct release *newest =
+            application_newest(state_application(planning->state, release->application));
+        const struct rollout *last = state_rollout(planning->state, newest->rollout);
+        if (newest == release || (last != NULL && last->undoes == number)) continue;
+        fault_set(planning->fault, FAULT_CONFLICT, "", "'%s' has had another release since %s",
+                  release->application, ended->head->id);
+        return fault_advise(planning->fault, ADVICE_CHOOSE_RELEASE, release->application, NULL);
     }
     return true;
 }
@@ -78,7 +53,9 @@ static bool check_still_undone(struct planning *planning, const struct rollout *
 static bool replaces_anything(const struct rollout *rollout)
 {
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
-        if (is_undoable(change) && change->from != NULL) return true;
+        if (change->from != NULL && !change->unchanged && !change->only_rotates &&
+            !change_is_irreversible(change))
+            return true;
     return rollout->supervisors_before->len > 0;
 }
 
@@ -93,15 +70,12 @@ static bool plan_undoing(struct planning *planning, const struct rollout *undone
                          "%s has no stored release; scaling, restarts and values of secrets are "
                          "not rolled back",
                          head->id);
-    bool has_ended = !rollout_is_in_progress(undone);
-    if (has_ended && !replaces_anything(undone)) {
+    if (!rollout_is_in_progress(undone) && !replaces_anything(undone)) {
         fault_set(planning->fault, FAULT_CONFLICT, "",
                   "%s only created workloads or ran jobs, so there is no earlier spec to return to",
                   head->id);
         return fault_advise(planning->fault, ADVICE_REMOVE, NULL, NULL);
     }
-    EACH_IN (const struct change, change, undone->changes, undone->change_count)
-        if (has_ended && is_undoable(change) && !check_is_latest(planning, change)) return false;
     rollback->draft = rollout_draft(state, ROLLOUT_KIND(ROLLBACK), planning->request->pace);
     return rollback_of_rollout(state, rollback, undone, planning->fault);
 }
@@ -114,13 +88,12 @@ static bool plan_rollout(struct planning *planning, const struct rollout *rollou
                          "%s changes no spec, so it cannot be rolled back%s", head->id,
                          rollout_is_active(rollout) ? "; it can be aborted" : "");
     if (head->automatic && rollout_is_active(rollout)) return plan_existing(planning, rollout);
-    if (head->state == ROLLOUT(ROLLED_BACK)) {
-        planning->rollback->existing = rollout;
-        return check_still_undone(planning, rollout);
-    }
     EACH_ACTIVE_ROLLOUT (active, planning->state)
         if (active->undoes == head->create_index) return plan_existing(planning, active);
-    return plan_undoing(planning, rollout);
+    if (!rollout_is_in_progress(rollout) && !check_is_latest(planning, rollout)) return false;
+    if (head->state != ROLLOUT(ROLLED_BACK)) return plan_undoing(planning, rollout);
+    planning->rollback->existing = rollout;
+    return true;
 }
 
 /* ---------------------------------------------------------------- applications */
@@ -223,7 +196,7 @@ static bool has_effect(const struct planning *planning, const struct change *cha
 static bool check_has_effect(struct planning *planning, const struct rollback_part *part)
 {
     const struct rollout *draft = planning->rollback->draft;
-    if (part->retries || draft->supervisors_before->len > 0) return true;
+    if (part->retries || planning->rollback->settings->len > 0) return true;
     EACH_IN (const struct change, change, draft->changes, draft->change_count)
         if (has_effect(planning, change)) return true;
     const struct release *newest = application_newest(part->application);

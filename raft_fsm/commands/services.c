@@ -105,8 +105,7 @@ struct intent {
     struct rollout *draft;
     const struct change *change;
     struct revision *to;
-    GTree *secrets;     /* the values that it sets, borrowed from the result; or NULL */
-    bool may_lack_room; /* for the record that would undo a removal */
+    GTree *secrets; /* the values that it sets, borrowed from the result; or NULL */
 };
 
 static void intent_clear(struct intent *intent)
@@ -348,10 +347,11 @@ static bool is_for_removed(const struct state *state, const Brood__WorkloadReque
                            const char *name)
 {
     if (command->kind != REQUEST(REMOVE) || !command->purge) return false;
-    g_autoptr(GPtrArray) changes = workload_stored_changes(state, name);
+    EACH_ROLLOUT (rollout, state, UINT64_MAX)
+        if (rollout_find_change(rollout, name) != NULL) return true;
     g_autoptr(GPtrArray) applications = applications_listing(state, name);
     g_autoptr(GPtrArray) tables = key_tables_named(state, name);
-    return changes->len > 0 || applications->len > 0 || tables->len > 0;
+    return applications->len > 0 || tables->len > 0;
 }
 
 static bool check_selection(const struct state *state, const Brood__WorkloadRequest *command,
@@ -399,8 +399,7 @@ static bool plan_workload(const struct state *state, const Brood__WorkloadReques
     if (!check_condition(command->condition, workload != NULL ? workload->modify_index : 0, fault))
         return false;
     switch (command->kind) {
-    case REQUEST(REMOVE):
-        return !intent->may_lack_room || check_removal_capacity(state, name, fault);
+    case REQUEST(REMOVE): return command->purge || check_removal_capacity(state, name, fault);
     case REQUEST(SCALE): return plan_scale(state, workload, command, intent, fault);
     case REQUEST(RESTART): return plan_restart(state, workload, command, intent, fault);
     case REQUEST(RELOAD): return plan_reload(state, workload, command, intent, fault);
@@ -444,8 +443,6 @@ static bool check(const struct state *state, const Brood__WorkloadRequest *comma
     if (!check_pace(command->pace, fault)) return false;
     if (!author_check(command->by, fault)) return false;
     if (command->kind == REQUEST(SECRETS)) intent->secrets = result->secrets;
-    intent->may_lack_room = command->kind == REQUEST(REMOVE) && !command->purge &&
-                            removal_count(state) >= LIMIT_KEPT_ROLLOUTS;
     g_autoptr(GPtrArray) names = workloads_in_order(state, result->workloads);
     EACH_POINTER (const char, name, names)
         if (!plan_workload(state, command, name, intent, fault)) return false;

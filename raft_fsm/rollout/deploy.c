@@ -535,6 +535,20 @@ static bool covers(const struct state *state, const struct rollout *earlier,
     return true;
 }
 
+GPtrArray *manifest_rivals(const struct state *state, const Brood__ApplyManifest *command,
+                           const GPtrArray *steps)
+{
+    g_autoptr(GHashTable) holders = g_hash_table_new(NULL, NULL);
+    /* Include the unchanged names too: another release may be about to change them. */
+    EACH_POINTER (const Brood__PlanStep, step, steps)
+        g_hash_table_add(holders, (void *)rollout_holding(state, LAYER_RELEASE, step->name));
+    GPtrArray *rivals = g_ptr_array_new();
+    EACH_ACTIVE_ROLLOUT (older, state)
+        if (g_hash_table_contains(holders, older) || manifest_prunes_rollout(command, older))
+            g_ptr_array_add(rivals, (void *)older);
+    return rivals;
+}
+
 uint64_t manifest_joined_rollout(const struct state *state, const Brood__ApplyManifest *command,
                                  const struct manifest_plan *plan)
 {
@@ -553,18 +567,14 @@ uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *co
     add_changes(state, draft, command, plan);
     rotation_add_workloads(state, draft, plan->rotated);
     g_autoptr(GArray) rivals = g_array_new(FALSE, FALSE, sizeof(uint64_t));
-    EACH_ACTIVE_ROLLOUT (older, state)
-        if ((manifest_prunes_rollout(command, older) && older->digest != draft->digest) ||
-            rotation_contends(state, older, plan->rotated))
-            g_array_append_val(rivals, older->head->create_index);
     const struct rollout *same = newest_with_digest(state, draft->digest);
-    /* Include the unchanged names too: another release may be about to change them. */
-    for (size_t i = 0; i < command->n_children; i++) {
-        const struct rollout *holder =
-            rollout_holding(state, LAYER_RELEASE, command->children[i]->name);
-        if (holder != NULL && holder != same && !rollout_keeps_specs(holder))
-            g_array_append_val(rivals, holder->head->create_index);
-    }
+    g_autoptr(GPtrArray) holders = manifest_rivals(state, command, plan->steps);
+    EACH_POINTER (const struct rollout, older, holders)
+        if (older != same && !rollout_keeps_specs(older))
+            g_array_append_val(rivals, older->head->create_index);
+    EACH_ACTIVE_ROLLOUT (older, state)
+        if (rotation_contends(state, older, plan->rotated))
+            g_array_append_val(rivals, older->head->create_index);
     bool may_join =
         rivals->len == 0 && same != NULL &&
         secrets_pending(state, same->head->create_index) == secrets_pending(state, state->index);

@@ -34,20 +34,12 @@ static bool returns_stopped(const struct state *state, const struct workload *wo
     return workload->stopped || (schedule != NULL ? schedule->paused : spec_is_job(spec));
 }
 
-size_t removal_count(const struct state *state)
-{
-    size_t count = 0;
-    EACH_TREE_KEY (const struct rollout, removal, state->rollouts->removals)
-        count += removal->change_count;
-    return count;
-}
-
 bool check_removal_capacity(const struct state *state, const char *name, struct fault *fault)
 {
     const struct workload *workload = state_workload(state, name);
     if (workload == NULL || !workload->deployed) return true;
     if (is_completed_job_of_rollout(state, name)) return true;
-    if (removal_count(state) < LIMIT_KEPT_ROLLOUTS) return true;
+    if (state->rollouts->removed_count < LIMIT_KEPT_ROLLOUTS) return true;
     fault_set(fault, FAULT_LIMIT, "",
               "the cluster has reached the limit of %d removals that can be undone",
               LIMIT_KEPT_ROLLOUTS);
@@ -94,17 +86,6 @@ void workload_purge(struct state *state, const char *name)
     g_autoptr(spec_scope) spec = exists ? spec_ref(workload->wanted->spec) : NULL;
     if (exists) workload_delete(state, name, DATA_ERASED);
     removed_data_purge(state, name);
-    rollouts_erase_workload(state, name, 0, UINT64_MAX);
+    rollouts_erase_workload(state, name);
     if (spec != NULL) secrets_drop_spec(state, name, spec);
-}
-
-GPtrArray *workload_stored_changes(const struct state *state, const char *name)
-{
-    GPtrArray *changes = g_ptr_array_new();
-    for (GTreeNode *at = g_tree_node_last(state->rollouts->all); at != NULL;
-         at = g_tree_node_previous(at)) {
-        const struct change *change = rollout_find_change(g_tree_node_key(at), name);
-        if (change != NULL) g_ptr_array_add(changes, (void *)change);
-    }
-    return changes;
 }

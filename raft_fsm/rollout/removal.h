@@ -5,8 +5,6 @@
 #include "lib/model/fault.h"
 #include "raft_fsm/store/rollouts.h"
 
-/* How many removed workloads can be restored. Cost: O(their rollouts). */
-size_t removal_count(const struct state *state);
 /* Refuses a removal whose undo record would exceed the limit. Records are never dropped early. */
 bool check_removal_capacity(const struct state *state, const char *name, struct fault *fault);
 /* Removes the workloads (char *) and all of their instances at once; they must exist. If any was
@@ -20,8 +18,5 @@ bool removal_only_tidies(const struct state *state, const GPtrArray *names);
  * rollouts.
  */
 void workload_purge(struct state *state, const char *name);
-/* The changes that the stored rollouts have for this name, newest first. The array borrows them
- * from the state, and the caller unrefs it. Cost: O(stored changes). */
-GPtrArray *workload_stored_changes(const struct state *state, const char *name);
 
 #endif

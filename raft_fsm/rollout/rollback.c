@@ -3,19 +3,21 @@
 #include "lib/model/advice.h"
 #include "lib/model/manifest/manifest.h"
 #include "raft_fsm/child/child_admission.h"
+#include "raft_fsm/child/supervision.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
+#include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/step_index.h"
-#include <inttypes.h>
 #include <string.h>
 
 void rollback_init(struct rollback *rollback)
 {
     *rollback = (struct rollback){.targets = g_ptr_array_new_with_free_func(message_free),
+                                  .settings = g_ptr_array_new_with_free_func(message_free),
                                   .undone = g_array_new(FALSE, FALSE, sizeof(uint64_t))};
 }
 
@@ -29,6 +31,7 @@ void rollback_clear(struct rollback *rollback)
 {
     g_clear_pointer(&rollback->draft, rollout_unref);
     g_clear_pointer(&rollback->targets, g_ptr_array_unref);
+    g_clear_pointer(&rollback->settings, g_ptr_array_unref);
     g_clear_pointer(&rollback->undone, g_array_unref);
 }
 
@@ -124,14 +127,12 @@ static bool check_target(const struct state *state, const struct change *change,
 
 /* A finished job can be deleted without a release, and another application can then use its name.
  */
-static bool is_job_of_reused_name(const struct state *state, const struct release_entry *latest)
+static bool has_left(const struct state *state, const struct application *application,
+                     const struct release_entry *latest)
 {
-    const struct workload *now = state_workload(state, latest->name);
-    if (latest->revision == NULL || !spec_is_job(entry_spec(latest))) return false;
-    if (now == NULL) return false;
-    if (strcmp(now->wanted->spec->application, latest->revision->spec->application) == 0)
-        return false;
-    return now->create_index > latest->rollout;
+    if (latest->revision == NULL || state_workload(state, latest->name) == NULL)
+        return entry_has_left(latest);
+    return application_stored_spec(state, application->name, latest->name) == NULL;
 }
 
 /* Whether the change restores a removed job whose last run with that spec has completed. */
@@ -188,19 +189,11 @@ struct goal {
     const struct revision *revision; /* NULL: it is removed */
     /* For its last entry, and that of the target release; NULL if there is none. */
     const struct release_entry *latest, *entry;
-    const struct change *undone; /* NULL unless one rollout is undone */
+    const struct change *undone;    /* NULL unless one rollout is undone */
+    const struct revision *removed; /* what it had when it was last removed, if that is kept */
     const struct rollback_part *part;
     Brood__RollbackTarget *target;
 };
-
-/* What the workload had when it was last removed, as far as that is kept; or NULL. */
-static const struct revision *removed_revision(const struct state *state, const struct goal *goal)
-{
-    if (goal->undone != NULL || goal->revision->count < 0) return NULL;
-    const struct rollout *removal = state_rollout(state, goal->latest->rollout);
-    const struct change *change = removal != NULL ? rollout_find_change(removal, goal->name) : NULL;
-    return change != NULL ? change->from : NULL;
-}
 
 /* The change that leads from the present to the goal. The caller unrefs `to`. */
 static struct change change_towards(const struct state *state, const struct goal *goal)
@@ -208,9 +201,8 @@ static struct change change_towards(const struct state *state, const struct goal
     const struct workload *now = state_workload(state, goal->name);
     struct change change = {.name = (char *)goal->name, .from = now != NULL ? now->wanted : NULL};
     if (goal->revision != NULL)
-        change.to = revision_with_count(
-            goal->revision,
-            choose_count(change.from ?: removed_revision(state, goal), goal->revision));
+        change.to = revision_with_count(goal->revision,
+                                        choose_count(change.from ?: goal->removed, goal->revision));
     /* The present policy knows best how many replicas can be spared. */
     if (goal->undone != NULL && rollout_is_in_progress(goal->undone->rollout))
         change.update = goal->undone->update;
@@ -223,6 +215,17 @@ static struct change change_towards(const struct state *state, const struct goal
     bool has_tried = goal->undone != NULL && goal->undone->tries_secrets;
     change.unchanged = is_in_place(state, &change, goal->part->retries || has_tried);
     return change;
+}
+
+/* A long stable time is meant for the release that has it, and must not delay its rollback. */
+static Brood__UpdatePolicy limit_stable_time(const struct change *change)
+{
+    static const Brood__UpdatePolicy defaults = BROOD__UPDATE_POLICY__INIT;
+    Brood__UpdatePolicy update = *(change->update ?: &defaults);
+    if (change->to == NULL) return update;
+    int64_t own_ms = (change->to->rule->update ?: &defaults)->stable_ms;
+    if (own_ms < update.stable_ms) MESSAGE_SET(&update, stable_ms, own_ms);
+    return update;
 }
 
 /* Whether the name now belongs to something that no release of the application has created. */
@@ -256,13 +259,16 @@ static bool add_workload(const struct state *state, struct rollback *rollback,
     bool is_certain = goal->undone != NULL && rollout_is_in_progress(goal->undone->rollout);
     bool is_taken = !is_certain && is_foreign(state, goal);
     if (to == NULL && (change.unchanged || is_taken)) return true;
-    if (change.unchanged && goal->undone == NULL && goal->entry == goal->latest) return true;
+    GHashTable *only = goal->part->only;
+    bool is_selected = only == NULL || g_hash_table_contains(only, goal->name);
+    if (goal->undone == NULL && goal->entry == goal->latest && (change.unchanged || !is_selected))
+        return true;
     const struct spec *present = revision_spec(change.from) ?: entry_spec(goal->latest);
     if (!change.unchanged && spec_is_irreversible(present, revision_spec(to))) {
         leave_job(state, rollback, goal);
         return true;
     }
-    if (goal->part->only != NULL && !g_hash_table_contains(goal->part->only, goal->name)) {
+    if (!is_selected) {
         if (!change.unchanged) MESSAGE_APPEND(goal->target, kept, g_strdup(goal->name));
         return true;
     }
@@ -276,6 +282,8 @@ static bool add_workload(const struct state *state, struct rollback *rollback,
     } else if (!check_target(state, &change, fault)) {
         return false;
     }
+    Brood__UpdatePolicy update = limit_stable_time(&change);
+    change.update = &update;
     struct change *added = rollout_add_change(rollback->draft, &change);
     if (restores_completed_job(goal->part->application, added)) create_as_completed(added);
     return true;
@@ -322,97 +330,20 @@ static bool was_elsewhere(const struct application *application, const struct re
     return entry->moved || (next != NULL && next->moved);
 }
 
-/* Keeps `*common` only while all values are the same. */
-static void keep_common(char **common, const char *value, bool is_first)
+/* The workload's entry in the target, or NULL. Without a target, it stays as it is. */
+static const struct release_entry *target_entry(const struct state *state,
+                                                const struct rollback_part *part, const char *name)
 {
-    if (is_first) string_set(common, value);
-    else if (g_strcmp0(*common, value) != 0) g_clear_pointer(common, g_free);
-}
-
-static void describe_draft(const struct rollback *rollback)
-{
-    Brood__Rollout *head = rollback->draft->head;
-    for (guint i = 0; i < rollback->targets->len; i++) {
-        const Brood__RollbackTarget *target = rollback->targets->pdata[i];
-        keep_common(&head->application, target->application, i == 0);
-        keep_common(&head->git_sha, target->git_sha, i == 0);
-        keep_common(&head->message, target->message, i == 0);
+    const struct release_entry *entry = application_entry(
+        part->application, name, part->to != NULL ? part->to->number : RELEASE_NOW);
+    const struct workload *now = state_workload(state, name);
+    /* A workload that is older than its removal has survived an aborted pruning. */
+    while (entry != NULL && entry->revision == NULL && !entry->moved && now != NULL &&
+           now->create_index < entry->rollout) {
+        entry = application_entry(part->application, name, entry->release - 1);
+        if (entry == NULL) return application_entry(part->application, name, RELEASE_NOW);
     }
-}
-
-bool rollback_to_release(const struct state *state, struct rollback *rollback,
-                         const struct rollback_part *part, struct fault *fault)
-{
-    Brood__RollbackTarget *target = rollback_add_target(rollback, part);
-    g_autoptr(GPtrArray) content = application_content(part->application, RELEASE_NOW);
-    EACH_POINTER (const struct release_entry, latest, content) {
-        const struct release_entry *entry =
-            application_entry(part->application, latest->name, part->to->number);
-        if (entry_has_left(latest) || is_job_of_reused_name(state, latest)) continue;
-        if (was_elsewhere(part->application, entry)) continue;
-        if (entry == latest && entry->revision == NULL) continue; /* its pruning was aborted */
-        struct goal goal = {latest->name, entry != NULL ? entry->revision : NULL,
-                            latest,       entry,
-                            .part = part, .target = target};
-        if (!add_workload(state, rollback, &goal, fault)) return false;
-    }
-    target->settings = restores_settings(state, part);
-    if (target->settings)
-        g_ptr_array_add(rollback->draft->supervisors_before,
-                        message_copy(&part->to->supervisor->base));
-    describe_draft(rollback);
-    return true;
-}
-
-/* -------------------------------------------------------------------- rollouts */
-
-/* Whether the release `number` has the specs that the rollout of `part->from` has replaced.
- * `changes` has those of the rollout, by name. */
-static bool has_former_specs(const struct rollback_part *part, GHashTable *changes, uint64_t number)
-{
-    g_autoptr(GPtrArray) entries = release_entries(part->application, part->from->number);
-    EACH_POINTER (const struct release_entry, entry, entries) {
-        const struct change *change = g_hash_table_lookup(changes, entry->name);
-        if (change == NULL || change_is_irreversible(change)) continue;
-        const struct spec *former = revision_spec(change->from);
-        const struct release_entry *then =
-            application_entry(part->application, entry->name, number);
-        bool keeps_spec = spec_equal(former, revision_spec(change->to));
-        if (keeps_spec && (change->unchanged || then == NULL)) continue;
-        if (!spec_equal(former, entry_spec(then))) return false;
-    }
-    return true;
-}
-
-/* The last release before `part->from` that has those specs, or NULL. */
-static const struct release *find_former(const struct rollback_part *part, GHashTable *changes)
-{
-    for (size_t i = part->application->n_releases; i > 0; i--) {
-        const struct release *earlier = part->application->releases[i - 1];
-        if (earlier->number >= part->from->number) continue;
-        if (earlier->rolled_back_by != 0 && earlier->rolled_back_by < part->from->number) continue;
-        if (has_former_specs(part, changes, earlier->number)) return earlier;
-    }
-    return NULL;
-}
-
-/* Adds the workloads that other rollouts have changed since the target, and that therefore stay. */
-static void list_kept(const struct rollback_part *part, GHashTable *changes,
-                      Brood__RollbackTarget *target)
-{
-    EACH_REPEATED (const struct release, later, part->application, releases) {
-        if (later->number <= part->to->number || later == part->from) continue;
-        g_autoptr(GPtrArray) entries = release_entries(part->application, later->number);
-        EACH_POINTER (const struct release_entry, entry, entries) {
-            const struct spec *goal =
-                entry_spec(application_entry(part->application, entry->name, part->to->number));
-            if (entry == application_entry(part->application, entry->name, RELEASE_NOW) &&
-                !entry->moved && !spec_equal(entry_spec(entry), goal) &&
-                !spec_is_irreversible(entry_spec(entry), goal) &&
-                !g_hash_table_contains(changes, entry->name))
-                MESSAGE_APPEND(target, kept, g_strdup(entry->name));
-        }
-    }
+    return entry;
 }
 
 /* A later release may have given another policy to a workload that the rollout only listed. */
@@ -423,25 +354,83 @@ static bool is_outdated_listing(const struct state *state, const struct change *
                                  !revision_equal(now->wanted, change->to));
 }
 
-static bool undo_release(const struct state *state, struct rollback *rollback,
-                         struct rollback_part *part, GHashTable *changes, struct fault *fault)
+/* Maps the name of each change to that change. Accepts NULL. */
+static void index_changes(GHashTable *changes, const struct rollout *rollout)
 {
-    part->to = find_former(part, changes);
+    for (size_t i = 0; rollout != NULL && i < rollout->change_count; i++)
+        g_hash_table_insert(changes, rollout->changes[i].name, &rollout->changes[i]);
+}
+
+/* Keeps `*common` only while all values are the same. */
+static void keep_common(char **common, const char *value, bool is_first)
+{
+    if (is_first) string_set(common, value);
+    else if (g_strcmp0(*common, value) != 0) g_clear_pointer(common, g_free);
+}
+
+bool rollback_to_release(const struct state *state, struct rollback *rollback,
+                         const struct rollback_part *part, struct fault *fault)
+{
     Brood__RollbackTarget *target = rollback_add_target(rollback, part);
-    target->settings = part->from->changes_supervisor;
-    if (part->to != NULL) list_kept(part, changes, target);
-    g_autoptr(GPtrArray) entries = release_entries(part->application, part->from->number);
-    EACH_POINTER (const struct release_entry, entry, entries) {
-        const struct change *change = g_hash_table_lookup(changes, entry->name);
-        if (change == NULL || entry_has_left(entry) || is_outdated_listing(state, change)) continue;
-        struct goal goal = {change->name, change->from, .undone = change, .part = part,
-                            .target = target};
-        goal.latest = application_entry(part->application, entry->name, RELEASE_NOW);
-        if (part->to != NULL)
-            goal.entry = application_entry(part->application, entry->name, part->to->number);
+    Brood__Rollout *head = rollback->draft->head;
+    keep_common(&head->application, target->application, rollback->targets->len == 1);
+    keep_common(&head->git_sha, target->git_sha, rollback->targets->len == 1);
+    keep_common(&head->message, target->message, rollback->targets->len == 1);
+    if (restores_settings(state, part))
+        g_ptr_array_add(rollback->settings, message_copy(&part->to->supervisor->base));
+    target->settings =
+        rollback->draft->undoes != 0 ? part->from->changes_supervisor : rollback->settings->len > 0;
+    g_autoptr(GHashTable) removals = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_REPEATED (const struct release, release, part->application, releases)
+        if (release->kind == RELEASE_KIND(REMOVE))
+            index_changes(removals, state_rollout(state, release->rollout));
+    g_autoptr(GPtrArray) content = application_content(part->application, RELEASE_NOW);
+    EACH_POINTER (const struct release_entry, latest, content) {
+        struct goal goal = {.name = latest->name, .latest = latest, .part = part, .target = target};
+        goal.entry = target_entry(state, part, latest->name);
+        goal.undone = part->only != NULL ? g_hash_table_lookup(part->only, latest->name) : NULL;
+        if (has_left(state, part->application, latest)) continue;
+        if (goal.undone != NULL ? is_outdated_listing(state, goal.undone)
+                                : was_elsewhere(part->application, goal.entry))
+            continue;
+        if (goal.undone != NULL) goal.revision = goal.undone->from;
+        else if (goal.entry == latest && latest->revision == NULL) continue;
+        else if (goal.entry != NULL) goal.revision = goal.entry->revision;
+        const struct change *removal = g_hash_table_lookup(removals, latest->name);
+        if (removal != NULL && removal->rollout->head->create_index == latest->rollout)
+            goal.removed = removal->from;
         if (!add_workload(state, rollback, &goal, fault)) return false;
     }
     return true;
+}
+
+/* -------------------------------------------------------------------- rollouts */
+
+/* Whether the release `number` has the specs that the changes of `part->from` have replaced. */
+static bool has_former_specs(const struct rollback_part *part, uint64_t number)
+{
+    EACH_HASH_VALUE (const struct change, change, part->only) {
+        const struct spec *former = revision_spec(change->from);
+        const struct release_entry *then =
+            application_entry(part->application, change->name, number);
+        bool keeps_spec = spec_equal(former, revision_spec(change->to));
+        if (change_is_irreversible(change) || (keeps_spec && (change->unchanged || then == NULL)))
+            continue;
+        if (!spec_equal(former, entry_spec(then))) return false;
+    }
+    return true;
+}
+
+/* The last release before `part->from` that has those specs, or NULL. */
+static const struct release *find_former(const struct rollback_part *part)
+{
+    for (size_t i = part->application->n_releases; i > 0; i--) {
+        const struct release *earlier = part->application->releases[i - 1];
+        if (earlier->number >= part->from->number) continue;
+        if (earlier->rolled_back_by != 0 && earlier->rolled_back_by < part->from->number) continue;
+        if (has_former_specs(part, earlier->number)) return earlier;
+    }
+    return NULL;
 }
 
 bool rollback_of_rollout(const struct state *state, struct rollback *rollback,
@@ -452,18 +441,24 @@ bool rollback_of_rollout(const struct state *state, struct rollback *rollback,
     draft->order = g_strdupv(undone->order);
     g_array_append_val(rollback->undone, draft->undoes);
     g_autoptr(GHashTable) changes = g_hash_table_new(g_str_hash, g_str_equal);
-    EACH_IN (struct change, change, undone->changes, undone->change_count)
-        g_hash_table_insert(changes, change->name, change);
+    index_changes(changes, undone);
     g_autoptr(GPtrArray) releases = rollout_releases(state, draft->undoes);
     EACH_POINTER (const struct release, release, releases) {
+        g_autoptr(GHashTable) own = g_hash_table_new(g_str_hash, g_str_equal);
         struct rollback_part part = {state_application(state, release->application), release,
+                                     .only = own,
                                      .retries = rollout_rollback(state, undone) != NULL};
-        if (!undo_release(state, rollback, &part, changes, fault)) return false;
+        g_autoptr(GPtrArray) entries = release_entries(part.application, release->number);
+        EACH_POINTER (const struct release_entry, entry, entries) {
+            struct change *change = g_hash_table_lookup(changes, entry->name);
+            if (change != NULL) g_hash_table_insert(own, change->name, change);
+        }
+        part.to = find_former(&part);
+        if (!rollback_to_release(state, rollback, &part, fault)) return false;
     }
-    EACH_POINTER (const Brood__SupervisorSpec, settings, undone->supervisors_before)
+    EACH_POINTER (Brood__SupervisorSpec, settings, undone->supervisors_before)
         if (state_supervisor(state, settings->name) != NULL)
-            g_ptr_array_add(draft->supervisors_before, message_copy(&settings->base));
-    describe_draft(rollback);
+            g_ptr_array_add(rollback->settings, message_copy(&settings->base));
     return true;
 }
 
@@ -472,9 +467,7 @@ bool rollback_of_rollout(const struct state *state, struct rollback *rollback,
 uint64_t rollback_begin(struct state *state, struct rollback *rollback)
 {
     struct rollout *draft = g_steal_pointer(&rollback->draft);
-    g_autoptr(GPtrArray) settings = draft->supervisors_before;
-    draft->supervisors_before = g_ptr_array_new_with_free_func(message_free);
-    EACH_POINTER (const Brood__SupervisorSpec, spec, settings) {
+    EACH_POINTER (const Brood__SupervisorSpec, spec, rollback->settings) {
         const struct supervisor_record *now = state_supervisor(state, spec->name);
         g_ptr_array_add(draft->supervisors_before, message_copy(&now->spec->base));
     }
@@ -489,7 +482,11 @@ uint64_t rollback_begin(struct state *state, struct rollback *rollback)
         rotation_inherit(state, draft, undone);
     }
     uint64_t number = rollout_begin_instead(state, draft, rollback->undone, rollback->targets);
-    rollout_restore_supervisors(state, settings);
+    EACH_POINTER (Brood__SupervisorSpec, spec, rollback->settings) {
+        const struct supervisor_record *now = state_supervisor(state, spec->name);
+        if (now != NULL && !now->removing && !supervisor_has_spec(now, spec))
+            supervisor_put(state, spec, true);
+    }
     return number;
 }
 
@@ -497,7 +494,7 @@ void rollback_after_failure(struct state *state, const struct rollout *failed)
 {
     rollback_autoclear struct rollback rollback = {0};
     rollback_init(&rollback);
-    rollback.draft = rollout_draft(state, ROLLOUT_KIND(ROLLBACK), failed->head->pace);
+    rollback.draft = rollout_draft(state, ROLLOUT_KIND(ROLLBACK), NULL);
     /* It acts for the author of the release, whoever has sent the current command. */
     Brood__Rollout *head = rollback.draft->head;
     MESSAGE_SET(head, automatic, true);

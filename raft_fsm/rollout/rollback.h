@@ -8,13 +8,13 @@
 
 /* What a request for a rollback will do. It is valid until the state changes. */
 struct rollback {
-    /* A new rollout, whose `supervisors_before` holds the settings to restore; or NULL. */
-    struct rollout *draft;
+    struct rollout *draft; /* a new rollout, or NULL */
     /* Without a draft: the requested rollback, which is under way, or a rollout that has already
      * been rolled back. */
     const struct rollout *existing;
-    GPtrArray *targets; /* Brood__RollbackTarget *, one for each application */
-    GArray *undone;     /* uint64_t: the stored rollouts whose remaining work the draft cancels */
+    GPtrArray *targets;  /* Brood__RollbackTarget *, one for each application */
+    GPtrArray *settings; /* Brood__SupervisorSpec *: those that the draft restores */
+    GArray *undone;      /* uint64_t: the stored rollouts whose remaining work the draft cancels */
 };
 void rollback_init(struct rollback *rollback);
 void rollback_clear(struct rollback *rollback);
@@ -25,8 +25,9 @@ struct rollback_part {
     const struct application *application;
     const struct release *from;
     const struct release *to; /* NULL: no kept release has those specs */
-    GHashTable *only;         /* the set of the workloads to return; NULL: all */
-    bool retries;             /* also start and await replicas that are down */
+    /* The workloads to return; NULL: all. A name's value is the struct change to undo, or NULL. */
+    GHashTable *only;
+    bool retries; /* also start and await replicas that are down */
 };
 /* Appends a target that names the two releases. It belongs to the rollback. */
 Brood__RollbackTarget *rollback_add_target(struct rollback *rollback,
@@ -35,8 +36,9 @@ Brood__RollbackTarget *rollback_add_target(struct rollback *rollback,
 /* These add targets, and add changes to the draft. They return false with a fault if a workload
  * cannot return. Cost: O(entries and children of the applications).
  *
- * The first returns an application to the content of a release. The second returns each change of a
- * rollout to its `from`, and cannot fail if the rollout is a release in progress. */
+ * The first returns an application to the content of a release. The second does that for each
+ * application of a rollout, but only returns its changes to their `from`. It cannot fail if the
+ * rollout is a release in progress. */
 bool rollback_to_release(const struct state *state, struct rollback *rollback,
                          const struct rollback_part *part, struct fault *fault);
 bool rollback_of_rollout(const struct state *state, struct rollback *rollback,

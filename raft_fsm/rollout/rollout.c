@@ -543,15 +543,6 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
     releases_record_end(state, rollout);
 }
 
-void rollout_restore_supervisors(struct state *state, const GPtrArray *settings)
-{
-    EACH_POINTER (Brood__SupervisorSpec, spec, settings) {
-        const struct supervisor_record *supervisor = state_supervisor(state, spec->name);
-        if (supervisor != NULL && !supervisor->removing && !supervisor_has_spec(supervisor, spec))
-            supervisor_put(state, spec, true);
-    }
-}
-
 void rollout_withdraw_runs(struct state *state, const struct rollout *rollout)
 {
     for (size_t i = 0; i < rollout->step_count; i++) {

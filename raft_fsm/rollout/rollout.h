@@ -40,6 +40,10 @@ struct manifest_plan {
  * plan. That is a new one, unless the same manifest is being deployed or has been. */
 uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *command,
                              const struct manifest_plan *plan);
+/* The active rollouts, each once, that hold a name of the plan or that the manifest prunes. The
+ * caller unrefs the array, which borrows them. */
+GPtrArray *manifest_rivals(const struct state *state, const Brood__ApplyManifest *command,
+                           const GPtrArray *steps);
 /* The number of the rollout that already does all that the manifest requests, or 0. */
 uint64_t manifest_joined_rollout(const struct state *state, const Brood__ApplyManifest *command,
                                  const struct manifest_plan *plan);
@@ -126,8 +130,6 @@ char *rollout_last_failure(const struct rollout *rollout, const char *prefix);
 /* Withdraws the unfinished runs that the rollout has begun: see run_withdraw. An active
  * rollout must come from rollout_edit. */
 void rollout_withdraw_runs(struct state *state, const struct rollout *rollout);
-/* Restores each Brood__SupervisorSpec in the array, if its supervisor exists. */
-void rollout_restore_supervisors(struct state *state, const GPtrArray *settings);
 /* Starts the children that a supervisor with `on_limit: stop_all` has stopped along with a failed
  * step. */
 void rollout_restart_siblings(struct state *state, const struct rollout *rollout);

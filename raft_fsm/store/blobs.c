@@ -110,8 +110,8 @@ const char *blobs_check_invariants(const struct state *state)
         count_child(again, child, 1);
     EACH_WORKLOAD (workload, walk_workloads(state, NULL))
         blobs_count_spec(again, workload->wanted->spec, 1);
-    EACH_ROLLOUT (rollout, state, UINT64_MAX)
-        if (rollout_keeps_blobs(rollout)) blobs_count_rollout(again, rollout, 1);
+    EACH_ACTIVE_ROLLOUT (rollout, state)
+        blobs_count_rollout(again, rollout, 1);
     EACH_APPLICATION(application, state, NULL)
     EACH_REPEATED (const struct release_entry, entry, application, entries)
         blobs_count_spec(again, entry_spec(entry), 1);

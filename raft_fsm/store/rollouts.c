@@ -262,12 +262,6 @@ bool rollout_is_active(const struct rollout *rollout)
     return rollout->head->state == ROLLOUT(RUNNING) || rollout->head->state == ROLLOUT(PAUSED);
 }
 
-bool rollout_keeps_blobs(const struct rollout *rollout)
-{
-    return rollout_is_active(rollout) ||
-           (rollout->head->kind == ROLLOUT_KIND(REMOVE) && rollout->change_count > 0);
-}
-
 bool rollout_is_rollback(const struct rollout *rollout)
 {
     return rollout->head->kind == ROLLOUT_KIND(ROLLBACK);
@@ -494,14 +488,12 @@ static size_t ended_bytes(const struct rollout *rollout)
 static void add_to_indexes(struct state *state, struct rollout *rollout)
 {
     struct rollouts *store = state->rollouts;
-    if (!rollout_keeps_blobs(rollout)) {
-        g_tree_insert(store->ended, rollout, rollout);
-        store->ended_bytes += ended_bytes(rollout);
-        return;
-    }
-    if (!rollout_is_active(rollout)) { /* a removal is not trimmed until it has expired */
-        g_tree_insert(store->removals, rollout, rollout);
-        blobs_count_rollout(state->blobs, rollout, 1);
+    if (!rollout_is_active(rollout)) {
+        /* A removal is not trimmed until it has expired. */
+        bool is_removal = rollout->head->kind == ROLLOUT_KIND(REMOVE) && rollout->change_count > 0;
+        g_tree_insert(is_removal ? store->removals : store->ended, rollout, rollout);
+        if (is_removal) store->removed_count += rollout->change_count;
+        else store->ended_bytes += ended_bytes(rollout);
         return;
     }
     g_tree_insert(store->active, rollout, rollout);
@@ -519,7 +511,7 @@ static void remove_from_indexes(struct state *state, const struct rollout *rollo
     struct rollouts *store = state->rollouts;
     if (!rollout_is_active(rollout)) {
         if (g_tree_remove(store->ended, rollout)) store->ended_bytes -= ended_bytes(rollout);
-        if (g_tree_remove(store->removals, rollout)) blobs_count_rollout(state->blobs, rollout, -1);
+        if (g_tree_remove(store->removals, rollout)) store->removed_count -= rollout->change_count;
         return;
     }
     g_tree_remove(store->active, rollout);
@@ -783,12 +775,12 @@ static void erase_range(struct state *state, GHashTable *names, uint64_t first, 
     }
 }
 
-void rollouts_erase_workload(struct state *state, const char *name, uint64_t first, uint64_t last)
+void rollouts_erase_workload(struct state *state, const char *name)
 {
-    if (first == 0) applications_erase_workload(state, name, last);
+    applications_erase_workload(state, name, UINT64_MAX);
     g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
     g_hash_table_add(names, (char *)name);
-    erase_range(state, names, first, last);
+    erase_range(state, names, 0, UINT64_MAX);
 }
 
 /* If a workload exists again, its earlier rollouts are still needed for rollbacks. */

@@ -172,8 +172,6 @@ bool rollout_only_watches(const struct rollout *rollout);
  * processes of earlier specs are using their time to stop. Cost: O(starting steps). */
 uint64_t rollout_grace_ms(const struct state *state, const struct rollout *rollout);
 bool rollout_is_active(const struct rollout *rollout);
-/* Whether it is active, or is a removal that can be undone. It then keeps its blobs alive. */
-bool rollout_keeps_blobs(const struct rollout *rollout);
 /* Its change for this workload, or NULL. Borrowed. Cost: O(changes). */
 const struct change *rollout_find_change(const struct rollout *rollout, const char *name);
 bool rollout_is_rollback(const struct rollout *rollout);

@@ -14,9 +14,9 @@ struct rollouts {
     GTree *touched;  /* those that the current command may have allowed to advance */
     /* Of active ones, hashed by name; the iteration order is never used. */
     GHashTable *changes[LAYERS], *steps[LAYERS];
-    GHashTable *numbers; /* the ids that name a release → uint64_t */
-    size_t ended_bytes;
-    uint64_t acting; /* the one that is changing children just now; 0: none */
+    GHashTable *numbers;               /* the ids that name a release → uint64_t */
+    size_t ended_bytes, removed_count; /* the latter counts the changes of `removals` */
+    uint64_t acting;                   /* the one that is changing children just now; 0: none */
 };
 struct rollouts *rollouts_new(void);
 void rollouts_free(struct rollouts *rollouts);
@@ -79,9 +79,9 @@ void rollout_announce(struct state *state, struct rollout *rollout, const char *
 void rollout_enter(struct state *state, struct rollout *rollout, Brood__Rollout__State next,
                    const char *reason);
 void rollout_set_blocked(struct state *state, struct rollout *rollout, uint64_t blocked_by);
-/* Deletes the specs of a workload from the rollouts with a number in this closed range, except
- * from one that is changing it. Invalidates pointers to them. Cost: O(stored changes). */
-void rollouts_erase_workload(struct state *state, const char *name, uint64_t first, uint64_t last);
+/* Deletes the specs of a workload from all releases and rollouts, except from a rollout that is
+ * changing it. Invalidates pointers to them. Cost: O(stored changes). */
+void rollouts_erase_workload(struct state *state, const char *name);
 /* Deletes the ended rollouts that exceed the limits, and the specs of workloads whose removal
  * can no longer be undone. */
 void rollouts_trim(struct state *state);

@@ -270,7 +270,10 @@ START_TEST(later_releases_do_not_displace_a_removal)
         current = state_index(state);
         settle();
     }
-    deploy(rollout_request(removal, REQUEST(ROLLBACK)));
+    REFUSED(rollout_request(removal, REQUEST(ROLLBACK)), CONFLICT);
+    Brood__Command *back = rollback_request("shop", 1);
+    MESSAGE_APPEND(back->rollout_request, only, g_strdup("web"));
+    deploy(back);
     ck_assert_ptr_nonnull(state_service(state, "web"));
 }
 END_TEST

@@ -241,6 +241,41 @@ START_TEST(the_plan_of_a_rollback_omits_unchanged_workloads_and_jobs)
 }
 END_TEST
 
+START_TEST(the_id_of_an_ended_release_is_refused_once_another_has_followed)
+{
+    uint64_t second = current;
+    deploy(apply_manifest("{'application':'shop','children':[{'name':'new','command':['3']}]}"));
+    REFUSED(rollout_request(second, REQUEST(ROLLBACK)), CONFLICT);
+    expect_children("new=3 web-0=2 worker=2");
+}
+END_TEST
+
+START_TEST(a_rollback_does_not_wait_for_the_stable_time_of_the_release_that_it_undoes)
+{
+    DO(apply_manifest("{'application':'shop','update':{'stable_ms':500000},'children':["
+                      "{'name':'web','count':1,'command':['3'],'user':'www'}]}"));
+    bring_up("web-0");
+    if (_i == 0) crash("web-0");
+    else DO(rollback_request("shop", _i == 1 ? 0 : 2));
+    const struct change *change = state_change(state, "web");
+    ck_assert(rollout_is_rollback(change->rollout));
+    ck_assert_int_eq(change->update->stable_ms, change->to->rule->update->stable_ms);
+}
+END_TEST
+
+START_TEST(a_rollback_keeps_a_workload_that_has_survived_an_aborted_pruning)
+{
+    DO(apply_manifest("{'application':'shop','prune':true,'update':{},'children':["
+                      "{'name':'web','count':1,'command':['3'],'user':'www'}]}"));
+    DO(rollout_request(current, REQUEST(ABORT)));
+    deploy(apply_manifest("{'application':'shop','update':{},'children':["
+                          "{'name':'web','count':1,'command':['4'],'user':'www'}]}"));
+    deploy(shop(5, 5));
+    deploy(reviewed(4));
+    expect_children("web-0=4 worker=2");
+}
+END_TEST
+
 Suite *suite_rollback(void)
 {
     Suite *suite = suite_create("rollback");
@@ -262,6 +297,10 @@ Suite *suite_rollback(void)
     tcase_add_test(tests, the_dry_run_of_a_rollback_reports_a_change);
     tcase_add_test(tests, a_rollback_shows_a_creation_that_never_began_as_skipped);
     tcase_add_test(tests, the_plan_of_a_rollback_omits_unchanged_workloads_and_jobs);
+    tcase_add_test(tests, the_id_of_an_ended_release_is_refused_once_another_has_followed);
+    tcase_add_loop_test(
+        tests, a_rollback_does_not_wait_for_the_stable_time_of_the_release_that_it_undoes, 0, 3);
+    tcase_add_test(tests, a_rollback_keeps_a_workload_that_has_survived_an_aborted_pruning);
     suite_add_tcase(suite, tests);
     return suite;
 }
