@@ -10,7 +10,6 @@
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/commands/secrets.h"
 #include "raft_fsm/rollout/engines.h"
-#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/defect.h"

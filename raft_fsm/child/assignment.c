@@ -6,7 +6,6 @@
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
-#include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/child/prefetch.h"
 #include "raft_fsm/child/restarts.h"

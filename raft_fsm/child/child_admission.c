@@ -2,7 +2,6 @@
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/parameters.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workloads.h"

@@ -13,7 +13,6 @@
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
-#include <string.h>
 
 /* A later deadline could not be shown as a date. */
 #define DEADLINE_MAX_MS (INT64_C(100) * 365 * 24 * 60 * 60 * 1000)

@@ -5,7 +5,6 @@
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
-#include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"

@@ -5,7 +5,6 @@
 #include "lib/model/restart_policy.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/state_internal.h"
-#include <string.h>
 
 void child_reset_restarts(struct state *state, struct child_record *next)
 {

@@ -2,7 +2,6 @@
 #include "lib/model/stop_order.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
-#include "raft_fsm/child/prefetch.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/runs.h"

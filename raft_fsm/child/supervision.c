@@ -5,7 +5,6 @@
 #include "raft_fsm/child/sibling_restart.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workloads.h"
 #include "raft_fsm/store/workloads_internal.h"
 
 bool supervisor_has_spec(const struct supervisor_record *record, const Brood__SupervisorSpec *spec)

@@ -2,7 +2,6 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/spec/spec.h"
-#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/child_requests.h"
 #include "raft_fsm/child/child_specs.h"

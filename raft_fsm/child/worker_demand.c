@@ -1,17 +1,13 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec_checks.h"
-#include "lib/model/stored_state.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/restarts.h"
-#include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/drift.h"
-#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workloads.h"
 
 #define CHILD(state) BROOD__CHILD_STATE__##state
 

@@ -4,13 +4,11 @@
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/sleep_wait.h"
-#include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/worker_queue.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
-#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
 
 Brood__OnDemand worker_limits(const struct workload *service)

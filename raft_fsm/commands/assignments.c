@@ -8,10 +8,8 @@
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/child/surge.h"
-#include "raft_fsm/child/workers.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/fit.h"
 #include <string.h>
 
 /* The states that an agent may report for a live assignment. The servers decide the others. */

@@ -2,9 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/workloads.h"
-#include <string.h>
 #include <sys/stat.h>
 
 /* The pending and the present spec of a workload, if it has them. For g_ptr_array_unref. */

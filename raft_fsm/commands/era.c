@@ -3,7 +3,6 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/child_specs.h"
@@ -11,14 +10,12 @@
 #include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/commands/handlers.h"
-#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/object_settings.h"
-#include <string.h>
 
 static void record_era(struct state *state, const char *type, const char *reason)
 {

@@ -16,7 +16,6 @@
 #include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/canary.h"
-#include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/era.h"

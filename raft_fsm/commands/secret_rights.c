@@ -1,5 +1,4 @@
 #include "raft_fsm/commands/secret_rights.h"
-#include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/applications.h"

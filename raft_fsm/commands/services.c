@@ -21,7 +21,6 @@
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workloads_internal.h"
-#include <string.h>
 
 #define REQUEST(kind) BROOD__WORKLOAD_REQUEST__KIND__##kind
 

@@ -4,7 +4,6 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/handlers.h"
-#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/machines.h"
 #include <string.h>
 

@@ -1,5 +1,4 @@
 /* workload_sets.c — the workloads that a request concerns, and the dependencies among them. */
-#include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"

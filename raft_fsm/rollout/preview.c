@@ -1,15 +1,12 @@
 /* preview.c — the plan that a dry run shows for a rollback, a scale or a restart. */
 #include "lib/base/message.h"
-#include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
-#include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
-#include <string.h>
 
 /* The children are compared, because they may not have the workload's newest spec. */
 static bool restarts_any(const struct state *state, const struct change *change)

@@ -2,7 +2,6 @@
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/child/surge.h"
@@ -15,7 +14,6 @@
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/step_index.h"
-#include <string.h>
 
 /* A plan stops searching for other nodes after it has examined so many in vain. Otherwise a large
  * release that fits nowhere would compare every entry with every node. */

@@ -1,13 +1,10 @@
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "lib/base/compare.h"
 #include "lib/base/hash.h"
-#include "lib/base/message.h"
-#include "raft_fsm/child/child_requests.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/step_index.h"
-#include <string.h>
 
 static bool is_restartable(const struct child_record *child)
 {

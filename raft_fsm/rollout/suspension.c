@@ -4,7 +4,6 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
-#include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/dependents.h"

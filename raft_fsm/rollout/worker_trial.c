@@ -2,7 +2,6 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec_diff.h"
-#include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/sleep_wait.h"
 #include "raft_fsm/child/worker_demand.h"
@@ -11,7 +10,6 @@
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/step_index.h"
-#include <string.h>
 
 #define SLEEPERS_TRIED_MAX 3
 /* A release fails once the keys that have failed outnumber those that have passed by this many. */

@@ -1,5 +1,4 @@
 #include "raft_fsm/snapshot/application_snapshot.h"
-#include "lib/base/message.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/snapshot/workload_snapshot.h"
 #include <string.h>

@@ -4,7 +4,6 @@
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/snapshot/workload_snapshot.h"
 #include "raft_fsm/store/rollouts_internal.h"
-#include <string.h>
 
 static void fill_step(Brood__SnapshotRollout__Step *message, const struct step *step)
 {

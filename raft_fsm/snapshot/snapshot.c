@@ -14,7 +14,6 @@
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
 #include <stdlib.h>
-#include <string.h>
 
 #define KIND(name) BROOD__SNAPSHOT_RECORD__KIND_##name
 

@@ -19,7 +19,6 @@
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
-#include "raft_fsm/store/workloads_internal.h"
 
 static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 {

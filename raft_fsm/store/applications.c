@@ -1,5 +1,4 @@
 #include "raft_fsm/store/applications.h"
-#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "lib/model/limits.h"

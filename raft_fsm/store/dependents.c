@@ -1,7 +1,6 @@
 #include "raft_fsm/store/dependents.h"
 #include "lib/base/compare.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 /* What an edge's name is to its child. */

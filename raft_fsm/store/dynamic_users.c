@@ -3,7 +3,6 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/dynamic_user.h"
 #include "raft_fsm/store/exposed.h"
-#include "raft_fsm/store/records.h"
 #include "raft_fsm/store/state_internal.h"
 
 /* Keys have the first part of the range. Its size divides 2^32, so their numbers may overflow. */

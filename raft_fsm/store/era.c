@@ -2,7 +2,6 @@
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
-#include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
 #include "lib/model/saved_files.h"
 #include "raft_fsm/store/runs.h"

@@ -4,7 +4,6 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications_internal.h"
-#include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/workloads.h"

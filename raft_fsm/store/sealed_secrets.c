@@ -1,6 +1,5 @@
 #include "raft_fsm/store/sealed_secrets.h"
 #include "lib/base/compare.h"
-#include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/object_settings.h"

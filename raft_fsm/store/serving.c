@@ -1,5 +1,4 @@
 #include "raft_fsm/store/serving.h"
-#include "lib/base/message.h"
 #include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/rollouts.h"

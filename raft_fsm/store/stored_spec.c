@@ -3,7 +3,6 @@
 #include "lib/base/compare.h"
 #include "lib/model/arena.h"
 #include "lib/model/auth/secrets.h"
-#include "lib/model/lease_parameters.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"

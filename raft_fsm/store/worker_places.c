@@ -3,7 +3,6 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/planned_stop.h"

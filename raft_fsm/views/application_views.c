@@ -4,7 +4,6 @@
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
-#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/stranded_keys.h"

@@ -3,7 +3,6 @@
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/serving.h"
-#include <string.h>
 
 #define READ BROOD__RULE__RIGHT__READ
 #define SHOWN_RESULT(result) BROOD__RELEASE_JOB__RESULT__##result

@@ -1,6 +1,5 @@
 #include "raft_fsm/views/step_records.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/rollouts_internal.h"
 
 /* Sets `reason`, `unplaced` and `surge`. */
 static void explain_step(const struct state *state, const struct step *step,
