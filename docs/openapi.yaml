@@ -2808,7 +2808,7 @@ paths:
       operationId: rollbackRollout
       tags: ["apply"]
       summary: "Roll back a rollout"
-      description: "A running or paused rollout is reversed, and ends as `rolled_back`. A finished rollout is undone by a new one, in every application that it changed."
+      description: "A new release undoes the rollout in every application that it changed. A rollout that has ended is rejected if one of them has had another release since."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop@9"}
         - {"$ref": "#/components/parameters/dry_run"}
