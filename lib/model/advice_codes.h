@@ -55,6 +55,8 @@ ROW(REMOVE_SOME, "remove some of them with 'brood rm' first")
 ROW(PURGE, "'brood rm --purge' removes a workload permanently")
 ROW(LIST_RELEASES, "'brood history {1}' lists the stored releases")
 ROW(CHOOSE_RELEASE, "choose one from 'brood history {1}', and specify it with --to")
+ROW(ROLL_BACK_LATER_CHANGE, "roll the later change back first, or name the release to return to "
+                            "with 'brood rollback {1} --to N'")
 ROW(ROLL_BACK_FURTHER, "to go further back, choose a release from 'brood history {1}' with --to")
 ROW(ROLL_BACK_REST, "run 'brood rollback {1}' to roll back the rest, or choose a release from "
                     "'brood history {2}' with --to")

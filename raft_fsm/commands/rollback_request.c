@@ -44,7 +44,8 @@ static bool check_is_latest(struct planning *planning, const struct rollout *end
         if (newest == release || (last != NULL && last->undoes == number)) continue;
         fault_set(planning->fault, FAULT_CONFLICT, "", "'%s' has had another release since %s",
                   release->application, ended->head->id);
-        return fault_advise(planning->fault, ADVICE_CHOOSE_RELEASE, release->application, NULL);
+        return fault_advise(planning->fault, ADVICE_ROLL_BACK_LATER_CHANGE, release->application,
+                            NULL);
     }
     return true;
 }
