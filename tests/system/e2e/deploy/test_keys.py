@@ -1,6 +1,5 @@
 """Keys and stored states as resources: patterns, lists, repairs, output and limits."""
 
-import json
 import os
 import signal
 import subprocess

@@ -6,7 +6,7 @@ import pytest
 
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
-from tests.system.e2e.cli.test_commands import CONFLICT, DONE, USAGE, check
+from tests.system.e2e.cli.test_commands import CONFLICT, DONE, check
 
 
 @pytest.mark.timeout(120)

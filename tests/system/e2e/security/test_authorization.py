@@ -147,8 +147,8 @@ def as_node(cluster, node):
 
 
 def example(route, operation, names):
-    """A path and a body that concern the child `web` or the service `api` of the application `shop`,
-    or the node `n1`."""
+    """A path and a body that concern the child `web` or the service `api` of the application
+    `shop`, or the node `n1`."""
     method, pattern = route["method"], route["path"]
     path = re.sub(r"(\w*)/\{\w+\}", lambda found: f"{found[1]}/{names[found[1]]}", pattern)
     if pattern == "/v1/names/{name}" and method != "GET":
