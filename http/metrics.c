@@ -494,7 +494,7 @@ static void append_child(GString *out, enum child_metric metric, const struct ch
     if (metric == CHILD_UP && !is_wanted(child)) return;
     if (metric == JOB_FAILED && !spec_is_job(child->spec)) return;
     g_autofree char *name = metric_label_escape(child->name);
-    g_autofree char *application = child_application_name(child);
+    const char *application = child_application(child);
     g_string_append_printf(out, "%s{name=\"%s\",application=\"%s\"} %" G_GUINT64_FORMAT "\n",
                            child_metrics[metric].name, name, application,
                            child_value(metric, child));

@@ -92,6 +92,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/snapshot/key_snapshot.c raft_fsm/snapshot/key_snapshot.h \
 	raft_fsm/snapshot/workload_snapshot.c raft_fsm/snapshot/workload_snapshot.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
+	raft_fsm/snapshot/snapshot_fields.h \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
 	raft_fsm/snapshot/snapshot_restore.c \
 	raft_fsm/store/access.c raft_fsm/store/access.h \

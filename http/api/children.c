@@ -73,7 +73,8 @@ static bool passes_filter(const struct waiter_interest *filter, const struct chi
     return (filter->prefix == NULL || g_str_has_prefix(child->name, filter->prefix)) &&
            (filter->state < 0 || (int)child->state == filter->state) &&
            (filter->node == NULL || g_strcmp0(child->node, filter->node) == 0) &&
-           (filter->application == NULL || child_in_application(child, filter->application)) &&
+           (filter->application == NULL ||
+            strcmp(child_application(child), filter->application) == 0) &&
            (filter->group == NULL || child_in_group(child, filter->group));
 }
 

@@ -237,9 +237,9 @@ static GPtrArray *find_candidates(struct log_query *query, const struct state *s
     if (rollout == NULL || !query->follow || query->last_epoch != UINT64_MAX) return children;
     query->last_epoch = log_last_epoch_of(rollout);
     EACH_IN (const struct step, step, rollout->steps, rollout->step_count) {
-        g_autofree char *surge_name = step_surge_name(step);
+        g_autofree char *name = surge_name(step->name);
         const struct child_record *child = state_child(state, step->name);
-        const struct child_record *surge = state_child(state, surge_name);
+        const struct child_record *surge = state_child(state, name);
         if (child != NULL) g_ptr_array_add(children, (void *)child);
         if (surge != NULL) g_ptr_array_add(children, (void *)surge);
     }

@@ -102,7 +102,7 @@ static char *find_application(struct request *request)
     char *application = NULL;
     if (workload != NULL)
         application = g_strdup(application_name(about->name, workload->wanted->spec));
-    else if (child != NULL) application = child_application_name(child);
+    else if (child != NULL) application = g_strdup(child_application(child));
     request_read_unlock(request);
     return application;
 }

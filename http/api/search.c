@@ -125,7 +125,7 @@ static bool matches(const struct search *search, const struct child_record *chil
     const struct spec *spec = child->spec;
     if (search->kind == KIND_JOB && !spec_is_job(spec) && !spec->scheduled) return false;
     if (search->kind == KIND_KEYLESS && child->is_worker) return false;
-    if (search->application != NULL && !child_in_application(child, search->application))
+    if (search->application != NULL && strcmp(child_application(child), search->application) != 0)
         return false;
     const char *workload = spec->service != NULL ? spec->service : child->name;
     if (search->workload != NULL && strcmp(workload, search->workload) != 0) return false;

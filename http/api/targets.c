@@ -92,7 +92,8 @@ static bool is_target(const struct scan *scan, const struct child_record *child)
 {
     return child->state == BROOD__CHILD_STATE__RUNNING && child->ready &&
            has_port(child, scan->port) &&
-           (scan->application == NULL || child_in_application(child, scan->application)) &&
+           (scan->application == NULL ||
+            strcmp(child_application(child), scan->application) == 0) &&
            (scan->service == NULL || g_strcmp0(child->spec->service, scan->service) == 0) &&
            (scan->group == NULL || child_in_group(child, scan->group)) &&
            access_child(scan->token, BROOD__RULE__RIGHT__METRICS, child, NULL);
@@ -127,7 +128,7 @@ static GTree *labels_of_child(const struct child_view *view)
     for (guint i = 0; i < groups->len; i++)
         g_string_append_printf(joined, "%s,", (const char *)groups->pdata[i]);
     labels_set(labels, "", "child", view->child->name);
-    g_autofree char *application = child_application_name(view->child);
+    const char *application = child_application(view->child);
     labels_set(labels, "", "application", application);
     labels_set(labels, "", "service", view->child->spec->service);
     labels_set(labels, "", "groups", groups->len > 0 ? joined->str : NULL);

@@ -9,7 +9,6 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workloads.h"
 #include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
@@ -183,8 +182,8 @@ void adoption_admit(struct state *state, const char *name)
 {
     if (state->era.number == 1) return;
     const struct child_record *child = state_child(state, name);
-    if (child->spec->bound && child->spec->service != NULL &&
-        adoption_doubts_spec(state, child->spec->service, child->spec, child)) {
+    if (child->spec->bound &&
+        adoption_doubts_spec(state, child_workload(child), child->spec, child)) {
         struct child_record *next = child_copy(child);
         adoption_edit_recovery(next)->unconfirmed = true;
         child_store(state, next, NULL);

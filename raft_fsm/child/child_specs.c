@@ -21,7 +21,6 @@
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/stop_settings.h"
-#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 static void begin_generation(const struct state *state, struct child_record *next,
@@ -238,10 +237,4 @@ void child_update(struct state *state, const struct child_record *child,
     data_follow_spec(state, next);
     child_store(state, next, "updated");
     g_free(step.reason);
-}
-
-void child_change_spec(struct state *state, const struct child_record *child,
-                       const struct revision *revision)
-{
-    child_update(state, child, revision, NULL);
 }

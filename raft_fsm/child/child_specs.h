@@ -10,8 +10,6 @@
  * one. `message` is that spec with the child's name, or NULL if the caller has not unpacked it. */
 void child_update(struct state *state, const struct child_record *child,
                   const struct revision *revision, const Brood__ChildSpec *message);
-void child_change_spec(struct state *state, const struct child_record *child,
-                       const struct revision *revision);
 /* What a rollout or a service knows of a new child besides its spec. */
 struct child_origin {
     const struct child_record *stands_in_for; /* it is the surge replica of this child; or NULL */

@@ -272,8 +272,7 @@ const char *schedule_resume(struct state *state, struct child_record *next)
 void schedules_follow_clock(struct state *state)
 {
     g_autoptr(GPtrArray) children = children_collect(walk_scheduled(state));
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         const Brood__ScheduleRecord *record = child->rare->schedule;
         bool may_repeat = MAX(record->discarded_due_at, record->unknown_until_at) > state->stamp_ms;
         if (may_repeat || !schedule_is_ahead(child, state->stamp_ms)) continue;

@@ -205,8 +205,7 @@ void child_give_up(const struct state *state, struct child_record *next, const c
 void node_settle_children(struct state *state, const char *node, bool newly_lost)
 {
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         struct child_record *next = child_copy(child);
         child_settle(state, next);
         bool hands_off = state_node(state, node)->leaving &&

@@ -275,23 +275,28 @@ static void review_sidecar(struct state *state, struct budget *budget,
     }
 }
 
+/* Replicas come last, because the others may be in a group with them, whose budget they use. */
+static int compare_for_budget(const void *a, const void *b)
+{
+    const struct child_record *const *left = a, *const *right = b;
+    return ((*left)->spec->service != NULL) - ((*right)->spec->service != NULL);
+}
+
 void sidecars_advance(struct state *state)
 {
     if (g_tree_nnodes(state->touched_sidecars) == 0) return;
-    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    g_autoptr(GPtrArray) touched = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     EACH_TREE_KEY (const char, name, state->touched_sidecars)
-        g_ptr_array_add(names, g_strdup(name));
+        if (state_child(state, name) != NULL)
+            g_ptr_array_add(touched, child_ref(state_child(state, name)));
     g_tree_remove_all(state->touched_sidecars);
+    g_ptr_array_sort(touched, compare_for_budget);
     struct budget budget;
     budget_open(&budget, state, NULL, NULL);
-    /* Replicas come last, because the others may be in a group with them, whose budget they use. */
-    for (int replicas = 0; replicas <= 1; replicas++) {
-        for (guint i = 0; i < names->len; i++) {
-            const struct child_record *child = state_child(state, names->pdata[i]);
-            if (child != NULL && child->node != NULL && child->spec->rare->follows != NULL &&
-                (child->spec->service != NULL) == replicas)
-                review_sidecar(state, &budget, child);
-        }
+    EACH_POINTER (const struct child_record, earlier, touched) {
+        const struct child_record *child = state_child(state, earlier->name);
+        if (child != NULL && child->node != NULL && child->spec->rare->follows != NULL)
+            review_sidecar(state, &budget, child);
     }
     budget_close(&budget);
 }
@@ -392,17 +397,10 @@ void drain_review_member(struct state *state, const struct child_record *child)
     child_store(state, next, "drain");
 }
 
-/* Replicas come last, because the others may be in a group with them, whose budget they use. */
-static int compare_for_drain(const void *a, const void *b)
-{
-    const struct child_record *const *left = a, *const *right = b;
-    return ((*left)->spec->service != NULL) - ((*right)->spec->service != NULL);
-}
-
 void drain_children(struct state *state, const char *node, bool force)
 {
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
-    g_ptr_array_sort(children, compare_for_drain);
+    g_ptr_array_sort(children, compare_for_budget);
     g_autoptr(GString) names = g_string_new(NULL);
     g_autoptr(GHashTable) order = drain_order_new(state, node, NULL);
     g_autoptr(GHashTable) searches = searches_new();
@@ -557,8 +555,7 @@ static void block_dependencies(const struct state *state, const char *node, Broo
         if (plan->steps[i]->action == DRAIN(BLOCKED))
             g_hash_table_add(blocked, plan->steps[i]->name);
     g_autoptr(GHashTable) order = drain_order_new(state, node, blocked);
-    for (size_t i = 0; i < plan->n_steps; i++) {
-        Brood__DrainStep *step = plan->steps[i];
+    EACH_REPEATED (Brood__DrainStep, step, plan, steps) {
         const char *dependent = g_hash_table_lookup(order, step->name);
         if (dependent == NULL || (step->action != DRAIN(MOVE) && step->action != DRAIN(STOP)))
             continue;
@@ -572,7 +569,7 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
 {
     bool overrides = request->force || request->has_deadline_ms || node->drain_until_ms != 0;
     g_autoptr(GPtrArray) children = state_assigned(state, node->name, 0);
-    g_ptr_array_sort(children, compare_for_drain);
+    g_ptr_array_sort(children, compare_for_budget);
     g_autoptr(GHashTable) loads = node_loads_new(),
                           steps = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) searches = searches_new();
@@ -580,8 +577,7 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
     plan->steps = g_new(Brood__DrainStep *, children->len);
     struct budget budget;
     budget_open(&budget, state, evaluate_for_plan, NULL);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         Brood__DrainStep *step = plan->steps[plan->n_steps++] =
             message_new(&brood__drain_step__descriptor);
         bool is_exempt = child_is_member(child) ? request->force : overrides;

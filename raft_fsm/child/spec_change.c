@@ -262,6 +262,11 @@ void plan_update(const struct state *state, const struct child_record *old,
 static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
 {
     const struct child_record *old = put->old;
+    if (put->spec->service != NULL) {
+        Brood__PlanStep *step = plan_step_new(put->spec->name, "none");
+        MESSAGE_SET(step, service, true);
+        return step;
+    }
     if (old == NULL || old->removing) return plan_step_new(put->spec->name, "create");
     size_t size;
     g_autofree uint8_t *packed = message_pack(&put->spec->base, &size);

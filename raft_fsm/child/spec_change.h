@@ -5,7 +5,8 @@
 
 #include "raft_fsm/store/state.h"
 
-/* Appends one step per spec, in order. Evaluates apart_from as if all the specs were applied. */
+/* Appends one step per spec, in order. Evaluates apart_from as if all the specs were applied.
+ * The step of a service is left for the caller to complete. */
 void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
                GPtrArray *plan);
 /* Gives the first `count` steps the warnings about their specs. `planned` is as in node_survey. */

@@ -185,8 +185,7 @@ GHashTable *drain_order_new(const struct state *state, const char *node, GHashTa
     }
     stop_order_resolve((void *)items->data, items->len);
     GHashTable *order = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-    for (guint i = 0; i < items->len; i++) {
-        const struct stop_item *item = &g_array_index(items, struct stop_item, i);
+    EACH_ELEMENT (const struct stop_item, item, items) {
         if (item->waits_for != NULL)
             g_hash_table_insert(order, g_strdup(item->name), g_strdup(item->waits_for));
     }

@@ -79,11 +79,8 @@ Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutC
 {
     const struct workload *source = state_workload(state, command->like);
     if (source == NULL) {
-        const struct child_record *child = state_child(state, command->like);
-        fault_set(fault, FAULT_NOT_FOUND, "/like", "workload '%s' not found%s", command->like,
-                  child != NULL && child->spec->service != NULL
-                      ? ": that is a replica; name its service"
-                      : "");
+        state_no_workload(state, command->like, fault);
+        g_strlcpy(fault->field, "/like", sizeof fault->field);
         return NULL;
     }
     const struct spec *accepted = canary_accepted(state, source)->spec;

@@ -3,7 +3,6 @@
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
 
 /* A child that is being stopped may already have the spec of its successor. */
@@ -25,9 +24,8 @@ static bool check_process(const struct child_record *child, struct fault *fault)
                          "the spec of '%s' was lost in a recovery: apply it again first",
                          child->name);
     if (has_process(child)) return true;
-    g_autofree char *workload = child_workload_name(child);
     fault_set(fault, FAULT_CONFLICT, "", "child '%s' is not running", child->name);
-    return fault_advise(fault, ADVICE_RUN_AS_JOB, workload, NULL);
+    return fault_advise(fault, ADVICE_RUN_AS_JOB, child_workload(child), NULL);
 }
 
 /* Returns the name of one of the service's children, for g_free, or NULL with a fault. */

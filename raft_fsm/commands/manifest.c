@@ -92,8 +92,7 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
     const struct workload *old = state_workload(state, spec->name);
     if (!g_hash_table_add(checking->named, spec->name))
         return fault_set(fault, FAULT_INVALID, "/children", "duplicate name");
-    bool exists = old != NULL;
-    if (!check_condition(checking->command->condition, exists ? old->modify_index : 0, fault))
+    if (!check_condition(checking->command->condition, old != NULL ? old->modify_index : 0, fault))
         return false;
     if (!check_not_managed(state_child(state, spec->name), "/children", fault)) return false;
     if (!may_take(checking, spec->name, spec)) return false;
@@ -101,23 +100,16 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
         return false;
     int32_t count = count_of(checking, spec->name);
     if (!removed_data_check(state, spec, count, "/children", fault)) return false;
-    if (!exists)
-        return check_name_free(state, spec->name, "/children", fault) &&
-               check_policy(checking, NULL, spec);
+    if (old == NULL && !check_name_free(state, spec->name, "/children", fault)) return false;
     return workload_check_keeps_data(state, spec->name, count, "/children", fault) &&
            check_policy(checking, old, spec);
 }
 
-static void add_joining(struct checking *checking, char *application, size_t count)
+/* Adds to the count of an application in `joining` or `leaving`. */
+static void add_count(GHashTable *counts, char *application, size_t count)
 {
-    count += GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, application));
-    g_hash_table_insert(checking->joining, application, GSIZE_TO_POINTER(count));
-}
-
-static void add_leaving(struct checking *checking, const struct spec *spec, size_t count)
-{
-    count += GPOINTER_TO_SIZE(g_hash_table_lookup(checking->leaving, spec->application));
-    g_hash_table_insert(checking->leaving, (char *)spec->application, GSIZE_TO_POINTER(count));
+    count += GPOINTER_TO_SIZE(g_hash_table_lookup(counts, application));
+    g_hash_table_insert(counts, application, GSIZE_TO_POINTER(count));
 }
 
 /* Replicas share the secrets of their service, so a child's own would be lost. */
@@ -212,7 +204,7 @@ static bool plan_entry(struct checking *checking, const Brood__ChildSpec *messag
             child == NULL || strcmp(child->spec->application, message->application) != 0;
         if (strcmp(step->action, "none") == 0) spec = spec_ref(child->spec);
     }
-    add_joining(checking, message->application, replicas.joining);
+    add_count(checking->joining, message->application, replicas.joining);
     checking->new_children += replicas.missing;
     if (old == NULL) string_set(&step->action, "create");
     else describe_update(checking, old, spec, step);
@@ -223,7 +215,8 @@ static bool plan_entry(struct checking *checking, const Brood__ChildSpec *messag
         if (old == NULL) return true;
         bool was_service = old->wanted->count != COUNT_SINGLE;
         if (step->service && was_service) {
-            add_leaving(checking, old->wanted->spec, present->len - replicas.kept);
+            add_count(checking->leaving, old->wanted->spec->application,
+                      present->len - replicas.kept);
             step->restarts =
                 replicas.outdated > 0 && (step->restarts || spec_equal(old->wanted->spec, spec));
         }
@@ -240,27 +233,15 @@ static bool plan_entry(struct checking *checking, const Brood__ChildSpec *messag
 static bool plan_entries(struct checking *checking)
 {
     const Brood__ApplyManifest *command = checking->command;
-    g_autoptr(GPtrArray) specs = g_ptr_array_new();
-    g_autoptr(GPtrArray) steps = g_ptr_array_new_with_free_func(message_free);
-    for (size_t i = 0; i < command->n_children; i++) {
-        if (!check_entry(checking, command->children[i])) return false;
-        if (command->children[i]->service == NULL) g_ptr_array_add(specs, command->children[i]);
-    }
+    EACH_REPEATED (const Brood__ChildSpec, spec, command, children)
+        if (!check_entry(checking, spec)) return false;
     if (!check_targets(checking->state, command->children, command->n_children, "/children",
                        &checking->result->fault))
         return false;
-    plan_puts(checking->state, (Brood__ChildSpec **)specs->pdata, specs->len, steps);
-    for (size_t i = 0, child = 0; i < command->n_children; i++) {
+    plan_puts(checking->state, command->children, command->n_children, checking->result->plan);
+    for (size_t i = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
-        Brood__PlanStep *step;
-        if (spec->service != NULL) {
-            step = plan_step_new(spec->name, "none");
-            MESSAGE_SET(step, service, true);
-        } else {
-            step = g_steal_pointer(&steps->pdata[child]);
-            child += 1;
-        }
-        g_ptr_array_add(checking->result->plan, step);
+        Brood__PlanStep *step = checking->result->plan->pdata[i];
         if (!plan_entry(checking, spec, step)) return false;
         if (strcmp(step->action, "none") != 0)
             plan_step_add_data(checking->state, step, spec->application,
@@ -341,7 +322,7 @@ static bool record_omitted(struct checking *checking, const struct workload *ser
         else leaving -= MIN(leaving, worker_places_waiting(service_places(checking->state, name)));
     }
     plan_step_add_data(checking->state, step, NULL, 0);
-    add_leaving(checking, spec, leaving);
+    add_count(checking->leaving, spec->application, leaving);
     g_ptr_array_add(result->plan, step);
     return !prunes_too_much(checking);
 }

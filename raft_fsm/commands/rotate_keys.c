@@ -1,5 +1,4 @@
 /* rotate_keys.c — begins a rotation of the secrets key, and takes it from phase to phase. */
-#include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/key_rotation.h"

@@ -26,16 +26,11 @@ static bool is_change(const Brood__SecretRecord *value)
     return value != NULL && value->index == 0;
 }
 
-static bool is_new_workload(const struct state *state, const char *name)
-{
-    return state_workload(state, name) == NULL;
-}
-
 /* The secrets of a removed workload are kept only for undoing its removal. */
 static const Brood__SecretRecord *find_stored(const struct state *state, struct secret_scope scope,
                                               const char *name)
 {
-    if (scope.workload[0] != '\0' && is_new_workload(state, scope.workload)) return NULL;
+    if (scope.workload[0] != '\0' && state_workload(state, scope.workload) == NULL) return NULL;
     return state_secret(state, scope, name);
 }
 
@@ -267,7 +262,6 @@ static bool inherit_secrets(const struct merge *merge, Brood__PutChild *put)
     message_free(put->spec);
     put->spec = spec;
     const struct workload *source = state_workload(state, put->like);
-    if (source == NULL) return false;
     const struct spec *accepted = canary_accepted(state, source)->spec;
     bool shares = is_same_scope(secret_scope_of(spec->application, spec->name),
                                 secret_scope_of(accepted->application, source->name));
@@ -305,12 +299,10 @@ static bool merge_specs(const struct merge *merge, Brood__Command *command)
     for (size_t i = 0; i < count; i++) {
         Brood__ChildSpec *spec = specs[i];
         const struct workload *old = state_workload(merge->state, spec->name);
-        bool exists = old != NULL;
         if (!add_given_values(merge, secret_scope_of(spec->application, spec->name), spec))
             return false;
-        if (exists) {
-            if (!add_copied_values(merge, spec, old->name, old->wanted->spec)) return false;
-        }
+        if (old != NULL && !add_copied_values(merge, spec, old->name, old->wanted->spec))
+            return false;
         secrets_keep_names(spec);
         g_hash_table_add(merge->written, spec->name);
     }
@@ -550,7 +542,7 @@ GTree *secrets_store(struct state *state, GTree *values, Brood__ChildSpec *const
 {
     GTree *users = users_of(state, values);
     for (size_t i = 0; i < count && g_tree_nnodes(state->secrets) > 0; i++)
-        if (is_new_workload(state, specs[i]->name))
+        if (state_workload(state, specs[i]->name) == NULL)
             secrets_erase(state, secret_scope_of(NO_APPLICATION, specs[i]->name));
     if (values == NULL) return users;
     EACH_TREE_VALUE (const Brood__SecretRecord, value, values) {

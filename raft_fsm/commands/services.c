@@ -203,17 +203,16 @@ static bool scales_beside(const struct state *state, const struct change *change
            canary_holds(state, change);
 }
 
-static bool plan_scale(const struct state *state, const struct workload *workload,
+static bool plan_scale(const struct state *state, const struct workload *service,
                        const Brood__WorkloadRequest *command, struct intent *intent,
                        struct fault *fault)
 {
-    const struct workload *service = workload;
     if (service->wanted->count == COUNT_SINGLE)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is a child, not a service; give it a 'count' in its manifest",
-                         workload->name);
+                         service->name);
     const struct change *change = state_change(state, service->name);
-    if (!check_stays(workload, change, fault)) return false;
+    if (!check_stays(service, change, fault)) return false;
     if (!check_count(state, service, command, fault)) return false;
     intent->to = revision_with_count(service->wanted, (int32_t)command->count);
     intent->change = change_to_amend(state, service->name);
@@ -223,7 +222,7 @@ static bool plan_scale(const struct state *state, const struct workload *workloa
     bool is_done = change == NULL && service->wanted->count == intent->to->count &&
                    counts.surplus == 0 && counts.replicas == counts.count &&
                    counts.ready == counts.count;
-    return is_done || plan_rollout(state, workload, command, ROLLOUT_KIND(SCALE), intent, fault);
+    return is_done || plan_rollout(state, service, command, ROLLOUT_KIND(SCALE), intent, fault);
 }
 
 static bool plan_restart(const struct state *state, const struct workload *workload,

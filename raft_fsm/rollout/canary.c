@@ -34,8 +34,7 @@ GHashTable *canary_leading_changes(const struct state *state, const struct rollo
     g_autoptr(GPtrArray) queue = g_ptr_array_new();
     EACH_POINTER (struct change, change, rollout_canary_changes(rollout))
         if (canary_needs_promotion(change)) g_ptr_array_add(queue, change);
-    for (guint i = 0; i < queue->len; i++) {
-        struct change *change = queue->pdata[i];
+    EACH_POINTER (struct change, change, queue) {
         bool is_new = g_hash_table_add(leading, change);
         if (!is_new || change->to == NULL) continue;
         /* A child cannot be placed until the one in its `same_node_as` exists. */

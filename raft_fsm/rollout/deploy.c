@@ -211,15 +211,14 @@ bool check_can_operate(const struct state *state, const char *name, Brood__Rollo
  * child has passed under the new step. */
 static void inherit_surge_replicas(struct state *state, struct rollout *draft)
 {
-    for (size_t i = 0; i < draft->step_count; i++) {
-        struct step *step = &draft->steps[i];
+    EACH_IN (struct step, step, draft->steps, draft->step_count) {
         const struct step *older = state_step(state, step->name);
         if (older == NULL || older->surge != SURGE_SERVING ||
             rollout_layer(older->change->rollout) < rollout_layer(draft) ||
             (older->state == STEP(WAITING) && draft->undoes == 0) ||
             step->action == STEP_ACTION(DELETE))
             continue;
-        g_autofree char *name = step_surge_name(step);
+        g_autofree char *name = surge_name(step->name);
         if (!child_is_up(state_child(state, name))) continue;
         step_edit(state, older)->surge = SURGE_NONE;
         step->surge = SURGE_SERVING;
@@ -252,8 +251,7 @@ static bool is_release(const struct rollout *rollout)
 {
     Brood__Rollout__Kind kind = rollout->head->kind;
     if (kind != ROLLOUT_KIND(APPLY)) return kind == ROLLOUT_KIND(ROLLBACK);
-    for (size_t i = 0; i < rollout->change_count; i++) {
-        const struct change *change = &rollout->changes[i];
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (change->tries_secrets) return true;
         if (!change->unchanged && !change_is_irreversible(change) &&
             (change->from == NULL || change->to == NULL ||

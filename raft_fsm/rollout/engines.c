@@ -88,25 +88,18 @@ static bool run_to_fixed_point(struct state *state)
     return false;
 }
 
-static void pause_marked_rollouts(struct state *state)
+static void pause_endless_rollouts(struct state *state)
 {
+    report_defect("the effects of command %" G_GUINT64_FORMAT " did not settle", state->index);
+    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "internal_error", "cluster", -1, -1,
+                    REASON_ENDLESS);
+    /* A paused rollout begins no steps, which normally lets the remaining work finish. */
     GTree *touched = state->rollouts->touched;
     for (GTreeNode *at = g_tree_node_first(touched); at != NULL;) {
         struct rollout *rollout = g_tree_node_key(at);
         rollout_enter(state, rollout, ROLLOUT(PAUSED), REASON_ENDLESS);
         at = g_tree_upper_bound(touched, rollout);
     }
-}
-
-static void run_or_pause(struct state *state)
-{
-    file_adoption_advance(state);
-    if (run_to_fixed_point(state)) return;
-    report_defect("the effects of command %" G_GUINT64_FORMAT " did not settle", state->index);
-    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "internal_error", "cluster", -1, -1,
-                    REASON_ENDLESS);
-    /* A paused rollout begins no steps, which normally lets the remaining work finish. */
-    pause_marked_rollouts(state);
     if (run_to_fixed_point(state)) return;
     stops_advance(state);
     sleepers_unload(state);
@@ -115,6 +108,7 @@ static void run_or_pause(struct state *state)
 
 void engines_run(struct state *state)
 {
-    run_or_pause(state);
+    file_adoption_advance(state);
+    if (!run_to_fixed_point(state)) pause_endless_rollouts(state);
     g_ptr_array_set_size(state->workloads->retired, 0);
 }

@@ -76,7 +76,7 @@ static const struct child_record *subject_of(const struct state *state, const st
 static void remove_surge_replica(struct state *state, struct step *step)
 {
     if (step->surge == SURGE_NONE) return;
-    g_autofree char *name = step_surge_name(step);
+    g_autofree char *name = surge_name(step->name);
     step->surge = SURGE_NONE;
     if (state_child(state, name) != NULL) child_remove(state, state_child(state, name));
 }
@@ -383,7 +383,7 @@ static void step_begin(struct state *state, struct step *step)
         begin_restart(state, step, child);
     } else {
         if (step->action != STEP_ACTION(NONE)) {
-            child_change_spec(state, child, step->change->to);
+            child_update(state, child, step->change->to, NULL);
             adoption_confirm(state, state_child(state, name));
             if (keeps_old_secrets(state, step))
                 rollout_request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);

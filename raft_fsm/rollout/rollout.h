@@ -92,8 +92,8 @@ void step_follow_child(struct state *state, struct step *step);
 /* Adjusts the steps of per-node services after `node` has changed. `changes` holds at least one
  * struct change of one active rollout, in its order. Invalidates pointers to its steps. */
 void changes_follow_node(struct state *state, GPtrArray *changes, const char *node);
-/* Adds a restart for each child with old secrets to a set of changes, whose steps have ended. */
-void rollout_add_restarts(struct state *state, struct rollout *rollout, GHashTable *changes);
+/* Adds a restart for each child with old secrets to such `changes`, whose steps have ended. */
+void changes_add_restarts(struct state *state, GPtrArray *changes);
 /* ---- preview.c: for dry runs. `plan` takes ownership of the Brood__PlanStep * that are added. */
 /* Sets `keys` and `data`. The workload gets this application and count; NULL and 0 remove it. */
 void plan_step_add_data(const struct state *state, Brood__PlanStep *step, const char *application,

@@ -233,14 +233,13 @@ static bool is_awaited(const struct pacer *pacer, const struct child_record *chi
 static struct decision check_ready(const struct pacer *pacer, const char *name)
 {
     const struct state *state = pacer->state;
-    const struct child_record *single = state_child(state, name);
-    bool has_single = is_lasting(single) && single->spec->service == NULL;
-    if (has_single && is_awaited(pacer, single)) return blocked(BLOCKED_UNTIL_READY, name);
+    const struct child_record *single = state_single_child(state, name);
+    if (is_awaited(pacer, single)) return blocked(BLOCKED_UNTIL_READY, name);
     EACH_CHILD (replica, walk_peers_not_up(state, PEERS_OF_SERVICE, name))
         if (is_awaited(pacer, replica)) return blocked(BLOCKED_UNTIL_READY, replica->name);
-    if (has_single && counts_as_ready(single)) return decided(MAY_BEGIN);
+    if (single != NULL && counts_as_ready(single)) return decided(MAY_BEGIN);
     if (state_service(state, name) == NULL) return blocked(BLOCKED_UNTIL_READY, name);
-    bool is_empty = !has_single; /* a service may have a count of 0 */
+    bool is_empty = single == NULL; /* a service may have a count of 0 */
     EACH_CHILD (replica, walk_replicas(state, name, NULL)) {
         if (!is_lasting(replica)) continue;
         if (counts_as_ready(replica)) return decided(MAY_BEGIN);
@@ -348,7 +347,7 @@ bool step_needs_surge(const struct state *state, const struct step *step,
 static struct decision check_surge(const struct state *state, const struct step *step,
                                    const struct child_record *child)
 {
-    g_autofree char *name = step_surge_name(step);
+    g_autofree char *name = surge_name(step->name);
     const struct child_record *other = state_child(state, name);
     if (step->surge == SURGE_SERVING && !child_is_up(other))
         return blocked(BLOCKED_UNTIL_READY, name);

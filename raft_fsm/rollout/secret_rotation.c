@@ -120,16 +120,11 @@ uint64_t rotation_begin(struct state *state, struct rollout *draft, GTree *workl
     }
     /* Two rotations of one workload would each try a wrong value on one of its replicas. */
     g_autoptr(GArray) rivals = g_array_new(FALSE, FALSE, sizeof(uint64_t));
-    g_autoptr(GHashTable) ending = g_hash_table_new(NULL, NULL);
-    EACH_ACTIVE_ROLLOUT (older, state) {
-        if (!is_rival(older, workloads)) continue;
-        g_array_append_val(rivals, older->head->create_index);
-        g_hash_table_add(ending, GSIZE_TO_POINTER(older->head->create_index));
-    }
+    EACH_ACTIVE_ROLLOUT (older, state)
+        if (is_rival(older, workloads)) g_array_append_val(rivals, older->head->create_index);
     EACH_IN (const struct change, change, draft->changes, draft->change_count) {
         const struct change *holder = change->unchanged ? state_change(state, change->name) : NULL;
-        if (holder != NULL &&
-            !g_hash_table_contains(ending, GSIZE_TO_POINTER(holder->rollout->head->create_index)))
+        if (holder != NULL && !is_rival(holder->rollout, workloads))
             restart_unready_children(state, change->name);
     }
     return rollout_begin_instead(state, draft, rivals, NULL);
@@ -187,21 +182,20 @@ static bool can_restart_any(const struct state *state, const struct change *chan
  * the children of all workloads that it holds, because the other one may be waiting for those. */
 static bool add_restarts(struct state *state, struct rollout *rollout, bool waits)
 {
-    g_autoptr(GHashTable) changes = g_hash_table_new(NULL, NULL);
+    g_autoptr(GPtrArray) changes = g_ptr_array_new();
     EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
         bool is_due = change->rotates || (waits && !change->unchanged);
-        if (is_due && can_restart_any(state, change)) g_hash_table_add(changes, change);
+        if (is_due && can_restart_any(state, change)) g_ptr_array_add(changes, change);
     }
-    if (g_hash_table_size(changes) == 0) return false;
+    if (changes->len == 0) return false;
     rollout_detach(state, rollout);
-    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+    EACH_POINTER (struct change, change, changes) {
         const struct workload *workload = state_workload(state, change->name);
-        if (!change->unchanged || !g_hash_table_contains(changes, change)) continue;
-        if (workload != NULL) follow_workload(change, workload);
+        if (change->unchanged && workload != NULL) follow_workload(change, workload);
         change->unchanged = false;
     }
     rollout_attach(state, rollout);
-    rollout_add_restarts(state, rollout, changes);
+    changes_add_restarts(state, changes);
     rollout->progress_index = state->index;
     rollout_defer_if_large(rollout);
     return true;

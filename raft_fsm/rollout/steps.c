@@ -156,7 +156,7 @@ static void append_new(struct derivation *derivation, struct step *step, const s
     /* A rollback first replaces the children that have crashed. */
     if (older != NULL && (former != NULL || returns)) step->failures = older->failures;
     if (former != NULL && former->surge == SURGE_SERVING && step->action != STEP_ACTION(DELETE)) {
-        g_autofree char *name = step_surge_name(former);
+        g_autofree char *name = surge_name(former->name);
         if (child_is_up(state_child(derivation->state, name))) step->surge = SURGE_SERVING;
     }
     append(derivation, step);
@@ -300,73 +300,58 @@ void change_derive_steps(const struct state *state, struct change *change, bool 
 
 /* -------------------------------------------------------------- deriving again */
 
-/* The steps of a detached rollout, which are being replaced. */
-struct replacement {
-    struct state *state;
-    struct rollout *rollout;
-    struct step *steps;
-    size_t step_count;
-    GHashTable *taken;
-};
+/* Appends the new steps of the derivation's change, which has had `count` steps. */
+typedef void rederivation(struct derivation *derivation, const struct step *steps, size_t count);
 
-static void replacement_begin(struct replacement *replacement, struct state *state,
-                              struct rollout *rollout)
+static void keep_steps(struct derivation *derivation, const struct step *steps, size_t count)
 {
-    rollout_detach(state, rollout);
-    *replacement = (struct replacement){state, rollout, rollout->steps, rollout->step_count,
-                                        g_hash_table_new(g_str_hash, g_str_equal)};
-    rollout->steps = NULL;
-    rollout->step_count = 0;
-}
-
-/* Returns the steps that the change had, and leaves it without any. */
-static const struct step *take_steps(const struct replacement *replacement, struct change *change,
-                                     size_t *count)
-{
-    *count = change->step_count;
-    change->step_count = 0;
-    return *count > 0 ? &replacement->steps[change->first_step] : NULL;
-}
-
-static void keep_steps(struct replacement *replacement, struct change *change)
-{
-    struct derivation derivation = {replacement->state, change, replacement->taken, .former = NULL};
-    size_t count;
-    const struct step *steps = take_steps(replacement, change, &count);
     for (size_t i = 0; i < count; i++)
-        append(&derivation, &steps[i]);
+        append(derivation, &steps[i]);
 }
 
-static void replace_steps(struct replacement *replacement, struct change *change)
+static void replace_steps(struct derivation *derivation, const struct step *steps, size_t count)
 {
     g_autoptr(GHashTable) former = g_hash_table_new(g_str_hash, g_str_equal);
-    struct derivation derivation = {replacement->state, change, replacement->taken, true,
-                                    .former = former};
-    size_t count;
-    const struct step *steps = take_steps(replacement, change, &count);
+    derivation->former = former;
+    derivation->watches = true;
     for (size_t i = 0; i < count; i++)
         g_hash_table_insert(former, steps[i].name, (void *)&steps[i]);
-    derive(&derivation);
+    derive(derivation);
     for (size_t i = 0; i < count; i++)
         if ((steps[i].action == STEP_ACTION(DELETE) || steps[i].has_failed) &&
             g_hash_table_contains(former, steps[i].name))
-            append(&derivation, &steps[i]);
+            append(derivation, &steps[i]);
 }
 
-/* Also removes the surge replicas that no step has taken over. */
-static void replacement_end(struct replacement *replacement)
+/* Applies `rederive` to some changes of one rollout, which are in its order. The others keep their
+ * steps. Also removes the surge replicas that no step has taken over. */
+static void derive_again(struct state *state, struct change *const *chosen, size_t chosen_count,
+                         rederivation *rederive)
 {
-    struct state *state = replacement->state;
-    rollout_attach(state, replacement->rollout);
-    rollout_edit(state, replacement->rollout)->changed = true;
-    for (size_t i = 0; i < replacement->step_count; i++) {
-        if (replacement->steps[i].surge == SURGE_NONE) continue;
-        g_autofree char *name = step_surge_name(&replacement->steps[i]);
+    struct rollout *rollout = chosen[0]->rollout;
+    rollout_detach(state, rollout);
+    g_autoptr(GHashTable) taken = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autofree struct step *steps = g_steal_pointer(&rollout->steps);
+    size_t step_count = rollout->step_count, done = 0;
+    rollout->step_count = 0;
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+        struct derivation derivation = {state, change, taken, .former = NULL};
+        size_t count = change->step_count;
+        const struct step *former = count > 0 ? &steps[change->first_step] : NULL;
+        change->step_count = 0;
+        bool is_chosen = done < chosen_count && chosen[done] == change;
+        done += is_chosen;
+        if (is_chosen) rederive(&derivation, former, count);
+        else keep_steps(&derivation, former, count);
+    }
+    rollout_attach(state, rollout);
+    rollout_edit(state, rollout)->changed = true;
+    EACH_IN (const struct step, step, steps, step_count) {
+        if (step->surge == SURGE_NONE) continue;
+        g_autofree char *name = surge_name(step->name);
         if (state_step(state, name) == NULL && state_child(state, name) != NULL)
             child_remove(state, state_child(state, name));
     }
-    g_hash_table_unref(replacement->taken);
-    g_free(replacement->steps);
 }
 
 /* The failure for which a step was skipped may be gone. If not, it is skipped again. */
@@ -379,15 +364,8 @@ static void reopen_skipped_steps(struct state *state, struct rollout *rollout)
 
 void change_amend(struct state *state, struct change *change)
 {
-    struct rollout *rollout = change->rollout;
-    struct replacement replacement;
-    replacement_begin(&replacement, state, rollout);
-    EACH_IN (struct change, each, rollout->changes, rollout->change_count) {
-        if (each == change) replace_steps(&replacement, each);
-        else keep_steps(&replacement, each);
-    }
-    replacement_end(&replacement);
-    reopen_skipped_steps(state, rollout);
+    derive_again(state, &change, 1, replace_steps);
+    reopen_skipped_steps(state, change->rollout);
 }
 
 void step_follow_child(struct state *state, struct step *step)
@@ -407,35 +385,26 @@ void step_follow_child(struct state *state, struct step *step)
     }
 }
 
-static void add_restarts(struct replacement *replacement, struct change *change)
+static void add_restarts(struct derivation *derivation, const struct step *ended, size_t count)
 {
-    struct derivation derivation = {replacement->state, change, replacement->taken, .former = NULL};
-    size_t count;
-    const struct step *ended = take_steps(replacement, change, &count);
-    g_autoptr(GPtrArray) children = workload_children(replacement->state, change->name);
+    const struct change *change = derivation->change;
+    g_autoptr(GPtrArray) children = workload_children(derivation->state, change->name);
     EACH_POINTER (const struct child_record, child, children) {
         struct step step = {.name = child->name, .action = STEP_ACTION(RESTART), .disrupts = true};
-        if (change_restarts_child(replacement->state, change, child))
-            append_new(&derivation, &step, NULL);
+        if (change_restarts_child(derivation->state, change, child))
+            append_new(derivation, &step, NULL);
     }
-    for (size_t i = 0; i < count; i++)
-        append(&derivation, &ended[i]);
+    keep_steps(derivation, ended, count);
     /* A child that already fails with the new values must stop them from spreading. */
     EACH_POINTER (const struct child_record, child, children) {
         struct step step = {.name = child->name, .action = STEP_ACTION(NONE)};
-        if (child_is_unavailable(child) && !child->is_worker) append_new(&derivation, &step, NULL);
+        if (child_is_unavailable(child) && !child->is_worker) append_new(derivation, &step, NULL);
     }
 }
 
-void rollout_add_restarts(struct state *state, struct rollout *rollout, GHashTable *changes)
+void changes_add_restarts(struct state *state, GPtrArray *changes)
 {
-    struct replacement replacement;
-    replacement_begin(&replacement, state, rollout);
-    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
-        if (g_hash_table_contains(changes, change)) add_restarts(&replacement, change);
-        else keep_steps(&replacement, change);
-    }
-    replacement_end(&replacement);
+    derive_again(state, (struct change **)changes->pdata, changes->len, add_restarts);
 }
 
 /* --------------------------------------------------------- following a node */
@@ -455,7 +424,7 @@ static size_t insertion_offset(const struct change *change, const char *name)
 static bool plan_splice(const struct state *state, struct change *change, const char *node,
                         char *name, GArray *splices)
 {
-    if (change->to == NULL || change->to->spec->service == NULL) return false;
+    if (change->to == NULL) return false;
     const struct step *former = state_step(state, name);
     const struct child_record *child = state_child(state, name);
     if (child != NULL && child->removing) child = NULL;
@@ -505,14 +474,7 @@ void changes_follow_node(struct state *state, GPtrArray *changes, const char *no
 {
     const struct change *first = changes->pdata[0];
     struct rollout *rollout = first->rollout;
-    if (!splice_node(state, rollout, changes, node)) {
-        struct replacement replacement;
-        replacement_begin(&replacement, state, rollout);
-        EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
-            if (g_ptr_array_find(changes, change, NULL)) replace_steps(&replacement, change);
-            else keep_steps(&replacement, change);
-        }
-        replacement_end(&replacement);
-    }
+    if (!splice_node(state, rollout, changes, node))
+        derive_again(state, (struct change **)changes->pdata, changes->len, replace_steps);
     reopen_skipped_steps(state, rollout);
 }

@@ -19,8 +19,8 @@ bool change_interrupts(const struct change *change)
     if (canary_needs_promotion(change)) return false;
     if (change->update->max_parallel == 0) return true;
     if (target->rare->group_count > 0) return false;
-    if (change->from->spec->service == NULL) return target->service == NULL;
-    return change->to->count == 1 && change->from->count == 1;
+    int32_t count = change->to->count;
+    return count == change->from->count && (count == 1 || count == COUNT_SINGLE);
 }
 
 /* The child's step, if it has yet to begin in a rollout that is running; otherwise NULL. */

@@ -1,5 +1,4 @@
 #include "raft_fsm/rollout/workload_changes.h"
-#include "lib/base/message.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/rollout.h"

@@ -29,10 +29,7 @@ static void append_entry(GByteArray *bytes, const struct application *applicatio
     message.changed = entry->changed;
     message.moved = entry->moved;
     message.was_stopped = entry->was_stopped;
-    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
-    record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_RELEASE_ENTRY;
-    record.release_entry = &message;
-    snapshot_append(bytes, &record);
+    snapshot_append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_RELEASE_ENTRY, &message);
 }
 
 /* Copies the fields that a struct release and its ReleaseRecord have in common. */
@@ -73,10 +70,7 @@ void application_append(GByteArray *bytes, const struct application *application
     }
     message.releases = list;
     message.n_releases = application->n_releases;
-    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
-    record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_APPLICATION;
-    record.application = &message;
-    snapshot_append(bytes, &record);
+    snapshot_append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_APPLICATION, &message);
     const struct release_entry *previous = NULL;
     EACH_REPEATED (const struct release_entry, entry, application, entries) {
         append_entry(bytes, application, entry, previous, workloads);

@@ -2,46 +2,65 @@
 #include "lib/base/message.h"
 #include "lib/model/message_check.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/snapshot/snapshot_fields.h"
 #include "raft_fsm/snapshot/workload_snapshot.h"
 #include "raft_fsm/store/rollouts_internal.h"
+
+/* struct step and SnapshotRollout.Step */
+#define STEP_FIELDS(COPY, to, from)                                                                \
+    COPY(to, from, name);                                                                          \
+    COPY(to, from, release);                                                                       \
+    COPY(to, from, since_index);                                                                   \
+    COPY(to, from, failures);                                                                      \
+    COPY(to, from, disrupts);                                                                      \
+    COPY(to, from, trusted);                                                                       \
+    COPY(to, from, was_stranded);                                                                  \
+    COPY(to, from, counts);                                                                        \
+    COPY(to, from, excused);                                                                       \
+    COPY(to, from, wakes);                                                                         \
+    COPY(to, from, has_failed)
+
+/* struct canary_state and SnapshotRollout.Change */
+#define CANARY_FIELDS(COPY, to, from)                                                              \
+    COPY(to, from, is_limited);                                                                    \
+    COPY(to, from, withholds);                                                                     \
+    COPY(to, from, uses_sleeper);                                                                  \
+    COPY(to, from, lacks_proof);                                                                   \
+    COPY(to, from, sleepers_tried);                                                                \
+    COPY(to, from, keys_passed);                                                                   \
+    COPY(to, from, keys_failed)
+
+/* struct rollout and SnapshotRollout */
+#define ROLLOUT_FIELDS(COPY, to, from)                                                             \
+    COPY(to, from, digest);                                                                        \
+    COPY(to, from, progress_index);                                                                \
+    COPY(to, from, ended_steady_ms);                                                               \
+    COPY(to, from, blocked_by);                                                                    \
+    COPY(to, from, is_deferred);                                                                   \
+    COPY(to, from, end_index);                                                                     \
+    COPY(to, from, successor);                                                                     \
+    COPY(to, from, undoes)
 
 static void fill_step(Brood__SnapshotRollout__Step *message, const struct step *step)
 {
     brood__snapshot_rollout__step__init(message);
-    message->name = step->name;
+    STEP_FIELDS(COPY_FIELD, message, step);
     message->action = step->action;
     message->state = step->state;
-    message->release = step->release;
-    message->since_index = step->since_index;
-    message->failures = step->failures;
     message->surge = step->surge;
-    message->disrupts = step->disrupts;
-    message->trusted = step->trusted;
-    message->was_stranded = step->was_stranded;
-    message->counts = step->counts;
-    message->excused = step->excused;
-    message->wakes = step->wakes;
-    message->has_failed = step->has_failed;
 }
 
 /* The caller frees the array `canaries`, whose strings are borrowed. */
 static void fill_canary_state(Brood__SnapshotRollout__Change *message,
                               const struct canary_state *canary_state)
 {
-    message->is_limited = canary_state->is_limited;
-    message->withholds = canary_state->withholds;
+    CANARY_FIELDS(COPY_FIELD, message, canary_state);
     message->begun = canary_state->has_begun;
     message->passed = canary_state->has_passed;
-    message->uses_sleeper = canary_state->uses_sleeper;
-    message->lacks_proof = canary_state->lacks_proof;
-    message->sleepers_tried = canary_state->sleepers_tried;
-    message->keys_passed = canary_state->keys_passed;
-    message->keys_failed = canary_state->keys_failed;
     if (canary_state->canaries == NULL) return;
     message->canaries = g_new(char *, (size_t)g_tree_nnodes(canary_state->canaries));
-    for (GTreeNode *at = g_tree_node_first(canary_state->canaries); at != NULL;
-         at = g_tree_node_next(at))
-        message->canaries[message->n_canaries++] = g_tree_node_key(at);
+    EACH_TREE_KEY (char, name, canary_state->canaries)
+        message->canaries[message->n_canaries++] = name;
 }
 
 /* `revisions` has room for two. */
@@ -93,40 +112,19 @@ void rollout_append(GByteArray *bytes, const struct rollout *rollout,
     message.n_order = rollout->order != NULL ? g_strv_length(rollout->order) : 0;
     MESSAGE_BORROW_ARRAY(&message, supervisors_before, rollout->supervisors_before);
     message.token = rollout->token;
-    message.digest = rollout->digest;
-    message.progress_index = rollout->progress_index;
-    message.ended_steady_ms = rollout->ended_steady_ms;
-    message.blocked_by = rollout->blocked_by;
-    message.is_deferred = rollout->is_deferred;
-    message.end_index = rollout->end_index;
-    message.successor = rollout->successor;
-    message.undoes = rollout->undoes;
-    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
-    record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_ROLLOUT;
-    record.rollout = &message;
-    snapshot_append(bytes, &record);
+    ROLLOUT_FIELDS(COPY_FIELD, &message, rollout);
+    snapshot_append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_ROLLOUT, &message);
     for (size_t i = 0; i < count; i++)
         g_free(changes[i].canaries);
 }
 
 static bool restore_step(struct change *change, const Brood__SnapshotRollout__Step *message)
 {
-    change_add_step(change, &(struct step){
-                                .name = message->name,
-                                .action = (uint8_t)message->action,
-                                .state = (uint8_t)message->state,
-                                .release = message->release,
-                                .since_index = message->since_index,
-                                .failures = message->failures,
-                                .surge = (enum surge)message->surge,
-                                .disrupts = message->disrupts,
-                                .trusted = message->trusted,
-                                .was_stranded = message->was_stranded,
-                                .counts = message->counts,
-                                .excused = message->excused,
-                                .wakes = message->wakes,
-                                .has_failed = message->has_failed,
-                            });
+    struct step step = {.action = (uint8_t)message->action,
+                        .state = (uint8_t)message->state,
+                        .surge = (enum surge)message->surge};
+    STEP_FIELDS(COPY_FIELD, &step, message);
+    change_add_step(change, &step);
     return message->surge <= SURGE_SERVING &&
            (change->to != NULL || message->action == STEP_ACTION(DELETE) ||
             message->state == STEP(SKIPPED));
@@ -152,15 +150,9 @@ static bool restore_change(const struct state *state, struct rollout *rollout,
     if (!revision_restore(&change->to, message->to, change->name, wanted) ||
         !revision_restore(&change->from, message->from, change->name, wanted))
         return false;
-    change->canary_state = (struct canary_state){.is_limited = message->is_limited,
-                                                 .withholds = message->withholds,
-                                                 .has_begun = message->begun,
-                                                 .has_passed = message->passed,
-                                                 .uses_sleeper = message->uses_sleeper,
-                                                 .lacks_proof = message->lacks_proof,
-                                                 .sleepers_tried = message->sleepers_tried,
-                                                 .keys_passed = message->keys_passed,
-                                                 .keys_failed = message->keys_failed};
+    CANARY_FIELDS(COPY_FIELD, &change->canary_state, message);
+    change->canary_state.has_begun = message->begun;
+    change->canary_state.has_passed = message->passed;
     for (size_t i = 0; i < message->n_canaries; i++)
         canary_add(&change->canary_state, message->canaries[i]);
     for (size_t i = 0; i < message->n_steps; i++)
@@ -185,14 +177,7 @@ const char *rollout_restore(struct state *state, const Brood__SnapshotRollout *m
     for (size_t i = 0; i < message->n_order; i++)
         rollout->order[i] = g_strdup(message->order[i]);
     rollout->token = g_strdup(message->token);
-    rollout->digest = message->digest;
-    rollout->progress_index = message->progress_index;
-    rollout->ended_steady_ms = message->ended_steady_ms;
-    rollout->blocked_by = message->blocked_by;
-    rollout->is_deferred = message->is_deferred;
-    rollout->end_index = message->end_index;
-    rollout->successor = message->successor;
-    rollout->undoes = message->undoes;
+    ROLLOUT_FIELDS(COPY_FIELD, rollout, message);
     for (size_t i = 0; i < message->n_changes; i++) {
         if (restore_change(state, rollout, message->changes[i])) continue;
         rollout_unref(rollout);

@@ -6,6 +6,7 @@
 #include "raft_fsm/snapshot/application_snapshot.h"
 #include "raft_fsm/snapshot/key_snapshot.h"
 #include "raft_fsm/snapshot/rollout_snapshot.h"
+#include "raft_fsm/snapshot/snapshot_fields.h"
 #include "raft_fsm/snapshot/workload_snapshot.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/object_settings.h"
@@ -68,8 +69,7 @@ static void keep_proposers(struct snapshot *snapshot, const struct state *state)
 
 static void keep_idempotency(struct snapshot *snapshot, const struct state *state)
 {
-    for (const GList *at = state->idempotency_order.head; at != NULL; at = at->next) {
-        const struct idempotency *record = at->data;
+    EACH_LINKED (const struct idempotency, record, state->idempotency_order.head) {
         Brood__SnapshotIdempotency *copy = message_new(&brood__snapshot_idempotency__descriptor);
         copy->key = g_strdup(record->key);
         copy->name = g_strdup(record->name);
@@ -133,7 +133,7 @@ static void keep_key_tables(struct snapshot *snapshot, GTree *tables)
 {
     EACH_TREE_VALUE (const struct key_table, table, tables) {
         keep(snapshot, KIND(KEY_TABLE), message_copy(&table->head->base), message_free);
-        keep(snapshot, KIND(KEY), kept_keys_new(table), (GDestroyNotify)kept_keys_free);
+        keep(snapshot, KIND(KEY), name_set_copy(table->keys), (GDestroyNotify)name_set_free);
     }
 }
 
@@ -142,20 +142,9 @@ static Brood__SnapshotEra *era_new(const struct state *state)
 {
     if (state->era.number == 1) return NULL;
     Brood__SnapshotEra *era = message_new(&brood__snapshot_era__descriptor);
-    MESSAGE_SET(era, number, state->era.number);
-    MESSAGE_SET(era, id, state->era.id);
-    MESSAGE_SET(era, taken_over, state->era.taken_over);
+    ERA_FIELDS(SET_FIELD, era, &state->era);
     EACH_POINTER (const char, address, state->former_servers)
         MESSAGE_APPEND(era, former_servers, g_strdup(address));
-    MESSAGE_SET(era, index, state->era.index);
-    MESSAGE_SET(era, copied_index, state->era.copied_index);
-    MESSAGE_SET(era, settling, state->era.settling);
-    MESSAGE_SET(era, tokens_confirmed, state->era.tokens_confirmed);
-    MESSAGE_SET(era, nodes_confirmed, state->era.nodes_confirmed);
-    MESSAGE_SET(era, files_index, state->era.files_index);
-    MESSAGE_SET(era, files_era_id, state->era.files_era_id);
-    MESSAGE_SET(era, store_reviewed, state->era.store_reviewed);
-    MESSAGE_SET(era, files_known_index, state->era.files_known_index);
     g_autoptr(GPtrArray) strays = state_strays(state, NULL, NULL);
     era->strays = (Brood__Stray **)g_ptr_array_steal(strays, &era->n_strays);
     return era;
@@ -165,41 +154,19 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
 {
     Brood__SnapshotHeader *header = message_new(&brood__snapshot_header__descriptor);
     MESSAGE_SET(header, format, state->format);
-    MESSAGE_SET(header, index, state->index);
-    MESSAGE_SET(header, stamp_ms, state->stamp_ms);
-    MESSAGE_SET(header, steady_ms, state->steady_ms);
-    MESSAGE_SET(header, latest_date_ms, state->latest_date_ms);
-    MESSAGE_SET(header, latest_steady_ms, state->latest_steady_ms);
+    HEADER_FIELDS(SET_FIELD, header, state);
     if (state_tokens_bootstrapped(state)) MESSAGE_SET(header, tokens_bootstrapped, true);
     if (state->tokens->longest_certificate_ms != 0)
         MESSAGE_SET(header, longest_certificate_ms, state->tokens->longest_certificate_ms);
-    MESSAGE_SET(header, forgotten_index, state->forgotten_index);
     header->cluster_id = g_strdup(state->cluster_id);
-    if (state->last_key_number != 0) MESSAGE_SET(header, last_key_number, state->last_key_number);
     header->route_key = g_strdup(state->route_key);
     header->route_secrets_key = g_strdup(state->route_secrets_key);
     header->cluster_name = g_strdup(state->cluster_name);
-    MESSAGE_SET(header, lease_ms, state->lease_ms);
-    MESSAGE_SET(header, kill_budget_ms, state->kill_budget_ms);
-    MESSAGE_SET(header, max_outage_ms, state->max_outage_ms);
-    MESSAGE_SET(header, retention_ms, state->retention_ms);
-    MESSAGE_SET(header, node_retention_ms, state->node_retention_ms);
     if (brood__server_settings__get_packed_size(state->server_settings) > 0)
         header->server_settings = message_copy(&state->server_settings->base);
     if (state->object_store != NULL)
         header->object_store = message_copy(&state->object_store->base);
-    if (state->backup_at != 0) MESSAGE_SET(header, backup_at, state->backup_at);
-    if (state->backup_steady_ms != 0)
-        MESSAGE_SET(header, backup_steady_ms, state->backup_steady_ms);
-    MESSAGE_SET(header, maintenance_ms, state->maintenance_ms);
-    MESSAGE_SET(header, maintenance_until, state->maintenance_until);
     header->lease_parameters = message_copy(&state->lease_parameters->base);
-    MESSAGE_SET(header, rebalance, state->rebalance);
-    MESSAGE_SET(header, rebalance_index, state->rebalance_index);
-    if (state->outage_ms != 0) MESSAGE_SET(header, outage_ms, state->outage_ms);
-    MESSAGE_SET(header, children_index, state->children_index);
-    MESSAGE_SET(header, cluster_index, state->cluster_index);
-    MESSAGE_SET(header, specs_index, state->specs_index);
     if (state->blobs->removed_index != 0)
         MESSAGE_SET(header, blob_removed_index, state->blobs->removed_index);
     MESSAGE_SET(header, events_dropped, events_oldest_index(state->events));
@@ -303,7 +270,8 @@ void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record)
     brood__snapshot_record__pack(record, bytes->data + at + 4);
 }
 
-static void append_as(GByteArray *bytes, Brood__SnapshotRecord__KindCase kind, const void *message)
+void snapshot_append_as(GByteArray *bytes, Brood__SnapshotRecord__KindCase kind,
+                        const void *message)
 {
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = kind;
@@ -317,35 +285,14 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     Brood__SnapshotNode message = BROOD__SNAPSHOT_NODE__INIT;
     message.name = node->name;
     message.registration = node->registration;
-    MESSAGE_SET(&message, state, node->state);
+    NODE_FIELDS(SET_FIELD, &message, node);
     message.reason = node->reason;
-    MESSAGE_SET(&message, eligible, node->eligible);
-    MESSAGE_SET(&message, draining, node->draining);
-    if (node->drain_until_ms != 0) MESSAGE_SET(&message, drain_until_ms, node->drain_until_ms);
-    if (node->drain_until_ms != 0)
-        MESSAGE_SET(&message, drain_deadline_at, node->drain_deadline_at);
-    if (node->certified_at != 0) MESSAGE_SET(&message, certified_at, node->certified_at);
-    if (node->awaits_surge) MESSAGE_SET(&message, awaits_surge, true);
-    if (node->leaving) MESSAGE_SET(&message, leaving, true);
-    MESSAGE_SET(&message, session, node->session);
-    MESSAGE_SET(&message, registered_ms, node->registered_ms);
-    MESSAGE_SET(&message, departed_ms, node->departed_ms);
-    MESSAGE_SET(&message, create_index, node->create_index);
-    MESSAGE_SET(&message, modify_index, node->modify_index);
     MESSAGE_SET(&message, wanted_index, kept->wanted_index);
     MESSAGE_SET(&message, report_sequence, kept->report_sequence);
-    if (node->claims_ignored) MESSAGE_SET(&message, claims_ignored, true);
-    if (node->files_report != FILES_REPORT(DONE))
-        MESSAGE_SET(&message, files_report, node->files_report);
-    if (node_is_avoided(node)) MESSAGE_SET(&message, condition, node->condition);
-    if (node->losses > 0) {
-        MESSAGE_SET(&message, losses, node->losses);
-        MESSAGE_SET(&message, lost_at_ms, node->lost_at_ms);
-    }
     message.agent_labels = node->agent_labels;
     message.penalties = (Brood__SnapshotPenalty **)kept->penalties->pdata;
     message.n_penalties = kept->penalties->len;
-    append_as(bytes, KIND(NODE), &message);
+    snapshot_append_as(bytes, KIND(NODE), &message);
 }
 
 /* `status` and what it points at live as long as the caller's frame. */
@@ -386,36 +333,13 @@ static Brood__SnapshotPrefetch *fill_prefetch(const struct prefetch *prefetch,
 static void fill_child(const struct child_record *child, Brood__SnapshotChild *message)
 {
     message->name = child->name;
-    MESSAGE_SET(message, generation, child->generation);
-    MESSAGE_SET(message, desired, child->desired);
-    MESSAGE_SET(message, removing, child->removing);
-    MESSAGE_SET(message, state, child->state);
+    CHILD_FIELDS(SET_FIELD, message, child);
     message->reason = (char *)child->reason;
-    MESSAGE_SET(message, create_index, child->create_index);
-    MESSAGE_SET(message, modify_index, child->modify_index);
     message->node = (char *)child->node;
-    MESSAGE_SET(message, epoch, child->epoch);
-    MESSAGE_SET(message, assigned_generation, child->assigned_generation);
-    MESSAGE_SET(message, want_down, child->want_down);
-    if (child->held) MESSAGE_SET(message, held, child->held);
-    MESSAGE_SET(message, wanted_index, child->wanted_index);
-    MESSAGE_SET(message, restarts, child->restarts);
-    MESSAGE_SET(message, started_steady_ms, child->started_steady_ms);
     message->previous_node = (char *)child->previous_node;
-    MESSAGE_SET(message, has_run, child->has_run);
-    if (child->ordered) MESSAGE_SET(message, ordered, child->ordered);
-    if (child->place != 0) MESSAGE_SET(message, place, child->place);
-    if (child->no_node_fits) MESSAGE_SET(message, no_node_fits, true);
-    MESSAGE_SET(message, since_ms, child->since_ms);
-    if (child->memory_bytes != 0) MESSAGE_SET(message, memory_bytes, child->memory_bytes);
     if (child->files != NULL) MESSAGE_SET(message, versions, saved_files_bytes(child->files));
-    if (child->secrets_digest != 0) MESSAGE_SET(message, secrets_digest, child->secrets_digest);
-    if (child->copy_epoch != 0) MESSAGE_SET(message, copy_epoch, child->copy_epoch);
     message->assigned = child->assigned;
     message->rare = child->rare;
-    MESSAGE_SET(message, release, child->release);
-    MESSAGE_SET(message, spec_ms, child->spec_ms);
-    if (child->paced) MESSAGE_SET(message, paced, true);
 }
 
 static void append_child(GByteArray *bytes, const struct child_record *child,
@@ -437,7 +361,7 @@ static void append_child(GByteArray *bytes, const struct child_record *child,
     status.n_ports = child->port_count;
     fill_status(child, &status, &last_exit);
     fill_child(child, &message);
-    char *workload = child->spec->service ?: child->name;
+    char *workload = (char *)child_workload(child);
     if (spec_equal(child->spec, revision_spec(wanted_in(workloads, workload))))
         message.workload = workload;
     else
@@ -447,7 +371,7 @@ static void append_child(GByteArray *bytes, const struct child_record *child,
     message.status = &status;
     Brood__StoredState stored = stored_state_message(child->stored);
     if (child->stored != NULL) message.stored = &stored;
-    append_as(bytes, KIND(CHILD), &message);
+    snapshot_append_as(bytes, KIND(CHILD), &message);
 }
 
 static void append_name(GByteArray *bytes, const struct name_refresh *kept)
@@ -458,14 +382,14 @@ static void append_name(GByteArray *bytes, const struct name_refresh *kept)
     MESSAGE_SET(&message, create_index, kept->record->create_index);
     MESSAGE_SET(&message, modify_index, kept->record->modify_index);
     MESSAGE_SET(&message, refreshed_index, kept->index);
-    append_as(bytes, KIND(NAME), &message);
+    snapshot_append_as(bytes, KIND(NAME), &message);
 }
 
 static void append_event(GByteArray *bytes, const struct entry *entry)
 {
     Brood__Event message;
     event_to_message(entry->record, &message);
-    append_as(bytes, entry->kind, &message);
+    snapshot_append_as(bytes, entry->kind, &message);
 }
 
 static void append_token(GByteArray *bytes, struct token_record *record)
@@ -474,7 +398,7 @@ static void append_token(GByteArray *bytes, struct token_record *record)
     message.token = record->token;
     MESSAGE_SET(&message, stored_ms, record->stored_ms);
     message.sha256 = record->hash[0] != '\0' ? record->hash : NULL;
-    append_as(bytes, KIND(TOKEN), &message);
+    snapshot_append_as(bytes, KIND(TOKEN), &message);
 }
 
 static void append_entry(GByteArray *bytes, const struct snapshot *snapshot,
@@ -488,8 +412,18 @@ static void append_entry(GByteArray *bytes, const struct snapshot *snapshot,
     case KIND(NAME): append_name(bytes, entry->record); break;
     case KIND(CHILD_EVENT):
     case KIND(EVENT): append_event(bytes, entry); break;
-    default: append_as(bytes, entry->kind, entry->record);
+    default: snapshot_append_as(bytes, entry->kind, entry->record);
     }
+}
+
+/* For an entry that is a name_set. Keys follow the entry of their table. */
+static void append_named(GByteArray *bytes, const struct snapshot *snapshot,
+                         const struct entry *entry, const char *name)
+{
+    if (entry->kind == KIND(KEY)) key_append(bytes, entry[-1].record, key_of_name(name));
+    else if (entry->kind == KIND(WORKLOAD))
+        workload_append(bytes, workload_set_get(entry->record, name));
+    else append_child(bytes, child_map_get(entry->record, name), snapshot->workloads);
 }
 
 bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,
@@ -497,29 +431,17 @@ bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *plac
 {
     for (; place->entry < snapshot->entries->len; place->entry++) {
         const struct entry *entry = &g_array_index(snapshot->entries, struct entry, place->entry);
-        if (entry->kind == KIND(KEY)) {
-            if (kept_keys_append(entry->record, &place->key, bytes, enough)) return true;
-            continue;
-        }
-        if (entry->kind == KIND(WORKLOAD)) {
-            EACH_WORKLOAD (workload, workload_set_walk(snapshot->workloads, place->key)) {
-                if (bytes->len >= enough) return true;
-                workload_append(bytes, workload);
-                place->key = workload->name;
-            }
-            place->key = NULL;
-            continue;
-        }
-        if (entry->kind != KIND(CHILD)) {
+        if (entry->release != (GDestroyNotify)name_set_free) {
             if (bytes->len >= enough) return true;
             append_entry(bytes, snapshot, entry);
             continue;
         }
-        EACH_CHILD (child, child_map_walk(snapshot->children, place->child)) {
+        struct name_cursor names = name_set_after(entry->record, place->name);
+        for (const char *name; (name = name_cursor_next(&names)) != NULL; place->name = name) {
             if (bytes->len >= enough) return true;
-            append_child(bytes, child, snapshot->workloads);
-            place->child = child->name;
+            append_named(bytes, snapshot, entry, name);
         }
+        place->name = NULL;
     }
     return false;
 }
@@ -544,16 +466,14 @@ const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
     MESSAGE_SET(saved, index, snapshot->header->index);
     MESSAGE_SET(saved, children, name_set_count(snapshot->children));
     saved->has_supervisors = saved->has_nodes = saved->has_names = true;
-    for (guint i = 0; i < snapshot->entries->len; i++) {
-        const struct entry *entry = &g_array_index(snapshot->entries, struct entry, i);
+    EACH_ELEMENT (const struct entry, entry, snapshot->entries) {
         saved->supervisors += entry->kind == KIND(SUPERVISOR);
         saved->nodes += entry->kind == KIND(NODE);
         saved->names += entry->kind == KIND(NAME);
         if (entry->kind != KIND(BLOB)) continue;
         Brood__Blob blob = *(const Brood__Blob *)entry->record;
         blob.has_used = true;
-        saved->blobs = g_renew(Brood__Blob *, saved->blobs, saved->n_blobs + 1);
-        saved->blobs[saved->n_blobs++] = message_copy(&blob.base);
+        MESSAGE_APPEND(saved, blobs, message_copy(&blob.base));
     }
     saved->secrets_keys = g_strdupv(snapshot->header->secrets_keys);
     saved->n_secrets_keys = snapshot->header->n_secrets_keys;

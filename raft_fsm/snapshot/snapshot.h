@@ -19,8 +19,7 @@ bool snapshot_has_plain_secrets(const struct snapshot *snapshot);
 /* How far a snapshot has been written. Start with all zeros. */
 struct snapshot_place {
     unsigned entry;
-    const char *child; /* the last one; the snapshot's */
-    const char *key;   /* likewise, within the current table of keys */
+    const char *name; /* the last one of the entry's workloads, keys or children; borrowed */
 };
 /* Appends whole records until `bytes` has at least `enough`; false once there are no more. */
 bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,
@@ -42,5 +41,8 @@ const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
 struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error);
 /* Appends the length of the record, then the record. */
 void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record);
+/* The same for the record that holds `message`, which is of that kind. */
+void snapshot_append_as(GByteArray *bytes, Brood__SnapshotRecord__KindCase kind,
+                        const void *message);
 
 #endif

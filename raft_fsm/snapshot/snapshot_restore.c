@@ -9,6 +9,7 @@
 #include "raft_fsm/snapshot/key_snapshot.h"
 #include "raft_fsm/snapshot/rollout_snapshot.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/snapshot/snapshot_fields.h"
 #include "raft_fsm/snapshot/workload_snapshot.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/child_files.h"
@@ -22,18 +23,7 @@
 
 static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 {
-    state->era = (struct era){.number = message->number,
-                              .id = message->id,
-                              .taken_over = message->taken_over,
-                              .index = message->index,
-                              .copied_index = message->copied_index,
-                              .settling = message->settling,
-                              .nodes_confirmed = message->nodes_confirmed,
-                              .files_index = message->files_index,
-                              .files_era_id = message->files_era_id,
-                              .store_reviewed = message->store_reviewed,
-                              .files_known_index = message->files_known_index,
-                              .tokens_confirmed = message->tokens_confirmed};
+    ERA_FIELDS(COPY_FIELD, &state->era, message);
     EACH_REPEATED (const char, address, message, former_servers)
         g_ptr_array_add(state->former_servers, g_strdup(address));
     EACH_REPEATED (const Brood__Stray, stray, message, strays) {
@@ -46,8 +36,6 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 static bool restore_server_settings(struct state *state, const Brood__SnapshotHeader *header)
 {
     struct fault fault;
-    state->backup_at = header->backup_at;
-    state->backup_steady_ms = header->backup_steady_ms;
     if (header->server_settings == NULL) return true;
     if (!server_settings_check(header->server_settings, &fault)) return false;
     message_free(state->server_settings);
@@ -72,34 +60,19 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     if (header->format < 1) return "its header has no format version";
     if (header->format > STATE_FORMAT) return too_new;
     state->format = header->format;
-    state->index = header->index;
-    state->stamp_ms = header->stamp_ms;
-    state->steady_ms = header->steady_ms;
-    state->latest_date_ms = header->latest_date_ms;
-    state->latest_steady_ms = header->latest_steady_ms;
+    HEADER_FIELDS(COPY_FIELD, state, header);
     state->tokens->bootstrapped = header->tokens_bootstrapped;
     state->tokens->longest_certificate_ms = header->longest_certificate_ms;
     state->tokens->index = header->index;
-    state->forgotten_index = header->forgotten_index;
     string_set(&state->cluster_name, header->cluster_name);
     string_set(&state->cluster_id, header->cluster_id != NULL ? header->cluster_id : "");
-    state->lease_ms = header->lease_ms;
-    state->kill_budget_ms = header->kill_budget_ms;
-    state->max_outage_ms = header->max_outage_ms;
-    state->retention_ms = header->retention_ms;
-    state->node_retention_ms = header->node_retention_ms;
     if (!restore_server_settings(state, header))
         return "its backup policy or API names are invalid";
     if (!restore_object_settings(state, header->object_store))
         return "the settings of its store for saved files are invalid";
-    state->maintenance_ms = header->maintenance_ms;
-    state->maintenance_until = header->maintenance_until;
     if (header->lease_parameters == NULL) return "its header has no lease parameters";
     message_free(state->lease_parameters);
     state->lease_parameters = message_copy(&header->lease_parameters->base);
-    state->rebalance = header->rebalance;
-    state->rebalance_index = header->rebalance_index;
-    state->outage_ms = header->outage_ms;
     if (header->era != NULL) restore_era(state, header->era);
     EACH_REPEATED (const Brood__ServerRecord, server, header, servers) {
         if (server->machine != NULL && !name_is_valid(server->machine))
@@ -117,11 +90,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     if (header->key_rotation != NULL)
         state->key_rotation = message_copy(&header->key_rotation->base);
     if (header->authority != NULL) state->authority = message_copy(&header->authority->base);
-    state->children_index = header->children_index;
-    state->cluster_index = header->cluster_index;
-    state->specs_index = header->specs_index;
     state->routes_index = header->index;
-    state->last_key_number = header->last_key_number;
     string_set(&state->route_key, header->route_key);
     string_set(&state->route_secrets_key, header->route_secrets_key);
     state->blobs->removed_index = header->blob_removed_index;
@@ -170,26 +139,9 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     if (message->registration == NULL) return "a node has no registration";
     struct node_record *node = node_new(message->name);
     node_copy_registration(node, message->registration);
-    node->state = message->state;
+    NODE_FIELDS(COPY_FIELD, node, message);
     string_set(&node->reason, message->reason != NULL ? message->reason : "");
-    node->eligible = message->eligible;
-    node->draining = message->draining;
-    node->drain_until_ms = message->drain_until_ms;
-    node->drain_deadline_at = message->drain_deadline_at;
-    node->certified_at = message->certified_at;
-    node->leaving = message->leaving;
-    node->awaits_surge = message->awaits_surge;
-    node->claims_ignored = message->claims_ignored;
-    node->files_report = message->files_report;
-    node->condition = message->condition;
-    node->losses = message->losses;
-    node->lost_at_ms = message->lost_at_ms;
     string_set(&node->agent_labels, message->agent_labels);
-    node->session = message->session;
-    node->registered_ms = message->registered_ms;
-    node->departed_ms = message->departed_ms;
-    node->create_index = message->create_index;
-    node->modify_index = message->modify_index;
     state_load_node(state, node, message->wanted_index);
     struct node_slot *slot = state_node_slot(state, message->name);
     slot->report_sequence = message->report_sequence;
@@ -205,37 +157,14 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
 
 static void restore_fields(struct child_record *child, Brood__SnapshotChild *message)
 {
-    child->generation = message->generation;
-    child->desired = message->desired;
-    child->removing = message->removing;
-    child->state = message->state;
     shared_string_set(&child->reason, message->reason != NULL ? message->reason : "");
-    child->create_index = message->create_index;
-    child->modify_index = message->modify_index;
     shared_string_set(&child->node, message->node);
-    child->epoch = message->epoch;
-    child->assigned_generation = message->assigned_generation;
-    child->want_down = message->want_down;
-    child->held = message->held;
-    child->ordered = message->ordered;
-    child->no_node_fits = message->no_node_fits;
-    child->since_ms = message->since_ms;
-    child->place = message->place;
-    child->memory_bytes = message->memory_bytes;
-    child->release = message->release;
-    child->spec_ms = message->spec_ms;
-    child->paced = message->paced;
-    child->wanted_index = message->wanted_index;
-    child->restarts = message->restarts;
-    child->started_steady_ms = message->started_steady_ms;
     shared_string_set(&child->previous_node, message->previous_node);
     if (message->stored != NULL) child->stored = stored_state_apply(NULL, message->stored);
     child->files = saved_files_from_bytes(message->versions);
-    child->secrets_digest = message->secrets_digest;
-    child->copy_epoch = message->copy_epoch;
     if (message->status != NULL) child_copy_status(child, message->status);
-    /* Last, because the call above sets these too. */
-    child->has_run = message->has_run;
+    /* Last, because the call above sets some of these too. */
+    CHILD_FIELDS(COPY_FIELD, child, message);
     child_set_assigned(child, g_steal_pointer(&message->assigned));
     child_set_rare(child, g_steal_pointer(&message->rare));
 }

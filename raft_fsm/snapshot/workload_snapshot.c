@@ -61,10 +61,7 @@ void workload_append(GByteArray *bytes, const struct workload *workload)
     message.spec_index = workload->spec_index;
     message.create_index = workload->create_index;
     message.modify_index = workload->modify_index;
-    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
-    record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_WORKLOAD;
-    record.workload = &message;
-    snapshot_append(bytes, &record);
+    snapshot_append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_WORKLOAD, &message);
 }
 
 const char *workload_restore(struct state *state, const Brood__SnapshotWorkload *message)

@@ -131,19 +131,9 @@ const char *application_name(const char *workload, const struct spec *spec)
     return application_is_named(spec->application) ? spec->application : workload;
 }
 
-char *child_application_name(const struct child_record *child)
+const char *child_application(const struct child_record *child)
 {
-    g_autofree char *workload = child_workload_name(child);
-    return g_strdup(application_name(workload, child->spec));
-}
-
-bool child_in_application(const struct child_record *child, const char *name)
-{
-    if (application_is_named(child->spec->application))
-        return strcmp(child->spec->application, name) == 0;
-    if (!g_str_has_prefix(child->name, name)) return false;
-    g_autofree char *own = child_application_name(child);
-    return strcmp(own, name) == 0;
+    return application_name(child_workload(child), child->spec);
 }
 
 bool application_has_supervisor(const struct state *state, const char *name)
@@ -423,8 +413,8 @@ struct release_label workload_release(const struct state *state, const char *wor
 struct release_label child_release_label(const struct state *state,
                                          const struct child_record *child)
 {
-    g_autofree char *workload = child_workload_name(child);
-    struct release_label label = workload_release(state, workload, child_assigned_spec(child));
+    struct release_label label =
+        workload_release(state, child_workload(child), child_assigned_spec(child));
     label.number = MAX(label.number, child_assigned_release(child)); /* if it has no entry */
     return label;
 }
@@ -432,7 +422,7 @@ struct release_label child_release_label(const struct state *state,
 bool release_has_spec_of(const struct state *state, uint64_t number,
                          const struct child_record *child)
 {
-    g_autofree char *name = child_workload_name(child);
+    const char *name = child_workload(child);
     const struct release_entry *entry = application_entry(
         state_application(state, application_name(name, child->spec)), name, number);
     return number == child->release || spec_equal(entry_spec(entry), child->spec);

@@ -61,9 +61,8 @@ struct application {
 
 /* The name of the application of the workload `workload` with this spec, borrowed from them. */
 const char *application_name(const char *workload, const struct spec *spec);
-/* The application of any child, including replicas and surge replicas. For g_free. */
-char *child_application_name(const struct child_record *child);
-bool child_in_application(const struct child_record *child, const char *name);
+/* The application of any child, including replicas and surge replicas. Borrowed. */
+const char *child_application(const struct child_record *child);
 bool application_has_supervisor(const struct state *state, const char *name);
 /* The workload of this name if it is a lone one, or NULL. */
 const struct workload *application_lone_workload(const struct state *state, const char *name);

@@ -34,7 +34,8 @@ void availability_free(struct availability *availability)
     g_free(availability);
 }
 
-static void add_peer(GHashTable *sets, const char *name, const struct child_record *child)
+static void count_peer(GHashTable *sets, const char *name, const struct child_record *child,
+                       bool one_more)
 {
     struct peer_set *set = g_hash_table_lookup(sets, name);
     if (set == NULL) {
@@ -42,24 +43,11 @@ static void add_peer(GHashTable *sets, const char *name, const struct child_reco
         set->not_up = name_set_new(NULL, NULL);
         g_hash_table_insert(sets, g_strdup(name), set);
     }
-    if (child_is_up(child)) set->up += 1;
-    else name_set_put(set->not_up, child->name);
-}
-
-static void remove_peer(GHashTable *sets, const char *name, const struct child_record *child)
-{
-    struct peer_set *set = g_hash_table_lookup(sets, name);
-    assert_rule(!child_is_up(child) || set->up > 0);
-    if (child_is_up(child)) set->up -= 1;
+    assert_rule(one_more || !child_is_up(child) || set->up > 0);
+    if (child_is_up(child)) set->up = one_more ? set->up + 1 : set->up - 1;
+    else if (one_more) name_set_put(set->not_up, child->name);
     else name_set_remove(set->not_up, child->name);
     if (set->up == 0 && name_set_count(set->not_up) == 0) g_hash_table_remove(sets, name);
-}
-
-static void count_peer(GHashTable *sets, const char *name, const struct child_record *child,
-                       bool one_more)
-{
-    if (one_more) add_peer(sets, name, child);
-    else remove_peer(sets, name, child);
 }
 
 void availability_count(struct availability *availability, const struct child_record *child,

@@ -48,26 +48,18 @@ void blobs_insert(struct blobs *blobs, const Brood__Blob *blob)
     g_tree_replace(blobs->records, copy->sha256, copy);
 }
 
-static void count_sum(GHashTable *uses, const char *sum, int change)
-{
-    int count = GPOINTER_TO_INT(g_hash_table_lookup(uses, sum)) + change;
-    g_assert(count >= 0);
-    if (count == 0) g_hash_table_remove(uses, sum);
-    else g_hash_table_insert(uses, g_strdup(sum), GINT_TO_POINTER(count));
-}
-
 void blobs_count_parameters(GHashTable *uses, struct parameters parameters, int change)
 {
     for (size_t i = 0; i < parameters.count; i++) {
         const char *value = parameters.entries[i]->value;
-        if (sha256_is_valid(value)) count_sum(uses, value, change);
+        if (sha256_is_valid(value)) count_in(uses, g_strdup(value), change > 0);
     }
 }
 
 void blobs_count_spec(struct blobs *blobs, const struct spec *spec, int change)
 {
     for (char **sum = spec != NULL ? spec->rare->blobs : NULL; sum != NULL && *sum != NULL; sum++)
-        count_sum(blobs->uses, *sum, change);
+        count_in(blobs->uses, g_strdup(*sum), change > 0);
 }
 
 static void count_child(struct blobs *blobs, const struct child_record *child, int change)

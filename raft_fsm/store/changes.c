@@ -248,8 +248,7 @@ bool changes_are_pending(const struct state *state)
 void changes_discard(struct state *state)
 {
     GTree *touched = state->rollouts->touched;
-    for (GTreeNode *at = g_tree_node_first(touched); at != NULL; at = g_tree_node_next(at)) {
-        struct rollout *rollout = g_tree_node_key(at);
+    EACH_TREE_KEY (struct rollout, rollout, touched) {
         for (size_t i = 0; i < rollout->step_count; i++)
             rollout->steps[i].touched = false;
         if (rollout->changed) rollout_announce(state, rollout, "progress");

@@ -2,7 +2,6 @@
 #include "lib/base/message.h"
 #include "lib/model/restart_policy.h"
 #include "raft_fsm/store/changes.h"
-#include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"

@@ -41,9 +41,9 @@ Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const c
         /* Clusters begin at different uids, since they may share a machine or a file server. */
         offset = (keyed_hash(route_key, "") + user->key_number) % KEY_UIDS;
     } else {
-        g_autofree char *workload = child_workload_name(child);
         message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
-        user->owner = g_strjoin("/", spec->application, spec->dynamic_user_of ?: workload, NULL);
+        user->owner =
+            g_strjoin("/", spec->application, spec->dynamic_user_of ?: child_workload(child), NULL);
         offset = KEY_UIDS + keyed_hash(route_key, user->owner) % WORKLOAD_UIDS;
     }
     MESSAGE_SET(user, uid, DYNAMIC_UID_FIRST + offset);

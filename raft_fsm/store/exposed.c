@@ -38,12 +38,6 @@ bool state_set_route_secrets_key(struct state *state, const char *id)
     return true;
 }
 
-char *child_workload_name(const struct child_record *child)
-{
-    if (child->spec->service != NULL) return g_strdup(child->spec->service);
-    return child->rare->surge ? surge_original_name(child->name) : g_strdup(child->name);
-}
-
 /* ---------------------------------------------------------------- the index */
 
 static int record_count(const struct state *state, const char *workload)
@@ -64,8 +58,7 @@ static void count_child(struct state *state, const struct child_record *child, i
 {
     if (child == NULL) return;
     if (!child->spec->exposed && !child_assigned_spec(child)->exposed) return;
-    g_autofree char *workload = child_workload_name(child);
-    count_record(state, workload, step);
+    count_record(state, child_workload(child), step);
 }
 
 /* The spec and the groups decide which tokens see the route. */

@@ -27,8 +27,6 @@ char *route_secret_new(const char *route_key, const char *application, const cha
 const char *state_route_secrets_key(const struct state *state);
 /* Records that id (NULL: none), and returns whether it has changed. */
 bool state_set_route_secrets_key(struct state *state, const char *id);
-/* Returns the name of the workload that a child belongs to, for g_free. */
-char *child_workload_name(const struct child_record *child);
 
 /* The store calls these before it replaces a record. `old` is NULL for a new record, and `next`
  * for one that is removed. */

@@ -1,89 +1,38 @@
 /* groups.c — the members of each group: a secondary index of the children. */
 #include "lib/base/compare.h"
-#include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
-struct groups {
-    GTree *by_name; /* group → GTree: name → record of state->children */
-    size_t members;
-};
-
-struct groups *groups_new(void)
+GTree *child_sets_new(void)
 {
-    struct groups *groups = g_new0(struct groups, 1);
-    groups->by_name = g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)g_tree_unref);
-    return groups;
+    return g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)g_tree_unref);
 }
 
-void groups_free(struct groups *groups)
+void child_sets_count(GTree *sets, const char *set, const struct child_record *child, bool one_more)
 {
-    if (groups == NULL) return;
-    g_tree_unref(groups->by_name);
-    g_free(groups);
-}
-
-static void add(struct groups *groups, const char *group, const struct child_record *child)
-{
-    GTree *members = g_tree_lookup(groups->by_name, group);
+    GTree *members = g_tree_lookup(sets, set);
     if (members == NULL) {
-        members = g_tree_new_full(compare_keys, NULL, NULL, NULL);
-        g_tree_insert(groups->by_name, g_strdup(group), members);
+        members = g_tree_new_with_data(compare_keys, NULL);
+        g_tree_insert(sets, g_strdup(set), members);
     }
-    groups->members -= (size_t)g_tree_nnodes(members);
-    g_tree_replace(members, child->name, (void *)child);
-    groups->members += (size_t)g_tree_nnodes(members);
+    if (one_more) g_tree_replace(members, child->name, (void *)child);
+    else g_tree_remove(members, child->name);
+    if (g_tree_nnodes(members) == 0) g_tree_remove(sets, set);
 }
 
-static void remove_member(struct groups *groups, const char *group,
-                          const struct child_record *child)
-{
-    GTree *members = g_tree_lookup(groups->by_name, group);
-    if (members == NULL) return;
-    if (!g_tree_remove(members, child->name)) return;
-    assert_rule(groups->members > 0);
-    groups->members -= 1;
-    if (g_tree_nnodes(members) == 0) g_tree_remove(groups->by_name, group);
-}
-
-typedef void (*member_change)(struct groups *groups, const char *group,
-                              const struct child_record *child);
-
-static void each_group_of(struct groups *groups, const struct child_record *child,
-                          member_change change)
+void groups_count(GTree *groups, const struct child_record *child, bool one_more)
 {
     for (size_t i = 0; i < child->spec->rare->group_count; i++)
-        change(groups, child->spec->rare->groups[i], child);
-    for (size_t i = 0; i < child->rare->n_joined; i++)
-        change(groups, child->rare->joined[i], child);
-}
-
-void groups_add(struct groups *groups, const struct child_record *child)
-{
-    each_group_of(groups, child, add);
-}
-
-void groups_remove(struct groups *groups, const struct child_record *child)
-{
-    each_group_of(groups, child, remove_member);
-}
-
-bool groups_has(const struct groups *groups, const char *group, const struct child_record *child)
-{
-    GTree *members = g_tree_lookup(groups->by_name, group);
-    return members != NULL && g_tree_lookup(members, child->name) == child;
-}
-
-size_t groups_member_total(const struct groups *groups)
-{
-    return groups->members;
+        child_sets_count(groups, child->spec->rare->groups[i], child, one_more);
+    EACH_REPEATED (const char, group, child->rare, joined)
+        child_sets_count(groups, group, child, one_more);
 }
 
 /* ----------------------------------------------------------------- queries */
 
 struct record_walk walk_members(const struct state *state, const char *group, const char *after)
 {
-    return walk_tree(g_tree_lookup(state->groups->by_name, group), after, walk_next_value);
+    return walk_tree(g_tree_lookup(state->groups, group), after, walk_next_value);
 }
 
 bool apart_names(const char *entry, const struct child_record *child)
@@ -125,12 +74,12 @@ GHashTable *state_apart_nodes(const struct state *state, const char *name,
 
 const char *state_group_after(const struct state *state, const char *after)
 {
-    GTreeNode *at = g_tree_upper_bound(state->groups->by_name, after != NULL ? after : "");
+    GTreeNode *at = g_tree_upper_bound(state->groups, after != NULL ? after : "");
     return at != NULL ? g_tree_node_key(at) : NULL;
 }
 
 size_t state_member_count(const struct state *state, const char *group)
 {
-    GTree *members = g_tree_lookup(state->groups->by_name, group);
+    GTree *members = g_tree_lookup(state->groups, group);
     return members != NULL ? (size_t)g_tree_nnodes(members) : 0;
 }

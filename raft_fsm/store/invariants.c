@@ -92,9 +92,11 @@ struct audit {
 static void audit_groups(struct audit *audit, const struct child_record *child)
 {
     g_autoptr(GPtrArray) groups = child_groups(child);
-    for (guint i = 0; i < groups->len; i++)
-        if (!groups_has(audit->state->groups, groups->pdata[i], child))
+    EACH_POINTER (const char, group, groups) {
+        GTree *members = g_tree_lookup(audit->state->groups, group);
+        if (members == NULL || g_tree_lookup(members, child->name) != child)
             audit->broken = "a group's member index does not match the state";
+    }
     audit->members += groups->len;
 }
 
@@ -196,9 +198,7 @@ static bool audit_supervisor(const struct supervisor_record *record, struct audi
         waiting += child->rare->turn != TURN(NONE);
         assigned += child->node != NULL;
     }
-    GHashTableIter each;
-    g_hash_table_iter_init(&each, slot->by_node);
-    for (gpointer count; g_hash_table_iter_next(&each, NULL, &count);)
+    EACH_HASH_VALUE (const void, count, slot->by_node)
         assigned -= GPOINTER_TO_SIZE(count);
     if (waiting != slot->waiting || assigned != 0)
         audit->broken = "an application's count of queued or assigned children is wrong";
@@ -288,8 +288,9 @@ const char *state_check_invariants(const struct state *state)
         return "the index of children with a schedule has the wrong size";
     if (!memory_sums_equal(memory, state->memory))
         return "a node's committed memory differs from the total memory of its children";
-    if (audit.members != groups_member_total(state->groups))
-        return "the number of group members does not match the state";
+    EACH_TREE_VALUE (GTree, members, state->groups)
+        audit.members -= (size_t)g_tree_nnodes(members);
+    if (audit.members != 0) return "the number of group members does not match the state";
     if (!availability_is_current(state)) return "the index of children that are up is wrong";
     if (!replica_counts_are_current(state)) return "the counts of a service's replicas are wrong";
     if (state->era.index > state->index)

@@ -122,14 +122,6 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
     }
 }
 
-static void count_on_node(GHashTable *counts, const char *node, bool one_more)
-{
-    guint count = GPOINTER_TO_UINT(g_hash_table_lookup(counts, node));
-    count = one_more ? count + 1 : count - 1;
-    if (count == 0) g_hash_table_remove(counts, node);
-    else g_hash_table_insert(counts, g_strdup(node), GUINT_TO_POINTER(count));
-}
-
 static void count_in_set(GTree *sets, const char *set, const struct key_record *key, bool one_more)
 {
     struct name_set *keys = g_tree_lookup(sets, set);
@@ -164,10 +156,10 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
     if (key->data != NULL && !key->data->rebind) count_at_home(table, key, one_more);
     if (key_has_unsaved_files(key) && (key->data == NULL || !key->data->rebind))
         count_in_set(table->unsaved, key->node, key, one_more);
-    if (key->data != NULL) count_on_node(table->by_node, key->data->node, one_more);
-    else if (key->has_files) count_on_node(table->by_node, key->node, one_more);
+    if (key->data != NULL) count_in(table->by_node, g_strdup(key->data->node), one_more);
+    else if (key->has_files) count_in(table->by_node, g_strdup(key->node), one_more);
     else if (key->copy_epoch != 0 && key->files != NULL)
-        count_on_node(table->copies, key->node, one_more);
+        count_in(table->copies, g_strdup(key->node), one_more);
 }
 
 /* ---------------------------------------------------------------- the table */

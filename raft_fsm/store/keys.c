@@ -316,11 +316,6 @@ const struct workload *state_sleeper_service(const struct state *state, const ch
     return key_table_get(table, name) != NULL ? state_service(state, table->head->workload) : NULL;
 }
 
-const struct stored_state *key_stored(const struct state *state, const struct key_record *key)
-{
-    return key_table_stored(table_of_worker(state, key->name), key);
-}
-
 struct child_record *state_child_or_sleeper(const struct state *state, const char *name)
 {
     const struct child_record *child = state_child(state, name);

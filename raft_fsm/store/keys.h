@@ -22,7 +22,7 @@ struct key_record {
     uint64_t epoch, started_at_ms;
     uint64_t used_ms;            /* steady time: when it fell asleep, or its state was replaced */
     uint64_t wake_at_ms;         /* the date at which it is woken for its alarm; 0: it has none */
-    struct stored_state *stored; /* may have been discarded: read it with key_stored */
+    struct stored_state *stored; /* may have been discarded: read it with key_table_stored */
     struct saved_files *files;
     uint64_t copy_epoch;
     const char *node;          /* where it ran last, or NULL; a shared string */
@@ -40,8 +40,6 @@ struct key_record {
 const char *key_text(const struct key_record *key);
 /* Why its last run failed, or NULL if it did not. */
 const char *key_failure(const struct key_record *key);
-/* The stored state of a sleeper, or NULL. */
-const struct stored_state *key_stored(const struct state *state, const struct key_record *key);
 
 /* The sleeper with this worker name (see worker_name), or NULL. */
 const struct key_record *state_sleeper(const struct state *state, const char *name);

@@ -9,6 +9,7 @@
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
@@ -33,6 +34,15 @@ void strings_set(char ***strings, size_t *string_count, char *const *values, siz
     g_free(*strings);
     *strings = copies;
     *string_count = count;
+}
+
+void count_in(GHashTable *counts, void *key, bool one_more)
+{
+    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(counts, key));
+    assert_rule(one_more || count > 0);
+    count = one_more ? count + 1 : count - 1;
+    g_hash_table_replace(counts, key, GSIZE_TO_POINTER(count));
+    if (count == 0) g_hash_table_remove(counts, key);
 }
 
 /* Copies the bytes from `first` up to `end`, and returns `copy`. That leaves out the reference
@@ -76,13 +86,22 @@ void child_set_rare(struct child_record *child, Brood__ChildRare *rare)
     child->rare = rare;
 }
 
+/* A name like that of a surge replica is followed by the name without its suffix. */
 static struct child_record *child_alloc(const char *name)
 {
     size_t size = strlen(name) + 1;
-    struct child_record *child = g_malloc(sizeof *child + size);
+    size_t original_size = is_surge_name(name) ? size - strlen(SURGE_SUFFIX) : 0;
+    struct child_record *child = g_malloc(sizeof *child + size + original_size);
     *child = (struct child_record){.name = memcpy(child + 1, name, size)};
+    g_strlcpy(child->name + size, name, original_size);
     g_atomic_ref_count_init(&child->references);
     return child;
+}
+
+const char *child_workload(const struct child_record *child)
+{
+    bool stands_in = child->rare->surge && is_surge_name(child->name);
+    return child->spec->service ?: stands_in ? strchr(child->name, '\0') + 1 : child->name;
 }
 
 struct child_record *child_record_new(const char *name, struct spec *spec)

@@ -58,6 +58,9 @@ bool child_is_ordered_by(const struct child_record *child,
 /* Takes ownership of the message. */
 struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);
 
+/* Adds 1 to the count (GPOINTER_TO_SIZE) of `key`, or subtracts it. Passes `key` to
+ * g_hash_table_replace, and removes an entry whose count has become 0. */
+void count_in(GHashTable *counts, void *key, bool one_more);
 /* Replaces a g_malloc'ed string; `value` NULL clears it. */
 void string_set(char **string, const char *value);
 /* Replaces a repeated string field of a message with a copy of `values`, which may borrow from it.

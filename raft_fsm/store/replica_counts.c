@@ -33,16 +33,6 @@ const char *replica_counted_node(const struct child_record *replica)
     return replica->rare->move_to != NULL ? replica->rare->move_to : replica->node;
 }
 
-/* Passes `key` to g_hash_table_replace, and removes an entry whose count has become 0. */
-static void count_in(GHashTable *counts, void *key, bool one_more)
-{
-    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(counts, key));
-    assert_rule(one_more || count > 0);
-    count = one_more ? count + 1 : count - 1;
-    g_hash_table_replace(counts, key, GSIZE_TO_POINTER(count));
-    if (count == 0) g_hash_table_remove(counts, key);
-}
-
 static void count_totals(struct tally *tally, const struct child_record *replica, bool one_more)
 {
     struct replica_totals *totals = &tally->totals;

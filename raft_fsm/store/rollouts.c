@@ -59,9 +59,8 @@ struct canary_state canary_state_copy(const struct canary_state *canary_state)
     struct canary_state copy = *canary_state;
     if (canary_state->canaries == NULL) return copy;
     copy.canaries = NULL;
-    for (GTreeNode *at = g_tree_node_first(canary_state->canaries); at != NULL;
-         at = g_tree_node_next(at))
-        canary_add(&copy, g_tree_node_key(at));
+    EACH_TREE_KEY (const char, name, canary_state->canaries)
+        canary_add(&copy, name);
     return copy;
 }
 
@@ -326,20 +325,15 @@ void rollout_name_after_releases(struct state *state, struct rollout *draft)
     }
 }
 
-char *step_surge_name(const struct step *step)
-{
-    return surge_name(step->name);
-}
-
 char *step_subject(const struct step *step)
 {
-    return step->surge == SURGE_STARTING ? step_surge_name(step) : g_strdup(step->name);
+    return step->surge == SURGE_STARTING ? surge_name(step->name) : g_strdup(step->name);
 }
 
 const Brood__FailingChild *step_failure(const struct step *step)
 {
     const Brood__Rollout *head = step->change->rollout->head;
-    g_autofree char *surge = step_surge_name(step);
+    g_autofree char *surge = surge_name(step->name);
     for (size_t i = head->n_failing; i > 0; i--) {
         const Brood__FailingChild *failing = head->failing[i - 1];
         if (g_strcmp0(failing->name, step->name) == 0 || g_strcmp0(failing->name, surge) == 0)

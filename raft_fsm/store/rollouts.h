@@ -185,8 +185,6 @@ bool rollout_token_has_ended(const struct state *state, const struct rollout *ro
 char *rollout_id(const struct state *state, uint64_t number);
 /* The number of the kept rollout that has this id, or carries out this release; otherwise 0. */
 uint64_t rollout_number(const struct state *state, const char *id);
-/* The name that its surge replica has, if it has one. For g_free. */
-char *step_surge_name(const struct step *step);
 /* The name of the child by which the step is evaluated now: its own or its surge replica's. For
  * g_free. */
 char *step_subject(const struct step *step);

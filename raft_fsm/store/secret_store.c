@@ -7,7 +7,6 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/drift.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
@@ -252,9 +251,8 @@ static void visit_spec(struct user_walk *walk, const char *workload, const struc
 static void visit_child(struct user_walk *walk, const struct child_record *child)
 {
     if (child == NULL || child->removing || child->rare->surge) return;
-    const char *workload = child->spec->service != NULL ? child->spec->service : child->name;
-    visit_spec(walk, workload, child->spec);
-    visit_spec(walk, workload, child_assigned_spec(child));
+    visit_spec(walk, child_workload(child), child->spec);
+    visit_spec(walk, child_workload(child), child_assigned_spec(child));
 }
 
 static void visit_change(struct user_walk *walk, const struct change *change)
@@ -359,8 +357,7 @@ uint64_t child_secrets_rollout(const struct state *state, const struct child_rec
     const struct spec *spec = child_assigned_spec(child);
     if (spec->rare->secrets == NULL) return 0;
     const struct step *step = state_step_in(state, LAYER_RELEASE, child->name);
-    g_autofree char *workload = child_workload_name(child);
-    const struct change *change = state_change_in(state, LAYER_RELEASE, workload);
+    const struct change *change = state_change_in(state, LAYER_RELEASE, child_workload(child));
     if (change == NULL || !spec_equal(spec, revision_spec(change->to))) return 0;
     const Brood__Rollout *head = change->rollout->head;
     if (!spec_equal(spec, revision_spec(change->from))) return head->create_index;
@@ -386,8 +383,7 @@ static struct values values_of(const struct state *state, const struct child_rec
 {
     struct values values = {0};
     const struct spec *spec = child_assigned_spec(child);
-    g_autofree char *workload = child_workload_name(child);
-    struct secret_scope scope = secret_scope_of(spec->application, workload);
+    struct secret_scope scope = secret_scope_of(spec->application, child_workload(child));
     for (char **name = spec->rare->secrets; *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret_for(state, scope, *name, rollout);
         if (record == NULL) return (struct values){.digest = child->secrets_digest}; /* deleted */

@@ -94,7 +94,7 @@ struct state *state_new(void)
     g_queue_init(&state->idempotency_order);
     state->restarting = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
-    state->groups = groups_new();
+    state->groups = child_sets_new();
     state->availability = availability_new();
     state->blobs = blobs_new();
     state->claims = claims_new();
@@ -139,7 +139,7 @@ void state_free(struct state *state)
     g_tree_unref(state->nodes_by_session);
     g_tree_unref(state->nodes);
     g_tree_unref(state->supervisors);
-    groups_free(state->groups);
+    g_tree_unref(state->groups);
     availability_free(state->availability);
     blobs_free(state->blobs);
     keys_free(state->keys);
@@ -276,15 +276,9 @@ static const void *next_supervised(struct record_walk *walk)
 
 struct record_walk walk_supervised(const struct state *state, const char *application)
 {
-    return walk_supervised_after(state, application, NULL);
-}
-
-struct record_walk walk_supervised_after(const struct state *state, const char *application,
-                                         const char *after)
-{
     const struct supervisor_slot *slot = state_supervisor_slot(state, application);
     struct record_walk walk = {.next = next_supervised};
-    if (slot != NULL) walk.names = name_set_after(slot->children, after);
+    if (slot != NULL) walk.names = name_set_after(slot->children, NULL);
     return walk;
 }
 
@@ -381,9 +375,7 @@ uint64_t state_node_wanted_index(const struct state *state, const char *node)
 void state_child_counts(const struct state *state, size_t *counts, size_t size)
 {
     memset(counts, 0, size * sizeof *counts);
-    for (GTreeNode *at = g_tree_node_first(state->supervisors); at != NULL;
-         at = g_tree_node_next(at)) {
-        const struct supervisor_slot *slot = g_tree_node_value(at);
+    EACH_TREE_VALUE (const struct supervisor_slot, slot, state->supervisors) {
         for (size_t i = 0; i < MIN(size, CHILD_STATES); i++)
             counts[i] += slot->by_state[i];
     }

@@ -158,6 +158,8 @@ DEFINE_RECORD_REF(child_ref, struct child_record)
 void child_unref(struct child_record *child);
 typedef struct child_record child_scope;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(child_scope, child_unref)
+/* The name of its workload, borrowed from the record. */
+const char *child_workload(const struct child_record *child);
 /* The key of a worker, borrowed from the record; NULL for any other child. */
 const char *child_key(const struct child_record *child);
 /* Whether it is a worker that has no process, and gets none until it is requested. See keys.h. */
@@ -357,8 +359,6 @@ bool state_next_penalty(const struct state *state, const char *node, uint64_t at
 struct record_walk walk_assigned(const struct state *state, const char *node, uint64_t after);
 /* The children of a supervisor, by name. */
 struct record_walk walk_supervised(const struct state *state, const char *application);
-struct record_walk walk_supervised_after(const struct state *state, const char *application,
-                                         const char *after);
 
 /* The same two as arrays of references, which stay valid while the state changes. The caller unrefs
  * the array. */

@@ -43,16 +43,13 @@ struct supervisor_slot {
     uint64_t used_ms;  /* steady time: when it was last written, or a child left it */
 };
 
-/* raft_fsm/store/groups.c: which children are in which group. */
-struct groups;
-struct groups *groups_new(void);
-void groups_free(struct groups *groups);
-/* The record is borrowed until it is taken out again. */
-void groups_add(struct groups *groups, const struct child_record *child);
-void groups_remove(struct groups *groups, const struct child_record *child);
-bool groups_has(const struct groups *groups, const char *group, const struct child_record *child);
-/* Of all groups together. */
-size_t groups_member_total(const struct groups *groups);
+/* raft_fsm/store/groups.c: named sets of children, such as the groups. Each set is a tree of
+ * records by name, and is never empty. A record is borrowed until it is taken out again. */
+GTree *child_sets_new(void);
+void child_sets_count(GTree *sets, const char *set, const struct child_record *child,
+                      bool one_more);
+/* The same for each of the child's groups. */
+void groups_count(GTree *groups, const struct child_record *child, bool one_more);
 
 /* raft_fsm/store/memory.c: the sums of each node, by its name. For g_hash_table_unref. */
 GHashTable *memory_sums_new(void);
@@ -127,7 +124,7 @@ struct state {
     GHashTable *node_names;     /* name → node_slot, for look-ups */
     GTree *nodes_by_session;    /* node_record, borrowed; the oldest session first */
     size_t overlapping;         /* children that may live twice */
-    struct groups *groups;
+    GTree *groups;              /* see child_sets_new */
     struct availability *availability;
     struct workloads *workloads;
     struct keys *keys;

@@ -3,7 +3,6 @@
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/changes.h"
@@ -18,7 +17,6 @@
 #include "raft_fsm/store/replica_counts.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/step_index.h"
-#include "raft_fsm/store/workloads.h"
 #include "raft_fsm/store/workloads_internal.h"
 
 #include <string.h>
@@ -77,14 +75,7 @@ void state_add_event(struct state *state, Brood__Event__Topic topic, const char 
 
 static void count_on_node(struct supervisor_slot *supervisor, const char *node, bool one_more)
 {
-    if (node == NULL) return;
-    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(supervisor->by_node, node));
-    assert_rule(one_more || count > 0);
-    count = one_more ? count + 1 : count - 1;
-    if (count == 0) g_hash_table_remove(supervisor->by_node, node);
-    else
-        g_hash_table_insert(supervisor->by_node, (char *)shared_string_ref(node),
-                            GSIZE_TO_POINTER(count));
+    if (node != NULL) count_in(supervisor->by_node, (char *)shared_string_ref(node), one_more);
 }
 
 size_t supervisor_load(const struct supervisor_slot *slot)
@@ -112,6 +103,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (child->spec->rare->follows != NULL && one_more)
         g_tree_insert(state->sidecars, (void *)child, NULL);
     else if (child->spec->rare->follows != NULL) g_tree_remove(state->sidecars, child);
+    groups_count(state->groups, child, one_more);
     availability_count(state->availability, child, one_more);
     replica_counts_update(state->workloads->replica_counts, child, one_more);
     memory_sums_count(state->memory, child, one_more);
@@ -119,8 +111,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     keys_count_child(state, child, one_more);
     dependents_count(state->dependents, child, one_more);
     schedules_count(state, child, one_more);
-    if (child_waits_to_leave(child) && one_more) waiting_moves_add(state->waiting_moves, child);
-    else if (child_waits_to_leave(child)) waiting_moves_remove(state->waiting_moves, child);
+    if (child_waits_to_leave(child)) waiting_moves_count(state->waiting_moves, child, one_more);
     service_set_converged(state_workload_of(state, child), false);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
     if (child->rare->n_overlaps > 0)
@@ -144,7 +135,6 @@ static void unindex_child(struct state *state, struct child_slot *slot)
     count_on_node(supervisor, child->node, false);
     name_set_remove(supervisor->children, slot->name);
     supervisor->used_ms = state->steady_ms;
-    groups_remove(state->groups, child);
     if (child->node != NULL) unindex_assignment(state, slot);
 }
 
@@ -164,7 +154,6 @@ static void index_child(struct state *state, struct child_slot *slot)
     count_child(state, supervisor, child, true);
     count_on_node(supervisor, child->node, true);
     name_set_put(supervisor->children, slot->name);
-    groups_add(state->groups, child);
     index_assignment(state, slot);
 }
 
@@ -195,8 +184,6 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
         count_on_node(supervisor, old->node, false);
         count_on_node(supervisor, next->node, true);
     }
-    groups_remove(state->groups, old);
-    groups_add(state->groups, next);
     bool stays = g_strcmp0(old->node, next->node) == 0 && old->wanted_index == next->wanted_index;
     if (!stays && old->node != NULL) unindex_assignment(state, slot);
     slot->record = next;
@@ -240,14 +227,12 @@ static void add_child_event(struct state *state, const char *type, const struct 
     const struct child_record *shown = next != NULL ? next : old;
     g_assert(shown != NULL);
     bool has_left = old != NULL && strcmp(old->spec->application, shown->spec->application) != 0;
-    g_autofree char *application = child_application_name(shown);
-    g_autofree char *previous_application = has_left ? child_application_name(old) : NULL;
     struct event event = {
         .topic = BROOD__EVENT__TOPIC__CHILD,
         .type = type,
         .name = shown->name,
-        .application = application,
-        .previous_application = previous_application,
+        .application = child_application(shown),
+        .previous_application = has_left ? child_application(old) : NULL,
         .node = next != NULL ? next->node : NULL,
         .previous_node = old != NULL ? old->node : NULL,
         .reason = reason,
@@ -319,7 +304,7 @@ void state_remove_child(struct state *state, const char *name)
     files_record_release(state, old->name, old->files, old->copy_epoch);
     add_child_event(state, "removed", old, NULL, NULL);
     if (!old->is_worker) data_retain(state, old); /* a key that is created again starts afresh */
-    g_autofree char *workload = child_workload_name(old);
+    g_autofree char *workload = g_strdup(child_workload(old));
     state_unload_child(state, name);
     secrets_drop_workload(state, workload);
 }

@@ -17,17 +17,16 @@
 /* A service, a group and a node of the same name share their entry, which at worst causes a review
  * that changes nothing. */
 struct waiting_moves {
-    GTree *all;           /* name → record, of those whose move waits */
-    GHashTable *by_peers; /* service or group → a tree like `all`; its order is never used */
-    GTree *touched;       /* keys of by_peers or of `all`, copied; empty between two commands */
+    GTree *all;      /* name → record, of those whose move waits */
+    GTree *by_peers; /* by service or group: see child_sets_new */
+    GTree *touched;  /* keys of by_peers or of `all`, copied; empty between two commands */
 };
 
 struct waiting_moves *waiting_moves_new(void)
 {
     struct waiting_moves *moves = g_new(struct waiting_moves, 1);
     moves->all = g_tree_new_full(compare_keys, NULL, NULL, NULL);
-    moves->by_peers =
-        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_tree_unref);
+    moves->by_peers = child_sets_new();
     moves->touched = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     return moves;
 }
@@ -35,7 +34,7 @@ struct waiting_moves *waiting_moves_new(void)
 void waiting_moves_free(struct waiting_moves *moves)
 {
     g_tree_unref(moves->all);
-    g_hash_table_unref(moves->by_peers);
+    g_tree_unref(moves->by_peers);
     g_tree_unref(moves->touched);
     g_free(moves);
 }
@@ -68,34 +67,19 @@ bool child_waits_to_leave(const struct child_record *child)
                                        child->rare->pinned_node != NULL && child_is_member(child));
 }
 
-void waiting_moves_add(struct waiting_moves *moves, const struct child_record *child)
+void waiting_moves_count(struct waiting_moves *moves, const struct child_record *child,
+                         bool one_more)
 {
     g_autoptr(GPtrArray) sets = peer_sets(child);
-    if (child_move_waits(child)) g_tree_insert(moves->all, child->name, (void *)child);
-    for (guint i = 0; i < sets->len; i++) {
-        GTree *waiting = g_hash_table_lookup(moves->by_peers, sets->pdata[i]);
-        if (waiting == NULL) {
-            waiting = g_tree_new_full(compare_keys, NULL, NULL, NULL);
-            g_hash_table_insert(moves->by_peers, g_strdup(sets->pdata[i]), waiting);
-        }
-        g_tree_insert(waiting, child->name, (void *)child);
-    }
-}
-
-void waiting_moves_remove(struct waiting_moves *moves, const struct child_record *child)
-{
-    g_autoptr(GPtrArray) sets = peer_sets(child);
-    g_tree_remove(moves->all, child->name);
-    for (guint i = 0; i < sets->len; i++) {
-        GTree *waiting = g_hash_table_lookup(moves->by_peers, sets->pdata[i]);
-        g_tree_remove(waiting, child->name);
-        if (g_tree_nnodes(waiting) == 0) g_hash_table_remove(moves->by_peers, sets->pdata[i]);
-    }
+    if (!one_more) g_tree_remove(moves->all, child->name);
+    else if (child_move_waits(child)) g_tree_insert(moves->all, child->name, (void *)child);
+    EACH_POINTER (const char, set, sets)
+        child_sets_count(moves->by_peers, set, child, one_more);
 }
 
 void waiting_moves_touch(struct waiting_moves *moves, const char *peers)
 {
-    if (g_hash_table_contains(moves->by_peers, peers))
+    if (g_tree_lookup(moves->by_peers, peers) != NULL)
         g_tree_insert(moves->touched, g_strdup(peers), NULL);
 }
 
@@ -136,7 +120,7 @@ static bool is_left_running(const struct child_record *child)
 void waiting_moves_record_child(struct waiting_moves *moves, const struct child_record *old,
                                 const struct child_record *next)
 {
-    if (g_tree_nnodes(moves->all) == 0 && g_hash_table_size(moves->by_peers) == 0) return;
+    if (g_tree_nnodes(moves->all) == 0 && g_tree_nnodes(moves->by_peers) == 0) return;
     if (old != NULL && old->node != NULL && (next == NULL || !is_same_in_order(old, next)))
         waiting_moves_touch(moves, old->node);
     if (old != NULL && next != NULL) {
@@ -156,11 +140,11 @@ bool waiting_moves_are_touched(const struct waiting_moves *moves)
 GPtrArray *waiting_moves_take_touched(struct waiting_moves *moves)
 {
     g_autoptr(GTree) found = g_tree_new_full(compare_keys, NULL, NULL, NULL);
-    for (GTreeNode *at = g_tree_node_first(moves->touched); at != NULL; at = g_tree_node_next(at)) {
-        GTree *waiting = g_hash_table_lookup(moves->by_peers, g_tree_node_key(at));
+    EACH_TREE_KEY (const char, name, moves->touched) {
+        GTree *waiting = g_tree_lookup(moves->by_peers, name);
         EACH_CHILD (child, walk_tree(waiting, NULL, walk_next_value))
             g_tree_insert(found, child->name, (void *)child);
-        struct child_record *job = g_tree_lookup(moves->all, g_tree_node_key(at));
+        struct child_record *job = g_tree_lookup(moves->all, name);
         if (job != NULL) g_tree_insert(found, job->name, job);
     }
     g_tree_remove_all(moves->touched);

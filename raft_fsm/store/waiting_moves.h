@@ -27,8 +27,8 @@ void waiting_moves_free(struct waiting_moves *moves);
  * node that its constraints exclude: its removal waits for the same budget. */
 bool child_waits_to_leave(const struct child_record *child);
 /* For such a record, which is borrowed until it is removed again. */
-void waiting_moves_add(struct waiting_moves *moves, const struct child_record *child);
-void waiting_moves_remove(struct waiting_moves *moves, const struct child_record *child);
+void waiting_moves_count(struct waiting_moves *moves, const struct child_record *child,
+                         bool one_more);
 
 /* Marks the moves that this change of a child can unblock. One of the two may be NULL. */
 void waiting_moves_record_child(struct waiting_moves *moves, const struct child_record *old,

@@ -83,18 +83,14 @@ static void unref_record(char *name)
     workload_unref(record_of(name));
 }
 
-static GHashTable *index_new(void)
-{
-    return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)name_set_free);
-}
-
 struct workloads *workloads_new(void)
 {
     struct workloads *store = g_new0(struct workloads, 1);
     store->all = name_set_new(ref_record, unref_record);
     store->services = name_set_new(NULL, NULL);
     store->per_node = name_set_new(NULL, NULL);
-    store->by_supervisor = index_new();
+    store->by_supervisor =
+        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)name_set_free);
     store->retired = g_ptr_array_new_with_free_func((GDestroyNotify)workload_unref);
     store->touched_nodes = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     store->replica_counts = replica_counts_new();

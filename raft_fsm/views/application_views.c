@@ -349,9 +349,8 @@ static Brood__ApplicationSecret *describe_secret(const Brood__SecretRecord *reco
     secret->name = g_strdup(record->name);
     secret->sealed_with = g_strdup(record->value->sealed_with);
     if (record->value->has_set_at) MESSAGE_SET(secret, changed_at, record->value->set_at);
-    for (GTreeNode *node = g_tree_node_first(workloads); node != NULL;
-         node = g_tree_node_next(node))
-        MESSAGE_APPEND(secret, used_by, g_strdup(g_tree_node_key(node)));
+    EACH_TREE_KEY (const char, name, workloads)
+        MESSAGE_APPEND(secret, used_by, g_strdup(name));
     return secret;
 }
 

@@ -80,8 +80,7 @@ Brood__ReleaseLabel *label_of_spec(const struct state *state, const char *worklo
 
 Brood__ReleaseLabel *label_of_child(const struct state *state, const struct child_record *child)
 {
-    g_autofree char *application = child_application_name(child);
-    return look_up(state, application, child_release_label(state, child));
+    return look_up(state, child_application(child), child_release_label(state, child));
 }
 
 /* ------------------------------------------------------------------ one release */

@@ -125,9 +125,7 @@ GPtrArray *selection_children(const struct selection *selection, const struct st
         add_children(children, walk_assigned(state, selection->name, 0));
     if (selection->kind == SELECTS(APPLICATION))
         add_children(children, walk_supervised(state, selection->name));
-    GHashTableIter names;
-    g_hash_table_iter_init(&names, selection->workloads);
-    for (void *name; g_hash_table_iter_next(&names, &name, NULL);) {
+    EACH_HASH_KEY (const char, name, selection->workloads) {
         if (state_child(state, name) != NULL)
             g_ptr_array_add(children, (void *)state_child(state, name));
         add_children(children, walk_replicas(state, name, NULL));
@@ -149,7 +147,7 @@ bool selection_has_child(const struct selection *selection, const struct child_r
 {
     return has_workload(selection, child->name) || has_workload(selection, child->spec->service) ||
            (selection->kind == SELECTS(APPLICATION) &&
-            child_in_application(child, selection->name)) ||
+            strcmp(child_application(child), selection->name) == 0) ||
            selection_is(selection, SELECTS(NODE),
                         child->node != NULL ? child->node : child->previous_node);
 }

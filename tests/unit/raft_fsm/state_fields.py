@@ -101,7 +101,7 @@ RULES = {
     "external_names.by_name": tree("name_refresh"),
     "external_names.by_refresh": TREE_INDEX,
     "external_names.failing": TREE_INDEX,
-    "groups.by_name": TREE_INDEX,
+    "state.groups": TREE_INDEX,
     "key_record.name": "VISIT(text, $); VISIT(text, key_text(it));",
     "key_table.blobs": HASH_INDEX,
     "key_table.by_home": TREE_INDEX,
@@ -166,7 +166,7 @@ RULES = {
     "tokens.by_hash": HASH_INDEX,
     "tokens.by_id": tree("token_record"),
     "waiting_moves.all": TREE_INDEX,
-    "waiting_moves.by_peers": HASH_INDEX,
+    "waiting_moves.by_peers": TREE_INDEX,
 }
 
 NUMBER = r"(bool|g?u?int|unsigned|size_t|u?int\d+_t|enum \w+|Brood__\w+)"
