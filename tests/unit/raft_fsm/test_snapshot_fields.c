@@ -251,7 +251,9 @@ START_TEST(values_that_no_other_suite_sets_are_restored)
         state,
         put_settings("{'cluster_name':'shop','kill_budget_ms':1234,'node_retention_ms':7200000}"),
         9);
-    Brood__Command *command = apply_manifest("{'children':[{'name':'db','command':['/bin/db']}]}");
+    Brood__Command *command =
+        apply_manifest("{'message':'first','children':[{'name':'db','command':['/bin/db']}]}");
+    command->apply_manifest->release->by = g_strdup("alice");
     command->idempotency_key = g_strdup("once");
     apply_entry(state, command, 8);
     command = put_settings("{'settings':{'snapshot_dir':'/mnt'}}");
