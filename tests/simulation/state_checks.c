@@ -216,13 +216,14 @@ static void expect_return(const struct state *state, struct kept kept)
 
 /* Returns false once the name has returned, or its state may have expired. The process may have
  * handed off a later version while it stopped. */
-static bool check_removed(const struct state *state, const struct kept *kept)
+static bool check_removed(const struct state *state, struct kept *kept)
 {
     if (kept->removed_ms + (uint64_t)state_settings(state).retention_ms <= state_steady_ms(state))
         return false;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, kept->name);
     if (child == NULL || child->removing) return true;
     unsigned stored = parse_version(stored_state_text(child->stored));
+    if (stored < kept->version) follow_discard(state, child, kept);
     if (stored < kept->version)
         world_fail("%s has returned with version %u instead of %u", kept->name, stored,
                    kept->version);
