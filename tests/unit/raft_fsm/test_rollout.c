@@ -247,7 +247,7 @@ START_TEST(prune_takes_the_children_of_its_applications_alone_and_no_job)
     for (int confirmed = 0; confirmed <= 1; confirmed++)
         ck_assert_int_eq(
             ask(apply_manifest("{'prune':true,'allow_empty':%s,'manifests':["
-                               "{'application':'shop','children':[{'name':'z','command':['z']}]},"
+                               "{'application':'new','children':[{'name':'z','command':['z']}]},"
                                "{'application':'old','children':[]}]}",
                                confirmed ? "true" : "false")),
             confirmed ? FAULT_NONE : FAULT_CONFLICT);
