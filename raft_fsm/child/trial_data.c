@@ -5,6 +5,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/worker_health.h"
 
 /* Whether a release or a rollback of the child's workload has yet to decide about this spec. */
@@ -18,7 +19,17 @@ static bool is_undecided(const struct state *state, const struct child_record *c
                 (child->stored != NULL || saved_files_has_versions(child->files)));
     bool cuts_short =
         rollout_is_rollback(change->rollout) && change->rollout->head->supersedes != NULL;
-    return cuts_short || spec_fingerprint(change->from->spec) != spec;
+    return cuts_short || change->tries_secrets || spec_fingerprint(change->from->spec) != spec;
+}
+
+/* Whether the trial was of a spec, or of values of secrets, that the child no longer gets. */
+static bool is_withdrawn(const struct state *state, const struct child_record *child)
+{
+    const Brood__Trial *trial = child->rare->trial;
+    const struct rollout *rollout = state_rollout(state, trial->secrets_rollout);
+    if (trial->spec != spec_fingerprint(child->spec)) return true;
+    return rollout != NULL && !rollout_is_active(rollout) &&
+           rollout->head->state != ROLLOUT(SUCCEEDED);
 }
 
 void trial_begin(const struct state *state, struct child_record *next)
@@ -33,6 +44,9 @@ void trial_begin(const struct state *state, struct child_record *next)
     rare->trial->index = state->index;
     rare->trial->spec = spec;
     rare->trial->is_unrequested = rare->woken_for_trial;
+    uint64_t rollout = child_secrets_rollout(state, next);
+    if (rollout != 0 && secrets_pending(state, rollout) != 0)
+        MESSAGE_SET(rare->trial, secrets_rollout, rollout);
     Brood__StoredState stored = stored_state_message(next->stored);
     if (next->stored != NULL) rare->trial->stored = message_copy(&stored.base);
     Brood__FilesVersion newest = saved_files_newest(next->files);
@@ -92,7 +106,7 @@ void trial_review(struct state *state, struct child_record *next)
     } else if (next->node != NULL) { /* the process may outlast a change of its spec */
         if (next->assigned_generation == next->generation)
             trial->spec = spec_fingerprint(next->spec);
-    } else if (trial->spec != spec_fingerprint(next->spec) || worker_is_failing(next, now_ms)) {
+    } else if (is_withdrawn(state, next) || worker_is_failing(next, now_ms)) {
         discard(state, next);
     } else if (is_decided) {
         trial_keep(next);
@@ -102,7 +116,7 @@ void trial_review(struct state *state, struct child_record *next)
 void trials_review(struct state *state, const struct rollout *rollout)
 {
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        if (change->unchanged || change->to == NULL) continue;
+        if (change->to == NULL || (change->unchanged && !rollout_is_rollback(rollout))) continue;
         g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
         g_autoptr(GPtrArray) children = workload_children(state, change->name);
         EACH_POINTER (const struct child_record, child, children)

@@ -714,9 +714,9 @@ static void expect_state(char key, const char *text)
 }
 
 /* Both keys sleep with the state 1, and b was used last. */
-static void store_states(void)
+static void store_states(const char *fields)
 {
-    DO(web_with(1, STATEFUL));
+    DO(web_with(1, fields));
     FINISH(SUCCEEDED);
     for (const char *key = "ab"; *key != '\0'; key++) {
         wake(*key);
@@ -740,10 +740,14 @@ static const struct {
     {"ne", SERVED(NO), "1"},  {"sn", SERVED(NO), "1"},    {"lb", SERVED(NO), "2"},
 };
 
+/* In the second round, the release changes only the value of a secret. */
 START_TEST(a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays)
 {
-    store_states();
-    DO(web_with(GOOD, STATEFUL ",'update':{'canary':1}"));
+    bool is_of_secret = _i >= (int)G_N_ELEMENTS(trials);
+    _i %= (int)G_N_ELEMENTS(trials);
+    store_states(is_of_secret ? STATEFUL ",'secrets':{'KEY':'old'}" : STATEFUL);
+    if (is_of_secret) DO(web_with(1, STATEFUL ",'secrets':{'KEY':'new'},'update':{'canary':1}"));
+    else DO(web_with(GOOD, STATEFUL ",'update':{'canary':1}"));
     FINISH(PAUSED);
     save('b', "2");
     wait_ms(WORKER_SETTLE_MS);
@@ -763,7 +767,7 @@ END_TEST
 
 START_TEST(a_key_that_fails_after_its_release_keeps_its_state)
 {
-    store_states();
+    store_states(STATEFUL);
     DO(web_with(GOOD, STATEFUL));
     FINISH(SUCCEEDED);
     wake('a');
@@ -962,7 +966,7 @@ Suite *suite_failing_workers(void)
                         0, 2);
     tcase_add_test(tests, a_rollback_that_breaks_every_key_fails);
     tcase_add_loop_test(tests, a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays,
-                        0, G_N_ELEMENTS(trials));
+                        0, 2 * G_N_ELEMENTS(trials));
     tcase_add_test(tests, a_key_that_fails_after_its_release_keeps_its_state);
     tcase_add_test(tests,
                    a_key_does_not_prove_a_release_of_another_application_with_the_same_number);
