@@ -228,16 +228,12 @@ bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
                        struct apply_result *result)
 {
     struct entry_header header;
-    struct arena arena;
     memset(result, 0, sizeof *result);
     if (!entry_read_header(entry, size, &header)) return false;
-    arena_begin(&arena);
+    ARENA_SCOPE(arena); /* the state copies what it keeps */
     Brood__Command *command = message_unpack(&brood__command__descriptor, &arena.allocator,
                                              (size_t)header.size, entry + ENTRY_HEADER_SIZE);
-    if (command == NULL) {
-        arena_end(&arena);
-        return false;
-    }
+    if (command == NULL) return false;
     if (proposer_advance(state, &header)) {
         state_apply(state, command, result);
     } else {
@@ -245,7 +241,6 @@ bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
         result->index = state->index;
         fault_set(&result->fault, FAULT_CONFLICT, "", "this command has already been applied");
     }
-    arena_end(&arena); /* the state has copied what it keeps */
     return true;
 }
 

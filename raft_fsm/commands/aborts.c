@@ -75,11 +75,6 @@ void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManife
 
 /* ------------------------------------------------------------ other commands */
 
-static void add_stopped(const struct state *state, const char *name, GPtrArray *names)
-{
-    if (stop_aborts_rollout(state, name)) g_ptr_array_add(names, g_strdup(name));
-}
-
 static void add_put(const struct state *state, const Brood__ChildSpec *message, GPtrArray *names)
 {
     if (state_step(state, message->name) == NULL) return;
@@ -119,8 +114,9 @@ static GPtrArray *claimed_names(const struct state *state, const Brood__Command 
     switch (command->kind_case) {
     case BROOD__COMMAND__KIND_CHILD_REQUEST: {
         const Brood__ChildRequest *request = command->child_request;
-        if (request->kind == BROOD__CHILD_REQUEST__KIND__STOP)
-            add_stopped(state, request->name, names);
+        if (request->kind == BROOD__CHILD_REQUEST__KIND__STOP &&
+            stop_aborts_rollout(state, request->name))
+            g_ptr_array_add(names, g_strdup(request->name));
         if (request->kind != BROOD__CHILD_REQUEST__KIND__REMOVE) break;
         if (state_workload(state, request->name) != NULL)
             g_ptr_array_add(names, g_strdup(request->name));

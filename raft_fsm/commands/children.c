@@ -203,7 +203,6 @@ static void deliver_secrets(struct state *state, const char *name, GTree *users,
     if (child->prefetch == NULL && rotation_restarts_child(state, child))
         rollout_request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
     g_tree_remove(users, name);
-    if (g_tree_nnodes(users) == 0) return;
     g_autofree char *application = g_strdup(state_child(state, name)->spec->application);
     secrets_rotate(state, application, users, NULL);
 }
@@ -214,7 +213,7 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
     if (!may_put(state, command, result)) return;
     g_autoptr(GTree) users = secrets_store(state, result->secrets, &command->spec, 1, false);
     child_put_spec(state, command->spec, result);
-    if (result->secrets != NULL) deliver_secrets(state, command->spec->name, users, result);
+    deliver_secrets(state, command->spec->name, users, result);
     if (command->begins_run) {
         bool has_started = start_again(state, state_child(state, command->spec->name));
         if (has_started) {

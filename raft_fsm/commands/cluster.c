@@ -16,8 +16,7 @@
 static const Brood__ServerRecord *find_by_address(const struct state *state, uint64_t replaces,
                                                   const char *address)
 {
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         if (server->id == replaces) continue;
         if (g_strcmp0(server->raft, address) == 0 || g_strcmp0(server->http, address) == 0)
             return server;
@@ -84,14 +83,15 @@ bool check_add_server(const struct state *state, const Brood__AddServer *command
                      command->id, there->http, there->raft);
 }
 
-/* The old server has lost its log and its votes, so its id must never return. */
-static void begin_replacement(struct state *state, uint64_t id)
+/* Returns false if there is no such server, or if it is already leaving. */
+static bool mark_leaving(struct state *state, uint64_t id)
 {
     const Brood__ServerRecord *old = state_find_server(state, id);
-    if (old == NULL || old->leaving) return;
+    if (old == NULL || old->leaving) return false;
     Brood__ServerRecord next = *old;
     next.leaving = true;
     state_put_server(state, &next, "leaving");
+    return true;
 }
 
 void apply_add_server(struct state *state, const Brood__AddServer *command,
@@ -113,7 +113,8 @@ void apply_add_server(struct state *state, const Brood__AddServer *command,
     next.awaited = command->token == NULL;
     if (there == NULL) {
         next.replaces = command->replaces;
-        begin_replacement(state, command->replaces);
+        /* The old server has lost its log and its votes, so its id must never return. */
+        mark_leaving(state, command->replaces);
     }
     state_put_server(state, &next, there == NULL ? "added" : "joined");
     result->changed = true;
@@ -216,19 +217,14 @@ void apply_remove_server(struct state *state, const Brood__RemoveServer *command
                          struct apply_result *result)
 {
     if (!check_remove_server(state, command, result)) return;
-    const Brood__ServerRecord *there = state_find_server(state, command->id);
-    if (command->gone) {
-        tokens_revoke_server(state, command->id);
-        state_remove_server(state, command->id);
-        /* It may already have the new key. */
-        if (state_is_rotating_keys(state)) state_request_key_rotation(state, false);
-    } else if (!there->leaving) {
-        Brood__ServerRecord next = *there;
-        next.leaving = true;
-        state_put_server(state, &next, "leaving");
-    } else {
+    if (!command->gone) {
+        result->changed |= mark_leaving(state, command->id);
         return;
     }
+    tokens_revoke_server(state, command->id);
+    state_remove_server(state, command->id);
+    /* It may already have the new key. */
+    if (state_is_rotating_keys(state)) state_request_key_rotation(state, false);
     result->changed = true;
 }
 
@@ -315,8 +311,7 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
                          "the cluster already uses format %u and cannot return to an older format",
                          state->format);
     }
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         if (server->format >= command->format) continue;
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
                          "server %" G_GUINT64_FORMAT

@@ -28,9 +28,9 @@ static bool check_process(const struct child_record *child, struct fault *fault)
     return fault_advise(fault, ADVICE_RUN_AS_JOB, child_workload(child), NULL);
 }
 
-/* Returns the name of one of the service's children, for g_free, or NULL with a fault. */
-static char *choose_child(const struct state *state, const struct workload *service,
-                          struct fault *fault)
+/* Returns the name of one of the service's children, borrowed, or NULL with a fault. */
+static const char *choose_child(const struct state *state, const struct workload *service,
+                                struct fault *fault)
 {
     if (service->wanted->count == COUNT_ON_DEMAND) {
         fault_set(fault, FAULT_INVALID, "/name",
@@ -41,10 +41,10 @@ static char *choose_child(const struct state *state, const struct workload *serv
     const char *unready = NULL;
     EACH_CHILD (replica, walk_replicas(state, service->name, NULL)) {
         if (!has_process(replica)) continue;
-        if (replica->ready) return g_strdup(replica->name);
+        if (replica->ready) return replica->name;
         if (unready == NULL) unready = replica->name;
     }
-    if (unready != NULL) return g_strdup(unready);
+    if (unready != NULL) return unready;
     fault_set(fault, FAULT_CONFLICT, "", "no replica of '%s' is running", service->name);
     fault_advise(fault, ADVICE_RUN_AS_JOB, service->name, NULL);
     return NULL;
@@ -55,9 +55,7 @@ const struct child_record *exec_target_find(const struct state *state, const Bro
 {
     if (!access_name(state, token, BROOD__RULE__RIGHT__DEPLOY, name, fault)) return NULL;
     const struct workload *service = state_service(state, name);
-    g_autofree char *chosen = NULL;
-    if (service != NULL) chosen = choose_child(state, service, fault);
-    else chosen = g_strdup(name);
+    const char *chosen = service != NULL ? choose_child(state, service, fault) : name;
     if (chosen == NULL) return NULL;
 
     g_autoptr(child_scope) child = state_child_or_sleeper(state, chosen);

@@ -133,9 +133,8 @@ void apply_commit_save(struct state *state, const Brood__CommitSave *command,
 
 /* Checks that the name is that of a key which may be created with the command's parameters. */
 static bool check_new_key(const struct state *state, const Brood__ReplaceFiles *command,
-                          struct fault *fault)
+                          char *service, struct fault *fault)
 {
-    g_autofree char *service = worker_name_service(command->name);
     if (service == NULL || command->origin == ORIGIN(RESTORE))
         return state_no_child(state, command->name, "", fault);
     Brood__WorkerRequest request = BROOD__WORKER_REQUEST__INIT;
@@ -152,12 +151,6 @@ static struct child_record *find_replaced(const struct state *state, const char 
     if (sleeper != NULL) return key_as_child(state, sleeper);
     const struct child_record *child = state_child(state, name);
     return child != NULL && !child->removing ? child_ref(child) : NULL;
-}
-
-static const struct spec *spec_of_new_key(const struct state *state, const char *name)
-{
-    g_autofree char *service = worker_name_service(name);
-    return state_service(state, service)->wanted->spec;
 }
 
 static bool check_source(const Brood__ReplaceFiles *command, const struct spec *spec,
@@ -226,8 +219,10 @@ bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *c
     struct fault *fault = &result->fault;
     if (!check_adopted(state, command->name, fault)) return false;
     g_autoptr(child_scope) child = find_replaced(state, command->name);
-    if (child == NULL && !check_new_key(state, command, fault)) return false;
-    const struct spec *spec = child != NULL ? child->spec : spec_of_new_key(state, command->name);
+    g_autofree char *service = worker_name_service(command->name);
+    if (child == NULL && !check_new_key(state, command, service, fault)) return false;
+    const struct spec *spec =
+        child != NULL ? child->spec : state_service(state, service)->wanted->spec;
     if (!spec->saved)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "the files of '%s' are not saved: set 'files: saved' in its spec",

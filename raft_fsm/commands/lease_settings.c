@@ -49,18 +49,13 @@ bool lease_settings_check(const struct state *state, const Brood__PutCluster *co
     return lease_parameters_check(command->parameters, "/parameters", fault);
 }
 
-static void add_event(struct state *state, const char *type, const char *name, const char *reason)
-{
-    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, reason);
-}
-
 static void set_duration(struct state *state, int64_t *setting, int64_t value, const char *name)
 {
     /* The initial settings, which the first leader stores with the cluster id, are not a change. */
     if (value != *setting && state->cluster_id[0] != '\0') {
         g_autofree char *reason = g_strdup_printf(
             "changed from %" G_GINT64_FORMAT " to %" G_GINT64_FORMAT, *setting, value);
-        add_event(state, "settings", name, reason);
+        state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", name, -1, -1, reason);
     }
     *setting = value;
 }
@@ -73,7 +68,7 @@ static void set_maintenance(struct state *state, int64_t maintenance_ms)
     g_autofree char *reason = maintenance_ms > 0 ? g_strdup_printf("on for %" G_GINT64_FORMAT " s",
                                                                    (maintenance_ms + 999) / 1000)
                                                  : g_strdup("off");
-    add_event(state, "settings", "maintenance", reason);
+    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "maintenance", -1, -1, reason);
 }
 
 static void store_parameters(struct state *state, const Brood__LeaseParameters *parameters)

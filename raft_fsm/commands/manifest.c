@@ -43,19 +43,14 @@ static int32_t count_of(const struct checking *checking, const char *name)
     return entry_count(checking->state, g_hash_table_lookup(checking->rules, name));
 }
 
-static bool may_adopt(const struct checking *checking, const char *entry)
-{
-    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, entry);
-    return rule != NULL && rule->adopt;
-}
-
 /* ------------------------------------------------------------------ entries */
 
 /* Otherwise two manifests with the same name in them would keep taking it over and pruning it. */
 static bool may_take(const struct checking *checking, const char *name,
                      const Brood__ChildSpec *spec)
 {
-    return may_adopt(checking, spec->name) ||
+    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, spec->name);
+    return (rule != NULL && rule->adopt) ||
            check_stays_in_application(checking->state, name, spec->application, "/children",
                                       &checking->result->fault);
 }
@@ -693,11 +688,10 @@ static bool check_plan(const struct state *state, const Brood__ApplyManifest *co
     /* The id does not cover values: a reviewer cannot see them, and it could be used to test
      * guesses. */
     secrets_describe(state, command->children, command->n_children, result);
-    for (guint i = 0; i < result->supervisors->len && !result->changed; i++)
-        result->changed =
-            strcmp(((Brood__SupervisorStep *)result->supervisors->pdata[i])->action, "none") != 0;
-    for (guint i = 0; i < result->plan->len && !result->changed; i++)
-        result->changed = strcmp(((Brood__PlanStep *)result->plan->pdata[i])->action, "none") != 0;
+    EACH_POINTER (const Brood__SupervisorStep, step, result->supervisors)
+        result->changed |= strcmp(step->action, "none") != 0;
+    EACH_POINTER (const Brood__PlanStep, step, result->plan)
+        result->changed |= strcmp(step->action, "none") != 0;
     return true;
 }
 

@@ -7,11 +7,6 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/keys.h"
 
-static uint64_t modify_index(const struct name_record *record)
-{
-    return record != NULL ? record->modify_index : 0;
-}
-
 bool check_put_name(const struct state *state, const Brood__PutName *command,
                     struct apply_result *result)
 {
@@ -29,7 +24,8 @@ bool check_put_name(const struct state *state, const Brood__PutName *command,
     if (old == NULL && !check_name_free(state, command->name, "/name", &result->fault))
         return false;
     if (old != NULL) result->name = name_ref(old);
-    if (!check_condition(command->condition, modify_index(old), &result->fault)) return false;
+    if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, &result->fault))
+        return false;
     if (old == NULL && state_name_count(state) >= LIMIT_NAMES) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
                          "the cluster has reached the limit of %d registered names", LIMIT_NAMES);

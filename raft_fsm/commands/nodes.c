@@ -1,4 +1,5 @@
 /* nodes.c — a node registers, falls silent, is lost, drained, edited or removed. */
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
@@ -14,7 +15,6 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/tokens.h"
-#include <string.h>
 
 /* ------------------------------------------------------------ registration */
 
@@ -33,9 +33,9 @@ static bool comes_after(const struct node_record *node,
     if (node->registration->instance == NULL ||
         g_strcmp0(node->registration->instance, registration->instance) == 0)
         return true;
-    for (size_t i = 0; i < registration->n_former; i++)
-        if (strcmp(node->registration->instance, registration->former[i]) == 0) return true;
-    return false; /* including a delayed message from an earlier start */
+    /* False also for a delayed message from an earlier start. */
+    return strings_contain(registration->former, registration->n_former,
+                           node->registration->instance);
 }
 
 /* Within one boot, a lock allows one warden per data directory, and it has killed what its
@@ -115,8 +115,7 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
 static bool is_adopted(const struct state *state, const char *node, const Brood__LiveChild *live)
 {
     const struct child_record *child = live->name != NULL ? state_child(state, live->name) : NULL;
-    return child != NULL && child->node != NULL && strcmp(child->node, node) == 0 &&
-           child->epoch == live->epoch;
+    return child != NULL && g_strcmp0(child->node, node) == 0 && child->epoch == live->epoch;
 }
 
 static Brood__AgentRegistered *registration_response(const struct state *state,
@@ -124,24 +123,20 @@ static Brood__AgentRegistered *registration_response(const struct state *state,
 {
     const Brood__AgentRegistration *registration = command->registration;
     Brood__AgentRegistered *response = message_new(&brood__agent_registered__descriptor);
-    response->has_session = response->has_index = response->has_lease_ms =
-        response->has_kill_budget_ms = true;
-    response->session = response->index = state->index;
-    response->lease_ms = state->lease_ms;
-    response->kill_budget_ms = state->kill_budget_ms;
-    response->adopt = g_new0(Brood__LiveChild *, registration->n_children + 1);
-    response->kill = g_new0(Brood__LiveChild *, registration->n_children + 1);
-    response->conflict = g_new0(Brood__LiveChild *, registration->n_children + 1);
+    MESSAGE_SET(response, session, state->index);
+    MESSAGE_SET(response, index, state->index);
+    MESSAGE_SET(response, lease_ms, state->lease_ms);
+    MESSAGE_SET(response, kill_budget_ms, state->kill_budget_ms);
     for (size_t i = 0; i < registration->n_children; i++) {
         Brood__LiveChild *live = message_new(&brood__live_child__descriptor);
         live->name = g_strdup(registration->children[i]->name);
         MESSAGE_SET(live, epoch, registration->children[i]->epoch);
         if (is_adopted(state, command->name, live) ||
             state_stray_fate(state, command->name, live) != FATE(KILL))
-            response->adopt[response->n_adopt++] = live;
+            MESSAGE_APPEND(response, adopt, live);
         else if (overlap_conflicts(state, command->name, live))
-            response->conflict[response->n_conflict++] = live;
-        else response->kill[response->n_kill++] = live;
+            MESSAGE_APPEND(response, conflict, live);
+        else MESSAGE_APPEND(response, kill, live);
     }
     if (state_node(state, command->name)->files_report != FILES_REPORT(DONE))
         MESSAGE_SET(response, wants_files, true);

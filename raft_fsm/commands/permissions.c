@@ -36,9 +36,9 @@ struct auth_context {
     const struct state *state;
     const Brood__Token *token;
     struct fault *fault;
-    /* Groups that the token is already known to be allowed to enter; NULL: none yet. */
+    /* Groups that the token is already known to be allowed to enter. */
     GHashTable *groups;
-    struct secret_rights *secrets; /* NULL until it is needed */
+    struct secret_rights *secrets; /* like `groups`, only set by may_propose */
 };
 
 static bool refuse_field(struct auth_context *auth, const char *field)
@@ -141,8 +141,6 @@ static bool may_claim_replicas(struct auth_context *auth, const char *service, i
 /* A member receives the group's messages, and traffic from clients that look up the group. */
 static bool may_enter(struct auth_context *auth, const char *group)
 {
-    if (auth->groups == NULL)
-        auth->groups = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return !g_hash_table_add(auth->groups, g_strdup(group)) ||
            (may_share_name(auth, group) && may_share_aliases(auth, group));
 }
@@ -323,19 +321,11 @@ static bool controls_spec(const struct state *state, const Brood__Token *token,
     return may_replace(&silent, workload, spec, state_child(state, workload));
 }
 
-static struct secret_rights *secret_rights_of(struct auth_context *auth)
-{
-    if (auth->secrets == NULL)
-        auth->secrets = secret_rights_new(auth->state, auth->token, controls_spec);
-    return auth->secrets;
-}
-
 static bool may_use_secrets(struct auth_context *auth, const char *application,
                             const char *workload, const Brood__ChildSpec *spec)
 {
     if (spec == NULL || spec->n_secrets == 0) return true;
-    return secret_rights_check_spec(secret_rights_of(auth), application, workload, spec,
-                                    auth->fault);
+    return secret_rights_check_spec(auth->secrets, application, workload, spec, auth->fault);
 }
 
 /* Whoever gets or purges the data of a removed workload must be allowed to change its last spec. A
@@ -470,10 +460,8 @@ static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
 {
     if (manifest->update != NULL && manifest->update->has_on_failure)
         return manifest->update->on_failure == ON_FAILURE(ROLLBACK);
-    for (size_t i = 0; i < manifest->n_rules; i++) {
-        const Brood__UpdatePolicy *update = manifest->rules[i]->update;
-        if (update == NULL || update->on_failure == ON_FAILURE(ROLLBACK)) return true;
-    }
+    EACH_REPEATED (const Brood__EntryRule, rule, manifest, rules)
+        if (rule->update == NULL || rule->update->on_failure == ON_FAILURE(ROLLBACK)) return true;
     return manifest->n_rules < manifest->n_children;
 }
 
@@ -665,7 +653,7 @@ static bool may_put_secrets(struct auth_context *auth, const Brood__Command *com
         return false;
     if (!is_supervisor && !may_alter(auth, put->name)) return false;
     if (!is_supervisor && !may_preempt(auth, put->name)) return false;
-    struct secret_rights *rights = secret_rights_of(auth);
+    struct secret_rights *rights = auth->secrets;
     EACH_REPEATED (const Brood__SecretEntry, entry, put->spec, secrets)
         if (!secret_rights_check_change(rights, scope, entry->key, auth->fault)) return false;
     return true;
@@ -804,7 +792,6 @@ static bool may_inherit_secrets(struct auth_context *auth, const Brood__ChildSpe
 {
     const struct workload *source = state_workload(auth->state, like);
     if (!application_is_named(job->application)) return true; /* the values are copied */
-    if (source == NULL) return true;
     const struct spec *accepted = canary_accepted(auth->state, source)->spec;
     message_autofree Brood__ChildSpec *inherited = spec_unpack(accepted);
     return may_use_secrets(auth, job->application, job->name, inherited);
@@ -1005,12 +992,13 @@ static bool may_propose(const struct state *state, const Brood__Token *token,
 {
     Brood__Rule__Right least = command_permission(command)->deploys ? DEPLOY : OPERATE;
     if (command_permission(command) == &permit_worker_request) least = BROOD__RULE__RIGHT__CALL;
-    struct auth_context auth = {.state = state, .token = token, .fault = fault};
+    g_autoptr(GHashTable) groups = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    struct secret_rights *secrets = secret_rights_new(state, token, controls_spec);
+    struct auth_context auth = {state, token, fault, groups, secrets};
     bool allowed =
         command_permission(command)->user(&auth, command) &&
         (token_allows_anywhere(token, least) || token_lacks(token, least, "this", NULL, fault));
-    g_clear_pointer(&auth.groups, g_hash_table_unref);
-    g_clear_pointer(&auth.secrets, secret_rights_free);
+    secret_rights_free(secrets);
     return allowed;
 }
 

@@ -11,11 +11,6 @@
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/secret_store.h"
 
-struct reseal {
-    const char *key;
-    GHashTable *items; /* digest → Brood__ResealSecrets__Item */
-};
-
 bool check_reseal_secrets(const struct state *state, const Brood__ResealSecrets *command,
                           struct apply_result *result)
 {
@@ -33,8 +28,7 @@ bool check_reseal_secrets(const struct state *state, const Brood__ResealSecrets 
                          "server %" G_GUINT64_FORMAT " has not reported its secrets keys yet",
                          unknown->id);
     }
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         const char *first = server->n_secrets_keys > 0 ? server->secrets_keys[0] : NULL;
         if (!server_keys_are_known(server) || g_strcmp0(first, command->key) == 0) continue;
         g_autofree char *keys = server_describe_keys(server);
@@ -46,30 +40,29 @@ bool check_reseal_secrets(const struct state *state, const Brood__ResealSecrets 
     return true;
 }
 
-/* False if the command does not replace this secret. */
-static bool replace_value(const struct reseal *reseal, Brood__SecretEntry *entry)
+/* `items` maps digests to the command's items. False if it does not replace this secret. */
+static bool replace_value(GHashTable *items, const char *key, Brood__SecretEntry *entry)
 {
     g_autofree char *digest = secret_digest(entry);
-    const Brood__ResealSecrets__Item *item = g_hash_table_lookup(reseal->items, digest);
+    const Brood__ResealSecrets__Item *item = g_hash_table_lookup(items, digest);
     if (item == NULL) return false;
     secret_set_value(entry->value, g_memdup2(item->value.data, item->value.len), item->value.len);
-    string_set(&entry->value->sealed_with, reseal->key);
+    string_set(&entry->value->sealed_with, key);
     return true;
 }
 
 static void reseal_all(struct state *state, const Brood__ResealSecrets *command)
 {
     g_autoptr(GHashTable) items = g_hash_table_new(g_str_hash, g_str_equal);
-    struct reseal reseal = {command->key, items};
     for (size_t i = 0; i < command->n_items; i++)
         g_hash_table_insert(items, command->items[i]->digest, command->items[i]);
 
-    if (state->authority != NULL && replace_value(&reseal, state->authority->key))
+    if (state->authority != NULL && replace_value(items, command->key, state->authority->key))
         state->authority->version++;
     Brood__SecretEntry *of_store[OBJECT_SECRETS_MAX];
     size_t count = object_settings_secrets(state->object_store, of_store);
     for (size_t i = 0; i < count; i++)
-        if (replace_value(&reseal, of_store[i])) state->object_store->version++;
+        if (replace_value(items, command->key, of_store[i])) state->object_store->version++;
     g_autoptr(GPtrArray) records = g_ptr_array_new();
     EACH_TREE_VALUE (Brood__SecretRecord, record, state->secrets)
         if (g_strcmp0(record->value->sealed_with, command->key) != 0)
@@ -77,7 +70,7 @@ static void reseal_all(struct state *state, const Brood__ResealSecrets *command)
     EACH_POINTER (const Brood__SecretRecord, record, records) {
         message_autofree Brood__SecretRecord *next = message_copy(&record->base);
         Brood__SecretEntry entry = {.key = next->name, .value = next->value};
-        if (replace_value(&reseal, &entry)) secret_set_put(state->secrets, next);
+        if (replace_value(items, command->key, &entry)) secret_set_put(state->secrets, next);
     }
 }
 

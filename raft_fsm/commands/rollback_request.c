@@ -152,8 +152,7 @@ static const struct release *choose_target(struct planning *planning,
 static bool select_workloads(struct planning *planning, const struct application *application,
                              GHashTable *only)
 {
-    for (size_t i = 0; i < planning->request->n_only; i++) {
-        char *name = planning->request->only[i];
+    EACH_REPEATED (char, name, planning->request, only) {
         const struct release_entry *entry = application_entry(application, name, RELEASE_NOW);
         if (entry == NULL || entry_has_left(entry))
             return fault_set(planning->fault, FAULT_NOT_FOUND, "/only",

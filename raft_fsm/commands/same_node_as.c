@@ -22,6 +22,7 @@ static bool check_target(const struct state *state, GHashTable *written,
                          const Brood__ChildSpec *spec, const char *field, struct fault *fault)
 {
     const char *target = target_of(spec);
+    if (target == NULL) return true;
     const Brood__ChildSpec *entry = g_hash_table_lookup(written, target);
     if (entry != NULL ? entry->service != NULL : state_service(state, target) != NULL)
         return fault_set(fault, FAULT_CONFLICT, field,
@@ -47,15 +48,10 @@ static bool check_target(const struct state *state, GHashTable *written,
 bool check_targets(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
                    const char *field, struct fault *fault)
 {
-    g_autoptr(GHashTable) written = NULL;
-    for (size_t i = 0; i < count; i++) {
-        if (target_of(specs[i]) == NULL) continue;
-        if (written == NULL) {
-            written = g_hash_table_new(g_str_hash, g_str_equal);
-            for (size_t j = 0; j < count; j++)
-                g_hash_table_insert(written, specs[j]->name, specs[j]);
-        }
+    g_autoptr(GHashTable) written = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < count; i++)
+        g_hash_table_insert(written, specs[i]->name, specs[i]);
+    for (size_t i = 0; i < count; i++)
         if (!check_target(state, written, specs[i], field, fault)) return false;
-    }
     return true;
 }

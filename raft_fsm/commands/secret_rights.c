@@ -48,8 +48,7 @@ static void count_user(const char *workload, const struct spec *spec, void *data
 {
     const struct tally *tally = data;
     if (spec == NULL || spec->rare->secrets == NULL) return;
-    if (g_hash_table_contains(tally->seen, spec)) return;
-    g_hash_table_add(tally->seen, (struct spec *)spec);
+    if (!g_hash_table_add(tally->seen, (struct spec *)spec)) return;
 
     const struct secret_rights *rights = tally->rights;
     bool is_own = rights->controls(rights->state, rights->token, workload, spec);

@@ -150,14 +150,6 @@ static bool add_given_values(const struct merge *merge, struct secret_scope scop
     return true;
 }
 
-/* The value that the secret will have after the command, or NULL. */
-static const Brood__SecretRecord *find_value(const struct merge *merge, struct secret_scope scope,
-                                             const char *name)
-{
-    const Brood__SecretRecord *given = secret_set_find(merge->values, scope, name);
-    return given != NULL ? given : find_stored(merge->state, scope, name);
-}
-
 /* Copies values from the application of the workload `origin`, whose spec is `source`. A
  * application's own value wins, because its other workloads use it. */
 static bool add_copied_values(const struct merge *merge, const Brood__ChildSpec *spec,
@@ -185,12 +177,15 @@ static bool check_complete_spec(const struct merge *merge, const Brood__ChildSpe
     struct secret_scope scope = secret_scope_of(names->application, names->name);
     message_autofree Brood__ChildSpec *spec = message_copy(&names->base);
     EACH_REPEATED (Brood__SecretEntry, entry, spec, secrets) {
-        const Brood__SecretRecord *record = find_value(merge, scope, secret_name(entry));
+        const char *name = secret_name(entry);
+        /* The value that the secret will have after the command. */
+        const Brood__SecretRecord *record =
+            secret_set_find(merge->values, scope, name) ?: find_stored(merge->state, scope, name);
         if (record == NULL) {
             g_autofree char *field = g_strconcat("/secrets/", entry->key, NULL);
             return fault_set(merge->fault, FAULT_INVALID, field,
                              "'%s' has no stored secret '%.64s': specify the secret's value",
-                             secret_scope_name(scope), secret_name(entry));
+                             secret_scope_name(scope), name);
         }
         /* Padding `env` up to the limit that it shares with the secrets would reveal their sizes.
          */

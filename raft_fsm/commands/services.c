@@ -112,6 +112,7 @@ static void intent_clear(struct intent *intent)
     rollout_unref(intent->draft);
     revision_unref(intent->to);
 }
+#define intent_autoclear __attribute__((cleanup(intent_clear)))
 
 static const char *verb_of(Brood__Rollout__Kind kind)
 {
@@ -455,18 +456,16 @@ static bool check(const struct state *state, const Brood__WorkloadRequest *comma
 bool check_workload_request(const struct state *state, const Brood__WorkloadRequest *command,
                             struct apply_result *result)
 {
-    struct intent intent = {0};
-    bool is_valid = check(state, command, result, &intent);
-    if (is_valid && result->plan == NULL)
-        result->plan = g_ptr_array_new_with_free_func(message_free);
-    if (is_valid && intent.draft != NULL) {
+    intent_autoclear struct intent intent = {0};
+    if (!check(state, command, result, &intent)) return false;
+    if (result->plan == NULL) result->plan = g_ptr_array_new_with_free_func(message_free);
+    if (intent.draft != NULL) {
         rollout_preview(state, intent.draft, result->plan);
-    } else if (is_valid && intent.change != NULL) {
+    } else if (intent.change != NULL) {
         struct change amended = {.name = command->names[0], .to = intent.to};
         change_preview(state, &amended, ROLLOUT_KIND(SCALE), result->plan);
     }
-    intent_clear(&intent);
-    return is_valid;
+    return true;
 }
 
 /* Gives the count to both sides of each change, so that it survives a promotion and a rollback.
@@ -523,18 +522,16 @@ static void apply_at_once(struct state *state, const Brood__WorkloadRequest *com
 void apply_workload_request(struct state *state, const Brood__WorkloadRequest *command,
                             struct apply_result *result)
 {
-    struct intent intent = {0};
-    bool is_valid = check(state, command, result, &intent);
-    if (is_valid && (result->changed || intent.secrets != NULL)) {
-        if (intent.draft != NULL) intent.draft->head->by = g_strdup(command->by);
-        if (intent.secrets != NULL) apply_secrets(state, command, &intent, result);
-        else if (intent.change != NULL)
-            result->rollout = amend_count(state, command->names[0], &intent);
-        else if (intent.draft != NULL)
-            result->rollout = rollout_begin(state, g_steal_pointer(&intent.draft));
-        else apply_at_once(state, command, result);
-        if (command->discard_state && result->rollout != 0)
-            rollout_discard_states(state, result->rollout);
-    }
-    intent_clear(&intent);
+    intent_autoclear struct intent intent = {0};
+    if (!check(state, command, result, &intent)) return;
+    if (!result->changed && intent.secrets == NULL) return;
+    if (intent.draft != NULL) intent.draft->head->by = g_strdup(command->by);
+    if (intent.secrets != NULL) apply_secrets(state, command, &intent, result);
+    else if (intent.change != NULL)
+        result->rollout = amend_count(state, command->names[0], &intent);
+    else if (intent.draft != NULL)
+        result->rollout = rollout_begin(state, g_steal_pointer(&intent.draft));
+    else apply_at_once(state, command, result);
+    if (command->discard_state && result->rollout != 0)
+        rollout_discard_states(state, result->rollout);
 }

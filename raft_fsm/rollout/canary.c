@@ -16,7 +16,8 @@
 
 /* ----------------------------------------------------------------- canaries */
 
-bool needs_canaries(const struct change *change)
+/* Whether the change's policy has canaries, and its rollout has not been promoted yet. */
+static bool needs_canaries(const struct change *change)
 {
     const Brood__Rollout *head = change->rollout->head;
     return change->update->canary > 0 && !head->promoted && head->kind == ROLLOUT_KIND(APPLY) &&

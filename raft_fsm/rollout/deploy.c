@@ -122,15 +122,14 @@ struct change *rollout_add_workload(struct rollout *draft, const struct workload
 
 void rollout_describe(struct rollout *draft, const char *verb)
 {
-    const char *application =
-        application_name(draft->changes[0].name, draft->changes[0].from->spec);
+    const struct change *first = &draft->changes[0];
+    const char *application = application_name(first->name, first->from->spec);
     EACH_IN (const struct change, change, draft->changes, draft->change_count) {
         if (g_strcmp0(application, application_name(change->name, change->from->spec)) != 0)
             application = NULL;
     }
     Brood__Rollout *head = draft->head;
     head->application = g_strdup(application);
-    const struct change *first = &draft->changes[0];
     if (head->kind == ROLLOUT_KIND(SCALE))
         head->message = g_strdup_printf("%s '%s' to %d", verb, first->name, first->to->count);
     else if (draft->change_count == 1)

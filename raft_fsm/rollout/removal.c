@@ -1,12 +1,10 @@
 #include "raft_fsm/rollout/removal.h"
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/workload_changes.h"
-#include "raft_fsm/store/applications.h"
-#include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 

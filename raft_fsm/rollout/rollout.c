@@ -19,7 +19,6 @@
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_handoff.h"
-#include "raft_fsm/child/supervision.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/rollout/rollback.h"
@@ -779,10 +778,9 @@ static void stop_overdue_job(struct state *state, const struct step *step)
 static void miss_deadline(struct state *state, struct rollout *rollout)
 {
     Brood__RolloutStep__State late = STEP(WAITING);
-    for (size_t i = 0; i < rollout->step_count; i++)
-        if (rollout->steps[i].state == STEP(STARTING) ||
-            rollout->steps[i].state == STEP(WATCHING) ||
-            worker_step_awaits_sleep(state, &rollout->steps[i]))
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
+        if (step->state == STEP(STARTING) || step->state == STEP(WATCHING) ||
+            worker_step_awaits_sleep(state, step))
             late = STEP(STARTING);
     EACH_IN (struct step, step, rollout->steps, rollout->step_count) {
         if (step->state != late) continue;

@@ -135,8 +135,6 @@ void rollout_withdraw_runs(struct state *state, const struct rollout *rollout);
 void rollout_restart_siblings(struct state *state, const struct rollout *rollout);
 
 /* ---- canary.c: how far an unproven revision may spread */
-/* Whether the change's policy has canaries, and its rollout has not been promoted yet. */
-bool needs_canaries(const struct change *change);
 /* Whether the change cannot be completed without a promotion, even if no step is left. */
 bool canary_needs_promotion(const struct change *change);
 /* The set of changes that may proceed before the promotion of an active rollout: those that have

@@ -301,7 +301,8 @@ static bool is_held(const struct pacer *pacer, const struct step *step)
 
 /* ----------------------------------------------------------- surge replicas */
 
-struct spec *step_surge_spec(const struct step *step, const struct child_record *child)
+/* What the surge replica runs. A restart keeps the child's spec, even if outdated. Borrowed. */
+static struct spec *step_surge_spec(const struct step *step, const struct child_record *child)
 {
     return step->action == STEP_ACTION(RESTART) ? child->spec : revision_spec(step->change->to);
 }
@@ -727,8 +728,7 @@ struct pacer *pacer_open(const struct state *state, const struct rollout *rollou
 
 bool pacer_next(struct pacer *pacer, struct pacer_action *action)
 {
-    for (const struct step *step = next_candidate(pacer); step != NULL;
-         step = next_candidate(pacer)) {
+    for (const struct step *step; (step = next_candidate(pacer)) != NULL;) {
         struct decision decision = evaluate(pacer, step);
         account(pacer, step, &decision);
         if (decision.reason == PREREQUISITE_FAILED) action->kind = PACER_SKIP;

@@ -43,7 +43,5 @@ struct pacer_conclusion pacer_close(struct pacer *pacer);
 /* Whether a surge replica must pass before this step may touch its child, which may be NULL. */
 bool step_needs_surge(const struct state *state, const struct step *step,
                       const struct child_record *child);
-/* What that replica runs. A restart keeps the child's spec, even if it is outdated. Borrowed. */
-struct spec *step_surge_spec(const struct step *step, const struct child_record *child);
 
 #endif

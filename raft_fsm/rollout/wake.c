@@ -29,14 +29,6 @@ bool worker_exists(const struct state *state, const char *name)
     return (child != NULL && !child->removing) || state_sleeper(state, name) != NULL;
 }
 
-static bool check_state_capacity(const struct state *state, const struct workload *service,
-                                 struct fault *fault)
-{
-    uint64_t limit = worker_limits(service).max_state_bytes;
-    if (state_key_totals(state, service->name).state_bytes < limit) return true;
-    return refuse_at_limit(service, "max_state_bytes", limit, fault);
-}
-
 /* A stricter pattern must not make the states of existing keys unreachable. */
 static bool check_key(const struct workload *service, const char *key, bool creates,
                       struct fault *fault)
@@ -64,7 +56,8 @@ bool worker_check_record(const struct state *state, const struct workload *servi
     if (worker_exists(state, name)) return true;
     Brood__OnDemand limits = worker_limits(service);
     struct key_totals totals = state_key_totals(state, service->name);
-    if (!check_state_capacity(state, service, fault)) return false;
+    if (totals.state_bytes >= limits.max_state_bytes)
+        return refuse_at_limit(service, "max_state_bytes", limits.max_state_bytes, fault);
     if (totals.awake + totals.asleep >= limits.max_workers)
         return refuse_at_limit(service, "max_workers", limits.max_workers, fault);
     return true;

@@ -41,15 +41,6 @@
     COPY(to, from, successor);                                                                     \
     COPY(to, from, undoes)
 
-static void fill_step(Brood__SnapshotRollout__Step *message, const struct step *step)
-{
-    brood__snapshot_rollout__step__init(message);
-    STEP_FIELDS(COPY_FIELD, message, step);
-    message->action = step->action;
-    message->state = step->state;
-    message->surge = step->surge;
-}
-
 /* The caller frees the array `canaries`, whose strings are borrowed. */
 static void fill_canary_state(Brood__SnapshotRollout__Change *message,
                               const struct canary_state *canary_state)
@@ -92,7 +83,11 @@ void rollout_append(GByteArray *bytes, const struct rollout *rollout,
         g_malloc_n(step_count, sizeof *step_pointers);
     for (size_t i = 0; i < step_count; i++) {
         step_pointers[i] = &steps[i];
-        fill_step(&steps[i], &rollout->steps[i]);
+        brood__snapshot_rollout__step__init(&steps[i]);
+        STEP_FIELDS(COPY_FIELD, &steps[i], &rollout->steps[i]);
+        steps[i].action = rollout->steps[i].action;
+        steps[i].state = rollout->steps[i].state;
+        steps[i].surge = rollout->steps[i].surge;
     }
     g_autofree Brood__SnapshotRollout__Change *changes = g_malloc_n(count, sizeof *changes);
     g_autofree Brood__SnapshotRollout__Change **pointers = g_malloc_n(count, sizeof *pointers);
@@ -170,9 +165,8 @@ const char *rollout_restore(struct state *state, const Brood__SnapshotRollout *m
         return "two rollouts have the same id";
     if (state_rollout(state, number) != NULL) return "two rollouts have the same number";
     struct rollout *rollout = rollout_new(message_copy(&message->head->base));
-    for (size_t i = 0; i < message->n_supervisors_before; i++)
-        g_ptr_array_add(rollout->supervisors_before,
-                        message_copy(&message->supervisors_before[i]->base));
+    EACH_REPEATED (const Brood__SupervisorSpec, spec, message, supervisors_before)
+        g_ptr_array_add(rollout->supervisors_before, message_copy(&spec->base));
     if (message->n_order > 0) rollout->order = g_new0(char *, message->n_order + 1);
     for (size_t i = 0; i < message->n_order; i++)
         rollout->order[i] = g_strdup(message->order[i]);

@@ -14,7 +14,6 @@
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
-#include <stdlib.h>
 
 #define KIND(name) BROOD__SNAPSHOT_RECORD__KIND_##name
 
@@ -170,9 +169,8 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     if (state->blobs->removed_index != 0)
         MESSAGE_SET(header, blob_removed_index, state->blobs->removed_index);
     MESSAGE_SET(header, events_dropped, events_oldest_index(state->events));
-    header->servers = g_new(Brood__ServerRecord *, state_server_count(state));
     for (size_t i = 0; i < state_server_count(state); i++)
-        header->servers[header->n_servers++] = server_record_copy(state_server(state, i));
+        MESSAGE_APPEND(header, servers, server_record_copy(state_server(state, i)));
     header->n_removed_servers = state->removed_servers->len;
     header->removed_servers =
         g_memdup2(state->removed_servers->data, state->removed_servers->len * sizeof(uint64_t));
@@ -290,8 +288,7 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     MESSAGE_SET(&message, wanted_index, kept->wanted_index);
     MESSAGE_SET(&message, report_sequence, kept->report_sequence);
     message.agent_labels = node->agent_labels;
-    message.penalties = (Brood__SnapshotPenalty **)kept->penalties->pdata;
-    message.n_penalties = kept->penalties->len;
+    MESSAGE_BORROW_ARRAY(&message, penalties, kept->penalties);
     snapshot_append_as(bytes, KIND(NODE), &message);
 }
 
@@ -330,18 +327,6 @@ static Brood__SnapshotPrefetch *fill_prefetch(const struct prefetch *prefetch,
     return message;
 }
 
-static void fill_child(const struct child_record *child, Brood__SnapshotChild *message)
-{
-    message->name = child->name;
-    CHILD_FIELDS(SET_FIELD, message, child);
-    message->reason = (char *)child->reason;
-    message->node = (char *)child->node;
-    message->previous_node = (char *)child->previous_node;
-    if (child->files != NULL) MESSAGE_SET(message, versions, saved_files_bytes(child->files));
-    message->assigned = child->assigned;
-    message->rare = child->rare;
-}
-
 static void append_child(GByteArray *bytes, const struct child_record *child,
                          const struct name_set *workloads)
 {
@@ -360,7 +345,14 @@ static void append_child(GByteArray *bytes, const struct child_record *child,
     status.ports = pointers;
     status.n_ports = child->port_count;
     fill_status(child, &status, &last_exit);
-    fill_child(child, &message);
+    message.name = child->name;
+    CHILD_FIELDS(SET_FIELD, &message, child);
+    message.reason = (char *)child->reason;
+    message.node = (char *)child->node;
+    message.previous_node = (char *)child->previous_node;
+    if (child->files != NULL) MESSAGE_SET(&message, versions, saved_files_bytes(child->files));
+    message.assigned = child->assigned;
+    message.rare = child->rare;
     char *workload = (char *)child_workload(child);
     if (spec_equal(child->spec, revision_spec(wanted_in(workloads, workload))))
         message.workload = workload;

@@ -18,14 +18,6 @@
 
 /* ------------------------------------------------------------------ writing */
 
-/* GnuTLS uses the processor's instructions for SHA-256; GLib does not. */
-static gnutls_hash_hd_t checksum_new(void)
-{
-    gnutls_hash_hd_t checksum;
-    if (gnutls_hash_init(&checksum, GNUTLS_DIG_SHA256) != 0) abort(); /* out of memory */
-    return checksum;
-}
-
 struct snapshot_file {
     struct snapshot *snapshot;
     struct snapshot_place place;
@@ -39,7 +31,8 @@ struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
     struct snapshot_file *file = g_new0(struct snapshot_file, 1);
     snapshot_describe(snapshot, origin);
     file->snapshot = snapshot;
-    file->checksum = checksum_new();
+    /* GnuTLS uses the processor's instructions for SHA-256; GLib does not. */
+    if (gnutls_hash_init(&file->checksum, GNUTLS_DIG_SHA256) != 0) abort(); /* out of memory */
     return file;
 }
 
@@ -110,9 +103,7 @@ static bool find_end(const uint8_t *bytes, size_t size, size_t *at)
 static bool check_digest(const uint8_t *bytes, size_t size, char **digest)
 {
     uint8_t computed[DIGEST_BYTES];
-    gnutls_hash_hd_t checksum = checksum_new();
-    gnutls_hash(checksum, bytes, size);
-    gnutls_hash_deinit(checksum, computed);
+    if (gnutls_hash_fast(GNUTLS_DIG_SHA256, bytes, size, computed) != 0) abort();
     *digest = hex_encode(g_malloc(2 * DIGEST_BYTES + 1), computed, DIGEST_BYTES);
     return memcmp(computed, bytes + size, DIGEST_BYTES) == 0;
 }
@@ -155,9 +146,8 @@ bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_
     Brood__SnapshotDescription *description = read_description(bytes + first, end - first);
     if (description == NULL)
         return error_set(error, ERROR_INVALID, "its description record is missing or invalid");
-    description->has_format = description->has_size_bytes = true;
-    description->format = FORMAT;
-    description->size_bytes = size;
+    MESSAGE_SET(description, format, FORMAT);
+    MESSAGE_SET(description, size_bytes, size);
     free(description->sha256);
     description->sha256 = g_steal_pointer(&digest);
     *contents = (struct snapshot_file_contents){

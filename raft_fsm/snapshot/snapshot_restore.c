@@ -33,25 +33,6 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
     }
 }
 
-static bool restore_server_settings(struct state *state, const Brood__SnapshotHeader *header)
-{
-    struct fault fault;
-    if (header->server_settings == NULL) return true;
-    if (!server_settings_check(header->server_settings, &fault)) return false;
-    message_free(state->server_settings);
-    state->server_settings = message_copy(&header->server_settings->base);
-    return true;
-}
-
-static bool restore_object_settings(struct state *state, const Brood__ObjectStoreSettings *settings)
-{
-    if (settings == NULL) return true;
-    if (!object_settings_check(settings, NULL)) return false;
-    message_free(state->object_store);
-    state->object_store = message_copy(&settings->base);
-    return true;
-}
-
 static const char too_new[] = "the snapshot was written by a newer version of brood, in a format "
                               "that this version cannot read: install the newer version";
 
@@ -66,10 +47,18 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->tokens->index = header->index;
     string_set(&state->cluster_name, header->cluster_name);
     string_set(&state->cluster_id, header->cluster_id != NULL ? header->cluster_id : "");
-    if (!restore_server_settings(state, header))
-        return "its backup policy or API names are invalid";
-    if (!restore_object_settings(state, header->object_store))
-        return "the settings of its store for saved files are invalid";
+    if (header->server_settings != NULL) {
+        if (!server_settings_check(header->server_settings, &(struct fault){0}))
+            return "its backup policy or API names are invalid";
+        message_free(state->server_settings);
+        state->server_settings = message_copy(&header->server_settings->base);
+    }
+    if (header->object_store != NULL) {
+        if (!object_settings_check(header->object_store, NULL))
+            return "the settings of its store for saved files are invalid";
+        message_free(state->object_store);
+        state->object_store = message_copy(&header->object_store->base);
+    }
     if (header->lease_parameters == NULL) return "its header has no lease parameters";
     message_free(state->lease_parameters);
     state->lease_parameters = message_copy(&header->lease_parameters->base);
@@ -146,11 +135,10 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     struct node_slot *slot = state_node_slot(state, message->name);
     slot->report_sequence = message->report_sequence;
     g_ptr_array_set_size(slot->penalties, 0);
-    for (size_t i = 0; i < message->n_penalties; i++) {
-        if (message->penalties[i]->child == NULL)
-            return "a node's failure record has no child name";
-        penalties_append(slot->penalties, message->penalties[i]);
-        penalties_index(state, message->penalties[i]->child, slot->record->name);
+    EACH_REPEATED (const Brood__SnapshotPenalty, penalty, message, penalties) {
+        if (penalty->child == NULL) return "a node's failure record has no child name";
+        penalties_append(slot->penalties, penalty);
+        penalties_index(state, penalty->child, slot->record->name);
     }
     return NULL;
 }

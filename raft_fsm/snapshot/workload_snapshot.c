@@ -4,7 +4,6 @@
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/records.h"
 
-
 const struct revision *wanted_in(const struct name_set *workloads, const char *name)
 {
     const struct workload *workload = workload_set_get(workloads, name);

@@ -4,7 +4,6 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications_internal.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/workloads.h"
 #include <string.h>

@@ -89,11 +89,6 @@ void blobs_count_rollout(struct blobs *blobs, const struct rollout *rollout, int
     }
 }
 
-static gboolean differs(gpointer sum, gpointer count, gpointer uses)
-{
-    return g_hash_table_lookup(uses, sum) != count;
-}
-
 const char *blobs_check_invariants(const struct state *state)
 {
     GHashTable *uses = state->blobs->uses;
@@ -107,8 +102,9 @@ const char *blobs_check_invariants(const struct state *state)
     EACH_APPLICATION(application, state, NULL)
     EACH_REPEATED (const struct release_entry, entry, application, entries)
         blobs_count_spec(again, entry_spec(entry), 1);
-    bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses) &&
-                g_hash_table_find(again->uses, differs, uses) == NULL;
+    bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses);
+    EACH_HASH_KEY (const char, sum, again->uses)
+        if (g_hash_table_lookup(again->uses, sum) != g_hash_table_lookup(uses, sum)) same = false;
     blobs_free(again);
     return same ? NULL : "a blob's reference count is wrong";
 }

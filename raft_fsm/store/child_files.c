@@ -73,31 +73,26 @@ struct files_owner child_as_files_owner(const struct child_record *child)
     };
 }
 
-static bool find_in_table(struct key_table *table, const char *name, uint64_t files_id,
-                          struct files_owner *owner)
-{
-    const struct key_record *key = key_table_get(table, name);
-    if (key == NULL || key_files_id(key) != files_id) return false;
-    if (key->files == NULL && worker_name_key(name) == NULL) return false; /* it has only a state */
-    *owner = (struct files_owner){
-        .key = key,
-        .table = table,
-        .files = key->files,
-        .copy_epoch = key->copy_epoch,
-        .copy_on = key->copy_epoch != 0 ? key->node : NULL,
-        .unsaved_on = key_has_unsaved_files(key) ? key->node : NULL,
-        .save_error = key->rare != NULL ? key->rare->save_error : NULL,
-        .data = key->data,
-    };
-    return true;
-}
-
 static bool find_in_workload(const struct state *state, char *workload, const char *name,
                              uint64_t files_id, struct files_owner *owner)
 {
     g_autoptr(GPtrArray) tables = key_tables_named(state, workload);
-    EACH_POINTER (struct key_table, table, tables)
-        if (find_in_table(table, name, files_id, owner)) return true;
+    EACH_POINTER (struct key_table, table, tables) {
+        const struct key_record *key = key_table_get(table, name);
+        if (key == NULL || key_files_id(key) != files_id) continue;
+        if (key->files == NULL && worker_name_key(name) == NULL) continue; /* it has only a state */
+        *owner = (struct files_owner){
+            .key = key,
+            .table = table,
+            .files = key->files,
+            .copy_epoch = key->copy_epoch,
+            .copy_on = key->copy_epoch != 0 ? key->node : NULL,
+            .unsaved_on = key_has_unsaved_files(key) ? key->node : NULL,
+            .save_error = key->rare != NULL ? key->rare->save_error : NULL,
+            .data = key->data,
+        };
+        return true;
+    }
     return false;
 }
 
@@ -342,8 +337,7 @@ GPtrArray *state_object_changes(const struct state *state, uint64_t index)
         first = at;
     }
     GPtrArray *changes = g_ptr_array_new_with_free_func(object_change_free);
-    for (const GList *at = first; at != NULL; at = at->next) {
-        const struct journal_entry *entry = at->data;
+    EACH_LINKED (const struct journal_entry, entry, first) {
         struct object_change change = {
             g_strdup(entry->name), entry->files_id, entry->object_id,
             state_object_is_referenced(state, entry->name, entry->files_id, entry->object_id)};

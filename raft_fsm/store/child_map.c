@@ -1,8 +1,9 @@
 #include "raft_fsm/store/child_map.h"
 
+/* Accepts NULL. */
 static struct child_record *record_of(const char *name)
 {
-    return (void *)(name - sizeof(struct child_record));
+    return name != NULL ? (void *)(name - sizeof(struct child_record)) : NULL;
 }
 
 static void ref_record(char *name)
@@ -22,8 +23,7 @@ struct name_set *child_map_new(void)
 
 const struct child_record *child_map_get(const struct name_set *map, const char *name)
 {
-    const char *found = name_set_get(map, name);
-    return found != NULL ? record_of(found) : NULL;
+    return record_of(name_set_get(map, name));
 }
 
 void child_map_put(struct name_set *map, struct child_record *child)
@@ -34,8 +34,7 @@ void child_map_put(struct name_set *map, struct child_record *child)
 
 const void *child_map_next(struct record_walk *walk)
 {
-    const char *name = name_cursor_next(&walk->names);
-    return name != NULL ? record_of(name) : NULL;
+    return record_of(name_cursor_next(&walk->names));
 }
 
 struct record_walk child_map_walk(const struct name_set *map, const char *after)

@@ -144,19 +144,16 @@ static Brood__DataLocation *location_new(const struct node_record *node, uint64_
     return data;
 }
 
-static void locate(struct child_record *next, const struct node_record *node, uint64_t index,
+static void locate(Brood__DataLocation **data, const struct node_record *node, uint64_t index,
                    bool provisional)
 {
-    message_free(next->rare->data);
-    next->rare->data = location_new(node, index, provisional);
+    message_free(*data);
+    *data = location_new(node, index, provisional);
 }
 
 void data_locate_unsaved(Brood__DataLocation **data, const struct node_record *node, uint64_t epoch)
 {
-    if (!data_is_on(*data, node)) {
-        message_free(*data);
-        *data = location_new(node, epoch, false);
-    }
+    if (!data_is_on(*data, node)) locate(data, node, epoch, false);
     (*data)->index = epoch;
     (*data)->provisional = false;
 }
@@ -186,14 +183,11 @@ static void record_left_behind(struct state *state, const struct child_record *n
                                const char *what, const char *node)
 {
     if (node == NULL || strcmp(node, next->node) == 0) return;
-    if (next->spec->saved) {
-        g_autofree char *reason = g_strdup_printf("its unsaved files stay on '%s'", node);
-        state_record_child(state, next, "data_left_behind", reason);
-        return;
-    }
-    g_autofree char *reason =
-        g_strdup_printf("%s on '%s': brood does not move data%s", what, node,
-                        next->spec->bound ? "" : "; the child is not bound to its data");
+    g_autofree char *reason = NULL;
+    if (next->spec->saved) reason = g_strdup_printf("its unsaved files stay on '%s'", node);
+    else
+        reason = g_strdup_printf("%s on '%s': brood does not move data%s", what, node,
+                                 next->spec->bound ? "" : "; the child is not bound to its data");
     state_record_child(state, next, "data_left_behind", reason);
 }
 
@@ -237,7 +231,7 @@ bool data_set_rebind(const struct state *state, struct child_record *next, const
         rebinds && (next->spec->bound || next->spec->has_shared || child_binding(next) != NULL);
     const struct node_record *target = node != NULL ? state_node(state, node) : NULL;
     if (rebinds && next->rare->data == NULL && target != NULL)
-        locate(next, target, state->index, true);
+        locate(&next->rare->data, target, state->index, true);
     if (next->rare->data == NULL) return false;
     next->rare->data->rebind = rebinds;
     return rebinds;
@@ -274,7 +268,7 @@ void data_follow_spec(const struct state *state, struct child_record *next)
     const struct node_record *node = last != NULL ? state_node(state, last) : NULL;
     bool runs_on = next->node != NULL && !next->want_down && next->prefetch == NULL;
     if (node != NULL && (data == NULL || (runs_on && !data_is_on(data, node))))
-        locate(next, node, state->index, !has_started);
+        locate(&next->rare->data, node, state->index, !has_started);
 }
 
 /* A child that is stopping may be bound to another node already. */
@@ -468,12 +462,10 @@ static bool is_superseded(const Brood__DataLocation *data, const struct node_rec
 static void retain_stray(struct state *state, const struct node_record *node,
                          const Brood__LiveChild *live)
 {
-    GList *link = g_hash_table_lookup(state->retained->by_name, live->name);
-    if (link != NULL) {
-        const Brood__SnapshotDataLocation *old = link->data;
-        if (!is_superseded(old->location, node, live->epoch)) return;
-        message_free(take_retained(state->retained, link));
-    }
+    const GList *link = g_hash_table_lookup(state->retained->by_name, live->name);
+    const Brood__SnapshotDataLocation *old = link != NULL ? link->data : NULL;
+    if (old != NULL && !is_superseded(old->location, node, live->epoch)) return;
+    data_forget(state, live->name);
     Brood__SnapshotDataLocation *entry = message_new(&brood__snapshot_data_location__descriptor);
     entry->name = g_strdup(live->name);
     entry->location = location_new(node, MIN(live->epoch, state->index), true);
@@ -493,7 +485,7 @@ struct child_record *data_follow_stray(struct state *state, const char *node,
         !is_superseded(child->rare->data, record, live->epoch))
         return NULL;
     struct child_record *next = child_copy(child);
-    locate(next, record, MIN(live->epoch, state->index), false);
+    locate(&next->rare->data, record, MIN(live->epoch, state->index), false);
     claims_record(state, next, false);
     string_set(&next->rare->move_to, NULL);
     return next;

@@ -307,15 +307,6 @@ static void record_end(struct state *state, const Brood__Stray *stray)
     state_record_child(state, child, "stray_ended", reason);
 }
 
-/* The event is the node's, because the state may have no child of that name. */
-static void record_unkillable(struct state *state, const Brood__Stray *stray)
-{
-    g_autofree char *reason =
-        g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
-                        stray->name, stray->epoch);
-    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", stray->node, -1, -1, reason);
-}
-
 bool state_apply_stray_status(struct state *state, const char *node,
                               const Brood__ChildStatus *status)
 {
@@ -326,7 +317,12 @@ bool state_apply_stray_status(struct state *state, const char *node,
         record_end(state, stray);
         g_tree_remove(state->strays, &key);
     } else if (status->unkillable) {
-        record_unkillable(state, stray);
+        /* The event is the node's, because the state may have no child of that name. */
+        g_autofree char *reason =
+            g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
+                            stray->name, stray->epoch);
+        state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", stray->node, -1, -1,
+                        reason);
     }
     return status->ended || status->unkillable;
 }

@@ -32,8 +32,7 @@ bool state_set_route_secrets_key(struct state *state, const char *id)
 {
     if (state->route_key == NULL) return false;
     if (g_strcmp0(state->route_secrets_key, id) == 0) return false;
-    g_free(state->route_secrets_key);
-    state->route_secrets_key = g_strdup(id);
+    string_set(&state->route_secrets_key, id);
     state->routes_index = state->index;
     return true;
 }
@@ -61,14 +60,6 @@ static void count_child(struct state *state, const struct child_record *child, i
     count_record(state, child_workload(child), step);
 }
 
-/* The spec and the groups decide which tokens see the route. */
-static bool child_keeps_route(const struct child_record *old, const struct child_record *next)
-{
-    return old != NULL && next != NULL && old->spec == next->spec &&
-           old->desired == next->desired && old->removing == next->removing &&
-           old->rare->n_joined == next->rare->n_joined;
-}
-
 void exposed_record_child(struct state *state, const struct child_record *old,
                           const struct child_record *next)
 {
@@ -77,8 +68,11 @@ void exposed_record_child(struct state *state, const struct child_record *old,
     /* In this order, the count does not pass through 0. */
     count_child(state, next, 1);
     count_child(state, old, -1);
-    if (!child_keeps_route(old, next) && record_count(state, either->name) > 0)
-        state->routes_index = state->index;
+    /* The spec and the groups decide which tokens see the route. */
+    bool keeps_route = old != NULL && next != NULL && old->spec == next->spec &&
+                       old->desired == next->desired && old->removing == next->removing &&
+                       old->rare->n_joined == next->rare->n_joined;
+    if (!keeps_route && record_count(state, either->name) > 0) state->routes_index = state->index;
 }
 
 void exposed_record_service(struct state *state, const struct workload *old,

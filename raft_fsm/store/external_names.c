@@ -36,7 +36,6 @@ struct external_names *external_names_new(void)
 
 void external_names_free(struct external_names *names)
 {
-    if (names == NULL) return;
     g_tree_unref(names->failing);
     g_tree_unref(names->by_refresh);
     g_tree_unref(names->by_name);

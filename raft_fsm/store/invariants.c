@@ -31,10 +31,10 @@ static const char *schedule_check_invariants(const struct child_record *child)
 
 const char *child_check_invariants(const struct child_record *child)
 {
-    const char *of_runs = runs_check_invariants(child);
-    if (of_runs != NULL) return of_runs;
+    const char *broken = runs_check_invariants(child);
+    if (broken != NULL) return broken;
     if (child->generation == 0) return "a child has no generation";
-    const char *broken = schedule_check_invariants(child);
+    broken = schedule_check_invariants(child);
     if (broken != NULL) return broken;
     if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
         return "a child that is being removed has the desired state running";
@@ -84,115 +84,104 @@ const char *child_check_invariants(const struct child_record *child)
 
 struct audit {
     const struct state *state;
-    const char *broken;
     size_t assigned, supervised, members, overlapping, apart, sidecars, schedules;
     GHashTable *memory;
 };
 
-static void audit_groups(struct audit *audit, const struct child_record *child)
+static const char *audit_groups(struct audit *audit, const struct child_record *child)
 {
     g_autoptr(GPtrArray) groups = child_groups(child);
     EACH_POINTER (const char, group, groups) {
         GTree *members = g_tree_lookup(audit->state->groups, group);
         if (members == NULL || g_tree_lookup(members, child->name) != child)
-            audit->broken = "a group's member index does not match the state";
+            return "a group's member index does not match the state";
     }
     audit->members += groups->len;
+    return NULL;
 }
 
-static void audit_placement(struct audit *audit, const struct child_record *child)
+static const char *audit_placement(struct audit *audit, const struct child_record *child)
 {
     memory_sums_count(audit->memory, child, true);
-    if (child->spec->rare->follows == NULL) return;
+    if (child->spec->rare->follows == NULL) return NULL;
     void *indexed = NULL;
     audit->sidecars += 1;
     if (!g_tree_lookup_extended(audit->state->sidecars, child, &indexed, NULL) || indexed != child)
-        audit->broken = "the index of children with same_node_as does not match the state";
+        return "the index of children with same_node_as does not match the state";
+    return NULL;
 }
 
-static bool audit_child(const struct child_record *child, struct audit *audit)
+static const char *audit_child(const struct child_record *child, struct audit *audit)
 {
     const struct state *state = audit->state;
     const struct child_slot *slot = state_child_slot(state, child->name);
     const struct supervisor_slot *supervisor =
         state_supervisor_slot(state, child->spec->application);
-    audit->broken = child_check_invariants(child);
-    if (audit->broken != NULL) return false;
-    if (slot == NULL || slot->record != child) {
-        audit->broken = "a child is missing from the name index";
-    } else if (child_is_unconverged(child, state->steady_ms) &&
-               child_map_get(state->unconverged, child->name) != child) {
-        audit->broken = "an unconverged child is missing from its index";
-    } else if ((child_map_get(state->impaired, child->name) ?: child) != child ||
-               (child_is_impaired(state, child) &&
-                child_map_get(state->impaired, child->name) == NULL)) {
-        audit->broken = "the index of impaired children is wrong";
-    } else if (supervisor == NULL) {
-        audit->broken = "a child belongs to an application that does not exist";
-    } else if (name_set_get(supervisor->children, child->name) != slot->name) {
-        audit->broken = "an application's child index does not match the state";
-    } else if (child->spec->service != NULL && !child->removing &&
-               state_service_of(state, child) == NULL) {
-        audit->broken = "a replica belongs to a service that does not exist";
-    } else if (child_is_single(child) && state_workload(state, child->name) == NULL) {
-        audit->broken = "a child has no workload";
-    } else if (child->ordered != child_is_ordered_by(child, supervisor->record)) {
-        audit->broken = "a child does not match its application's strategy";
-    } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {
-        audit->broken = "a child is queued for an ordered start, but its siblings are not "
-                        "restarting";
-    } else if (child->rare->turn == TURN(WAITS) && child->node != NULL &&
-               supervisor->record->step == SIBLINGS_STARTING) {
-        audit->broken = "a child has a node while it is waiting for its turn to start";
-    } else if (child->rare->turn != TURN(NONE) && child->node == NULL &&
-               (child->rare->ended_at_ms != 0 ||
-                child->desired == BROOD__DESIRED__DESIRED_STOPPED)) {
-        audit->broken = "a child that should not run is queued for an ordered start";
-    } else if (child->rare->window != NULL &&
-               child->rare->window->n_at_ms > LIMIT_WINDOW_RESTARTS) {
-        audit->broken = "a child's restart history is too long";
-    } else if (child->modify_index > state->index || child->epoch > state->index ||
-               child->wanted_index > state->index || child->create_index > child->modify_index) {
-        audit->broken =
-            "a child has a modification index that is before its creation or in the future";
-    } else if (child->node != NULL) {
+    const char *broken = child_check_invariants(child);
+    if (broken != NULL) return broken;
+    if (slot == NULL || slot->record != child) return "a child is missing from the name index";
+    if (child_is_unconverged(child, state->steady_ms) &&
+        child_map_get(state->unconverged, child->name) != child)
+        return "an unconverged child is missing from its index";
+    if ((child_map_get(state->impaired, child->name) ?: child) != child ||
+        (child_is_impaired(state, child) && child_map_get(state->impaired, child->name) == NULL))
+        return "the index of impaired children is wrong";
+    if (supervisor == NULL) return "a child belongs to an application that does not exist";
+    if (name_set_get(supervisor->children, child->name) != slot->name)
+        return "an application's child index does not match the state";
+    if (child->spec->service != NULL && !child->removing && state_service_of(state, child) == NULL)
+        return "a replica belongs to a service that does not exist";
+    if (child_is_single(child) && state_workload(state, child->name) == NULL)
+        return "a child has no workload";
+    if (child->ordered != child_is_ordered_by(child, supervisor->record))
+        return "a child does not match its application's strategy";
+    if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE)
+        return "a child is queued for an ordered start, but its siblings are not "
+               "restarting";
+    if (child->rare->turn == TURN(WAITS) && child->node != NULL &&
+        supervisor->record->step == SIBLINGS_STARTING)
+        return "a child has a node while it is waiting for its turn to start";
+    if (child->rare->turn != TURN(NONE) && child->node == NULL &&
+        (child->rare->ended_at_ms != 0 || child->desired == BROOD__DESIRED__DESIRED_STOPPED))
+        return "a child that should not run is queued for an ordered start";
+    if (child->rare->window != NULL && child->rare->window->n_at_ms > LIMIT_WINDOW_RESTARTS)
+        return "a child's restart history is too long";
+    if (child->modify_index > state->index || child->epoch > state->index ||
+        child->wanted_index > state->index || child->create_index > child->modify_index)
+        return "a child has a modification index that is before its creation or in the future";
+    if (child->node != NULL) {
         const struct node_slot *node = state_node_slot(state, child->node);
-        if (node == NULL) audit->broken = "a child runs on a node that does not exist";
-        else if (g_tree_lookup(node->assigned, slot) != slot)
-            audit->broken = "a node's assignment index does not match the state";
-        else if (child->wanted_index > node->wanted_index)
-            audit->broken = "a child's wanted_index is newer than its node's";
+        if (node == NULL) return "a child runs on a node that does not exist";
+        if (g_tree_lookup(node->assigned, slot) != slot)
+            return "a node's assignment index does not match the state";
+        if (child->wanted_index > node->wanted_index)
+            return "a child's wanted_index is newer than its node's";
         audit->assigned += 1;
     }
     audit->supervised += 1;
     audit->overlapping += child->rare->n_overlaps > 0;
     audit->apart += child->spec->apart;
     audit->schedules += child->spec->scheduled;
-    if (audit->broken == NULL) audit_groups(audit, child);
-    if (audit->broken == NULL) audit_placement(audit, child);
-    return audit->broken == NULL;
+    return audit_groups(audit, child) ?: audit_placement(audit, child);
 }
 
-static bool audit_node(const struct node_record *node, struct audit *audit)
+static const char *audit_node(const struct node_record *node, struct audit *audit)
 {
     audit->assigned -= state_node_child_count(audit->state, node->name);
-    if (node->session > audit->state->index)
-        audit->broken = "a node's session number is higher than the version of the cluster's state";
     if (node->state == BROOD__NODE_STATE__NODE_LEFT &&
-        state_node_child_count(audit->state, node->name) > 0) {
-        audit->broken = "children are still assigned to a node that has left the cluster";
-    }
-    return audit->broken == NULL;
+        state_node_child_count(audit->state, node->name) > 0)
+        return "children are still assigned to a node that has left the cluster";
+    if (node->session > audit->state->index)
+        return "a node's session number is higher than the version of the cluster's state";
+    return NULL;
 }
 
-static bool audit_supervisor(const struct supervisor_record *record, struct audit *audit)
+static const char *audit_supervisor(const struct supervisor_record *record, struct audit *audit)
 {
     const struct supervisor_slot *slot = state_supervisor_slot(audit->state, record->name);
     size_t counted = 0;
     for (size_t i = 0; i < CHILD_STATES; i++)
         counted += slot->by_state[i];
-    if (counted != name_set_count(slot->children))
-        audit->broken = "an application's counts are wrong";
     size_t waiting = 0, assigned = 0;
     EACH_CHILD (child, walk_supervised(audit->state, record->name)) {
         waiting += child->rare->turn != TURN(NONE);
@@ -200,12 +189,13 @@ static bool audit_supervisor(const struct supervisor_record *record, struct audi
     }
     EACH_HASH_VALUE (const void, count, slot->by_node)
         assigned -= GPOINTER_TO_SIZE(count);
-    if (waiting != slot->waiting || assigned != 0)
-        audit->broken = "an application's count of queued or assigned children is wrong";
     if (record->step == SIBLINGS_STARTING && waiting == 0)
-        audit->broken = "an application is starting its children in order, but none is queued";
+        return "an application is starting its children in order, but none is queued";
+    if (waiting != slot->waiting || assigned != 0)
+        return "an application's count of queued or assigned children is wrong";
+    if (counted != name_set_count(slot->children)) return "an application's counts are wrong";
     audit->supervised -= counted;
-    return audit->broken == NULL;
+    return NULL;
 }
 
 static const char *names_check_invariants(const struct state *state)
@@ -259,22 +249,21 @@ const char *state_check_invariants(const struct state *state)
 {
     g_autoptr(GHashTable) memory = memory_sums_new();
     struct audit audit = {.state = state, .memory = memory};
+    const char *broken = NULL;
     EACH_CHILD (child, walk_children(state, NULL))
-        if (!audit_child(child, &audit)) break;
-    if (audit.broken == NULL) audit.broken = tokens_check_invariants(state);
-    if (audit.broken == NULL) audit.broken = lease_check_invariants(state);
-    if (audit.broken == NULL) audit.broken = strays_check_invariants(state);
-    if (audit.broken == NULL) audit.broken = blobs_check_invariants(state);
-    if (audit.broken == NULL) audit.broken = data_check_invariants(state);
-    if (audit.broken == NULL) audit.broken = keys_check_invariants(state);
-    if (audit.broken == NULL)
-        EACH_NODE (node, state, NULL)
-            if (!audit_node(node, &audit)) break;
-    if (audit.broken == NULL)
-        EACH_SUPERVISOR (supervisor, state, NULL)
-            if (!audit_supervisor(supervisor, &audit)) break;
-    if (audit.broken == NULL) audit.broken = names_check_invariants(state);
-    if (audit.broken != NULL) return audit.broken;
+        if (broken == NULL) broken = audit_child(child, &audit);
+    if (broken == NULL) broken = tokens_check_invariants(state);
+    if (broken == NULL) broken = lease_check_invariants(state);
+    if (broken == NULL) broken = strays_check_invariants(state);
+    if (broken == NULL) broken = blobs_check_invariants(state);
+    if (broken == NULL) broken = data_check_invariants(state);
+    if (broken == NULL) broken = keys_check_invariants(state);
+    EACH_NODE (node, state, NULL)
+        if (broken == NULL) broken = audit_node(node, &audit);
+    EACH_SUPERVISOR (supervisor, state, NULL)
+        if (broken == NULL) broken = audit_supervisor(supervisor, &audit);
+    if (broken == NULL) broken = names_check_invariants(state);
+    if (broken != NULL) return broken;
     if (g_hash_table_size(state->names) != state_child_count(state))
         return "the name index has entries without a child";
     if (audit.assigned != 0 || audit.supervised != 0)

@@ -134,13 +134,6 @@ static void count_in_set(GTree *sets, const char *set, const struct key_record *
     if (name_set_count(keys) == 0) g_tree_remove(sets, set);
 }
 
-/* A reinstalled node has the name of its predecessor, but not its data. */
-static void count_at_home(struct key_table *table, const struct key_record *key, bool one_more)
-{
-    g_autofree char *home = g_strconcat(key->data->node, "/", key->data->agent_id, NULL);
-    count_in_set(table->by_home, home, key, one_more);
-}
-
 static void count_key(struct key_table *table, const struct key_record *key, bool one_more)
 {
     for (enum key_index index = 0; index < KEY_INDEXES; index++) {
@@ -153,7 +146,11 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
     if (key->rare != NULL)
         blobs_count_parameters(table->blobs, PARAMETERS_OF(key->rare), one_more ? 1 : -1);
     claims_count(table->claims, key->name, NULL, key->data, one_more);
-    if (key->data != NULL && !key->data->rebind) count_at_home(table, key, one_more);
+    if (key->data != NULL && !key->data->rebind) {
+        /* A reinstalled node has the name of its predecessor, but not its data. */
+        g_autofree char *home = g_strconcat(key->data->node, "/", key->data->agent_id, NULL);
+        count_in_set(table->by_home, home, key, one_more);
+    }
     if (key_has_unsaved_files(key) && (key->data == NULL || !key->data->rebind))
         count_in_set(table->unsaved, key->node, key, one_more);
     if (key->data != NULL) count_in(table->by_node, g_strdup(key->data->node), one_more);

@@ -126,8 +126,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     kept.move_to = rare->move_to;
     kept.recovery = rare->recovery;
     kept.conflict_state = rare->conflict_state;
-    kept.joined = rare->joined;
-    kept.n_joined = rare->n_joined;
+    MESSAGE_BORROW(&kept, joined, rare);
     MESSAGE_BORROW(&kept, parameters, rare);
     kept.parameters_index = rare->parameters_index;
     kept.save_error = rare->save_error;

@@ -82,10 +82,9 @@ void memory_sums_count(GHashTable *sums, const struct child_record *child, bool 
 
 bool memory_sums_equal(GHashTable *a, GHashTable *b)
 {
-    GHashTableIter each;
-    g_hash_table_iter_init(&each, a);
-    for (void *node, *value; g_hash_table_iter_next(&each, &node, &value);) {
-        const struct node_memory *left = value, *right = g_hash_table_lookup(b, node);
+    EACH_HASH_KEY (const char, node, a) {
+        const struct node_memory *left = g_hash_table_lookup(a, node),
+                                 *right = g_hash_table_lookup(b, node);
         if (right == NULL || left->assigned != right->assigned ||
             left->reserved != right->reserved || left->of_workers != right->of_workers ||
             left->of_leavers != right->of_leavers)

@@ -1,6 +1,5 @@
 #include "raft_fsm/store/name_set.h"
-
-#include <glib.h>
+#include "lib/base/each.h"
 #include <string.h>
 
 /* A change after a copy costs one increment per name in the chunk. A copy costs one increment per
@@ -75,13 +74,9 @@ void name_set_free(struct name_set *set)
 struct name_set *name_set_copy(const struct name_set *set)
 {
     struct name_set *copy = g_memdup2(set, sizeof *set);
-    guint count = set->chunks->len;
-    copy->chunks = g_ptr_array_sized_new(count);
-    for (guint i = 0; i < count; i++) {
-        struct chunk *chunk = chunk_at(set, i);
+    copy->chunks = g_ptr_array_copy(set->chunks, NULL, NULL);
+    EACH_POINTER (struct chunk, chunk, copy->chunks)
         g_atomic_int_inc(&chunk->references);
-        g_ptr_array_add(copy->chunks, chunk);
-    }
     return copy;
 }
 

@@ -144,14 +144,6 @@ bool state_check_object_settings(const struct state *state, const Brood__ObjectS
     return false;
 }
 
-static void record_keys(struct state *state, const Brood__ObjectStoreSettings *settings)
-{
-    Brood__SecretEntry *secrets[OBJECT_SECRETS_MAX];
-    size_t count = object_settings_secrets(settings, secrets);
-    for (size_t i = 0; i < count; i++)
-        state_record_secrets_key(state, secrets[i]->value->sealed_with);
-}
-
 static void add_event(struct state *state, const char *text, const Brood__Bucket *bucket)
 {
     g_autofree char *reason = g_strconcat(text, describe_store(bucket), NULL);
@@ -163,7 +155,10 @@ void state_put_object_settings(struct state *state, const Brood__ObjectStoreSett
     if (next == NULL) return;
     message_autofree Brood__ObjectStoreSettings *former = state->object_store;
     Brood__ObjectStoreSettings *stored = state->object_store = message_copy(&next->base);
-    record_keys(state, stored);
+    Brood__SecretEntry *secrets[OBJECT_SECRETS_MAX];
+    size_t count = object_settings_secrets(stored, secrets);
+    for (size_t i = 0; i < count; i++)
+        state_record_secrets_key(state, secrets[i]->value->sealed_with);
     bool moves = former != NULL && !is_same_store(former->bucket, stored->bucket);
     if (former == NULL || moves || !secret_has_same_value(former->key->value, stored->key->value))
         MESSAGE_SET(stored, since_index, state->index);

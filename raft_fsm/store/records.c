@@ -144,12 +144,9 @@ struct child_record *child_copy(const struct child_record *child)
     saved_files_ref(copy->files);
     copy->prefetch = NULL;
     child_set_prefetch(copy, child->prefetch);
-    copy->ports = NULL;
-    if (child->port_count > 0) {
-        copy->ports = g_memdup2(child->ports, child->port_count * sizeof *child->ports);
-        for (size_t i = 0; i < child->port_count; i++)
-            copy->ports[i].label = g_strdup(child->ports[i].label);
-    }
+    copy->ports = g_memdup2(child->ports, child->port_count * sizeof *child->ports);
+    for (size_t i = 0; i < child->port_count; i++)
+        copy->ports[i].label = g_strdup(child->ports[i].label);
     return copy;
 }
 
@@ -174,8 +171,7 @@ static void child_clear_ports(struct child_record *child)
 {
     for (size_t i = 0; i < child->port_count; i++)
         g_free(child->ports[i].label);
-    g_free(child->ports);
-    child->ports = NULL;
+    g_clear_pointer(&child->ports, g_free);
     child->port_count = 0;
 }
 
@@ -228,8 +224,7 @@ void child_join(struct child_record *child, const char *group)
 {
     Brood__ChildRare *rare = child->rare;
     if (has_joined(child, group)) return;
-    rare->joined = g_renew(char *, rare->joined, rare->n_joined + 1);
-    rare->joined[rare->n_joined++] = g_strdup(group);
+    MESSAGE_APPEND(rare, joined, g_strdup(group));
     qsort(rare->joined, rare->n_joined, sizeof *rare->joined, compare_strings);
 }
 
@@ -261,13 +256,11 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
     child->incarnation = MAX(child->incarnation, status->incarnation);
     child->pid = status->pid;
     child_clear_ports(child);
-    if (status->n_ports > 0) {
-        child->ports = g_malloc0_n(status->n_ports, sizeof *child->ports);
-        child->port_count = (uint32_t)status->n_ports;
-        for (size_t i = 0; i < status->n_ports; i++) {
-            child->ports[i].label = g_strdup(status->ports[i]->key);
-            child->ports[i].number = status->ports[i]->value;
-        }
+    child->ports = g_malloc0_n(status->n_ports, sizeof *child->ports);
+    child->port_count = (uint32_t)status->n_ports;
+    for (size_t i = 0; i < status->n_ports; i++) {
+        child->ports[i].label = g_strdup(status->ports[i]->key);
+        child->ports[i].number = status->ports[i]->value;
     }
     if (status->last_exit != NULL) {
         child->has_exit = true;
@@ -468,15 +461,13 @@ void child_add_overlap(struct child_record *child, const char *node, uint64_t ep
     Brood__Overlap *overlap = message_new(&brood__overlap__descriptor);
     overlap->node = g_strdup(node);
     overlap->epoch = epoch;
-    rare->overlaps = g_renew(Brood__Overlap *, rare->overlaps, rare->n_overlaps + 1);
-    rare->overlaps[rare->n_overlaps++] = overlap;
+    MESSAGE_APPEND(rare, overlaps, overlap);
 }
 
 uint64_t child_overlap_on(const struct child_record *child, const char *node)
 {
-    for (size_t i = 0; i < child->rare->n_overlaps; i++)
-        if (strcmp(child->rare->overlaps[i]->node, node) == 0)
-            return child->rare->overlaps[i]->epoch;
+    EACH_REPEATED (const Brood__Overlap, overlap, child->rare, overlaps)
+        if (strcmp(overlap->node, node) == 0) return overlap->epoch;
     return 0;
 }
 

@@ -5,11 +5,6 @@
 
 static const Brood__EntryRule no_rule = BROOD__ENTRY_RULE__INIT;
 
-static bool updates_equal(const Brood__UpdatePolicy *a, const Brood__UpdatePolicy *b)
-{
-    return a == NULL || b == NULL ? a == b : message_equal(&a->base, &b->base);
-}
-
 static bool rules_equal(const Brood__EntryRule *a, const Brood__EntryRule *b)
 {
     if (a == b) return true;
@@ -17,7 +12,8 @@ static bool rules_equal(const Brood__EntryRule *a, const Brood__EntryRule *b)
         return false;
     for (size_t i = 0; i < a->n_after; i++)
         if (!message_equal(&a->after[i]->base, &b->after[i]->base)) return false;
-    return updates_equal(a->update, b->update);
+    if (a->update == NULL || b->update == NULL) return a->update == b->update;
+    return message_equal(&a->update->base, &b->update->base);
 }
 
 static void rule_clear(void *data)

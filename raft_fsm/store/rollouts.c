@@ -94,15 +94,6 @@ struct change *rollout_add_change(struct rollout *rollout, const struct change *
     return copy;
 }
 
-static void rollout_drop_change(struct rollout *rollout)
-{
-    struct change *change = &rollout->changes[--rollout->change_count];
-    g_clear_pointer(&change->canary_state.canaries, g_tree_unref);
-    revision_unref(change->to);
-    revision_unref(change->from);
-    message_free(change->initial);
-}
-
 struct step *change_add_step(struct change *change, const struct step *step)
 {
     struct rollout *rollout = change->rollout;
@@ -157,8 +148,12 @@ static struct rollout *rollout_copy(const struct rollout *old, GHashTable *omitt
 void rollout_unref(struct rollout *rollout)
 {
     if (rollout == NULL || !g_atomic_int_dec_and_test(&rollout->references)) return;
-    while (rollout->change_count > 0)
-        rollout_drop_change(rollout);
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+        g_clear_pointer(&change->canary_state.canaries, g_tree_unref);
+        revision_unref(change->to);
+        revision_unref(change->from);
+        message_free(change->initial);
+    }
     g_free(rollout->changes);
     g_free(rollout->steps);
     step_index_free(rollout->index);
@@ -407,11 +402,10 @@ uint64_t rollout_grace_ms(const struct state *state, const struct rollout *rollo
 
 /* ---------------------------------------------------------------- the store */
 
-static int compare_numbers(const void *a, const void *b, void *data)
+static int compare_numbers(const void *a, const void *b, void *data G_GNUC_UNUSED)
 {
     uint64_t left = ((const struct rollout *)a)->head->create_index;
     uint64_t right = ((const struct rollout *)b)->head->create_index;
-    (void)data;
     return (left > right) - (left < right);
 }
 

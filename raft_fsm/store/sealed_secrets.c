@@ -93,11 +93,9 @@ const char *state_key_missing_on(const struct state *state, const Brood__ServerR
 static size_t count_servers_like(const struct state *state, const Brood__ServerRecord *server)
 {
     size_t count = 0;
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *other = state_server(state, i);
+    EACH_POINTER (const Brood__ServerRecord, other, state->servers)
         count += server_keys_are_known(other) &&
                  server_has_same_keys(other, server->secrets_keys, server->n_secrets_keys);
-    }
     return count;
 }
 
@@ -105,8 +103,7 @@ const Brood__ServerRecord *state_server_with_usual_keys(const struct state *stat
 {
     const Brood__ServerRecord *usual = NULL;
     size_t most = 0;
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         if (!server_keys_are_known(server) || server->n_secrets_keys == 0) continue;
         size_t count = count_servers_like(state, server);
         if (count <= most) continue;
@@ -119,8 +116,7 @@ const Brood__ServerRecord *state_server_with_usual_keys(const struct state *stat
 const Brood__ServerRecord *state_server_with_unknown_keys(const struct state *state,
                                                           uint64_t own_id)
 {
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         if (server->id != own_id && is_member(server) && !server_keys_are_known(server))
             return server;
     }
@@ -135,8 +131,7 @@ bool state_check_sealed(const struct state *state, Brood__ChildSpec *const *spec
     const char *key = usual != NULL ? usual->secrets_keys[0] : state_secrets_keys(state)[0];
     if (key == NULL) return true;
     g_autoptr(GString) keyless = g_string_new(NULL);
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         if (server->n_secrets_keys == 0 && !server->awaited)
             g_string_append_printf(keyless, "%sserver %" G_GUINT64_FORMAT,
                                    keyless->len > 0 ? ", " : "", server->id);

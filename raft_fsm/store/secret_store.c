@@ -80,11 +80,12 @@ static int compare_records(const void *a, const void *b, void *data G_GNUC_UNUSE
     return order != 0 ? order : strcmp(left->name, right->name);
 }
 
-static Brood__SecretRecord search_key(struct secret_scope scope, const char *name)
+static Brood__SecretRecord search_key(struct secret_scope scope, const char *name, uint64_t rollout)
 {
     return (Brood__SecretRecord){.application = (char *)scope.application,
                                  .workload = (char *)scope.workload,
-                                 .name = (char *)name};
+                                 .name = (char *)name,
+                                 .rollout = rollout};
 }
 
 GTree *secret_set_new(void)
@@ -109,7 +110,7 @@ void secret_set_put(GTree *set, const Brood__SecretRecord *record)
 
 const Brood__SecretRecord *secret_set_find(GTree *set, struct secret_scope scope, const char *name)
 {
-    Brood__SecretRecord key = search_key(scope, name);
+    Brood__SecretRecord key = search_key(scope, name, 0);
     return g_tree_lookup(set, &key);
 }
 
@@ -122,8 +123,7 @@ const Brood__SecretRecord *state_secret(const struct state *state, struct secret
 const Brood__SecretRecord *state_secret_for(const struct state *state, struct secret_scope scope,
                                             const char *name, uint64_t rollout)
 {
-    Brood__SecretRecord key = search_key(scope, name);
-    key.rollout = rollout;
+    Brood__SecretRecord key = search_key(scope, name, rollout);
     return g_tree_lookup(state->secrets, &key) ?: state_secret(state, scope, name);
 }
 
@@ -132,8 +132,7 @@ static GPtrArray *find_records(const struct state *state, struct secret_scope sc
                                uint64_t rollout)
 {
     GPtrArray *records = g_ptr_array_new();
-    Brood__SecretRecord key = search_key(scope, "");
-    key.rollout = rollout;
+    Brood__SecretRecord key = search_key(scope, "", rollout);
     for (GTreeNode *at = g_tree_lower_bound(state->secrets, &key); at != NULL;
          at = g_tree_node_next(at)) {
         Brood__SecretRecord *record = g_tree_node_value(at);
@@ -211,7 +210,6 @@ void secrets_follow_rollback(struct state *state, const char *workload, const st
 
 void secrets_erase(struct state *state, struct secret_scope scope)
 {
-    if (g_tree_nnodes(state->secrets) == 0) return;
     g_autoptr(GPtrArray) records = state_secrets(state, scope);
     EACH_POINTER (const Brood__SecretRecord, record, records)
         g_tree_remove(state->secrets, record);

@@ -196,8 +196,7 @@ static bool is_failing(const struct state *state, const struct workload *workloa
 
 static bool needs_other_secrets(const struct spec *earlier, const struct spec *current)
 {
-    if (earlier->rare->secrets == NULL) return false;
-    for (char **name = earlier->rare->secrets; *name != NULL; name++)
+    for (char **name = earlier->rare->secrets; name != NULL && *name != NULL; name++)
         if (!spec_uses_secret(current, *name)) return true;
     return false;
 }

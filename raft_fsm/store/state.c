@@ -18,7 +18,6 @@
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
 #include "raft_fsm/store/workloads_internal.h"
-#include <glib.h>
 #include <string.h>
 
 static struct child_slot *child_slot_of(const char *name)
@@ -182,10 +181,8 @@ void state_free(struct state *state)
     message_free(state->authority);
     message_free(state->key_rotation);
     g_hash_table_unref(state->idempotency);
-    for (GList *link = state->idempotency_order.head, *next = NULL; link != NULL; link = next) {
-        next = link->next;
+    for (GList *link; (link = g_queue_pop_head_link(&state->idempotency_order)) != NULL;)
         idempotency_free(link->data); /* the link is a part of it */
-    }
     g_tree_unref(state->restarting);
     g_tree_unref(state->touched_places);
     g_tree_unref(state->strays);

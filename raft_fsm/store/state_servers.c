@@ -69,13 +69,10 @@ bool state_server_was_removed(const struct state *state, uint64_t id)
 
 char **state_server_addresses(const struct state *state)
 {
-    size_t count = state_server_count(state);
-    char **addresses = g_new0(char *, count + 1);
+    char **addresses = g_new0(char *, state_server_count(state) + 1);
     size_t used = 0;
-    for (size_t i = 0; i < count; i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_POINTER (const Brood__ServerRecord, server, state->servers)
         if (!server->awaited && !server->leaving) addresses[used++] = g_strdup(server->http);
-    }
     return addresses;
 }
 

@@ -193,15 +193,15 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
 void state_load_child(struct state *state, struct child_record *child)
 {
     struct child_slot *slot = state_child_slot(state, child->name);
+    const struct child_record *old = slot != NULL ? slot->record : NULL;
     child_compact(child, state->strings);
     drift_index(state, child);
-    blobs_record_child(state->blobs, slot != NULL ? slot->record : NULL, child);
-    exposed_record_child(state, slot != NULL ? slot->record : NULL, child);
+    blobs_record_child(state->blobs, old, child);
+    exposed_record_child(state, old, child);
     if (slot == NULL) {
         add_slot(state, child);
         child_map_put(state->children, child);
     } else {
-        const struct child_record *old = slot->record;
         change_slot(state, slot, child);
         name_set_replace(state->children, old->name, child->name); /* releases the old record */
     }
@@ -331,11 +331,10 @@ void state_unload_child(struct state *state, const char *name)
 
 /* --------------------------------------------------- nodes and supervisors */
 
-static int compare_wanted(const void *a, const void *b, void *data)
+static int compare_wanted(const void *a, const void *b)
 {
     const struct child_record *left = ((const struct child_slot *)a)->record;
     const struct child_record *right = ((const struct child_slot *)b)->record;
-    (void)data;
     if (left->wanted_index != right->wanted_index)
         return left->wanted_index < right->wanted_index ? -1 : 1;
     return strcmp(left->name, right->name);
@@ -346,7 +345,7 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
     struct node_slot *slot = state_node_slot(state, node->name);
     if (slot == NULL) {
         slot = g_new0(struct node_slot, 1);
-        slot->assigned = g_tree_new_full(compare_wanted, NULL, NULL, NULL);
+        slot->assigned = g_tree_new(compare_wanted);
         slot->penalties = g_ptr_array_new_with_free_func(message_free);
     } else {
         g_tree_steal(state->nodes, node->name); /* the key belongs to the old record */

@@ -27,12 +27,13 @@ static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
     return spec;
 }
 
-static void spec_copy_stop_before(struct spec_rare *rare, const Brood__ChildSpec *message)
+/* For g_strfreev; NULL if there are none. */
+static char **copy_strings(char *const *strings, size_t count)
 {
-    if (message->n_stop_before == 0) return;
-    rare->stop_before = g_new0(char *, message->n_stop_before + 1);
-    for (size_t i = 0; i < message->n_stop_before; i++)
-        rare->stop_before[i] = g_strdup(message->stop_before[i]);
+    char **copy = count > 0 ? g_new0(char *, count + 1) : NULL;
+    for (size_t i = 0; i < count; i++)
+        copy[i] = g_strdup(strings[i]);
+    return copy;
 }
 
 static void spec_copy_secrets(struct spec_rare *rare, const Brood__ChildSpec *message)
@@ -59,16 +60,14 @@ static const struct spec_rare *rare_new(const Brood__ChildSpec *message)
                              .retries = message->retries,
                              .keep_runs = message->keep_runs,
                              .group_count = (uint32_t)message->n_groups,
-                             .groups = g_new0(char *, message->n_groups)};
-    for (size_t i = 0; i < message->n_groups; i++)
-        rare.groups[i] = g_strdup(message->groups[i]);
+                             .groups = copy_strings(message->groups, message->n_groups)};
     if (message->limits != NULL) rare.memory_bytes = message->limits->memory_bytes;
     if (message->placement != NULL) rare.follows = g_strdup(message->placement->same_node_as);
     if (message->on_demand != NULL)
         rare.wait_for_sleep_ms = (uint32_t)message->on_demand->wait_for_sleep_ms;
     spec_copy_blobs(&rare, message);
     spec_copy_secrets(&rare, message);
-    spec_copy_stop_before(&rare, message);
+    rare.stop_before = copy_strings(message->stop_before, message->n_stop_before);
     if (memcmp(&rare, &usual_rare, sizeof rare) == 0) return &usual_rare;
     return g_memdup2(&rare, sizeof rare);
 }
@@ -80,9 +79,7 @@ static void rare_free(const struct spec_rare *rare)
     g_strfreev(rare->secrets);
     g_strfreev(rare->stop_before);
     g_free(rare->follows);
-    for (size_t i = 0; i < rare->group_count; i++)
-        g_free(rare->groups[i]);
-    g_free(rare->groups);
+    g_strfreev(rare->groups);
     g_free((void *)rare);
 }
 

@@ -4,7 +4,6 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/auth/child_token.h"
-#include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/state_internal.h"
 
@@ -83,16 +82,10 @@ const char *state_child_token_key(const struct state *state, const char *id)
  * which the scheduler would never have placed on it. */
 static bool is_claimed_against_placement(const struct state *state,
                                          const struct child_record *child,
-                                         const Brood__Placement *placement)
+                                         const Brood__ChildSpec *spec)
 {
     if (child->rare->recovery == NULL || !child->rare->recovery->adopted) return false;
-    const Brood__AgentRegistration *node = state_node(state, child->node)->registration;
-    for (size_t i = 0; placement != NULL && i < placement->n_require; i++) {
-        struct constraint constraint;
-        if (!constraint_parse(placement->require[i], &constraint)) return true;
-        if (!constraint_holds(&constraint, child->node, node->labels, node->n_labels)) return true;
-    }
-    return false;
+    return node_unmet_constraint(state_node(state, child->node), spec) != NULL;
 }
 
 struct token_record *state_caller_token(const struct state *state, const char *id)
@@ -102,8 +95,7 @@ struct token_record *state_caller_token(const struct state *state, const char *i
     if (state_child_token_key(state, id) == NULL) return NULL;
     const struct child_record *child = find_holder(state, id);
     message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
-    if (spec->api == NULL || is_claimed_against_placement(state, child, spec->placement))
-        return NULL;
+    if (spec->api == NULL || is_claimed_against_placement(state, child, spec)) return NULL;
     message_autofree Brood__Token *token = child_token_new(child->name, child->epoch, spec->api);
     if (strcmp(token->id, id) != 0) return NULL;
     struct token_record *record = g_new0(struct token_record, 1);

@@ -223,14 +223,6 @@ bool service_check_saturation(const struct state *state, const char *service, st
 
 /* ------------------------------------------------------------------- alarms */
 
-static void keep_earlier(struct pending_alarm *first, const char *name,
-                         const struct stored_state *stored)
-{
-    if (stored == NULL || stored->alarm_at_ms == 0) return;
-    if (first->worker == NULL || stored->alarm_at_ms < first->at_ms)
-        *first = (struct pending_alarm){name, stored->alarm_at_ms};
-}
-
 struct pending_alarm service_first_alarm(const struct state *state, const char *service)
 {
     const struct key_table *table = state_key_table(state, service);
@@ -239,9 +231,13 @@ struct pending_alarm service_first_alarm(const struct state *state, const char *
     if (awake != NULL) first = (struct pending_alarm){awake->name, alarm_date(awake)};
     const struct key_record *sleepers[] = {key_table_first(table, KEYS_WITH_ALARM),
                                            key_table_first(table, KEYS_WITH_POSTPONED_ALARM)};
-    for (size_t i = 0; i < G_N_ELEMENTS(sleepers); i++)
-        if (sleepers[i] != NULL)
-            keep_earlier(&first, sleepers[i]->name, key_table_stored(table, sleepers[i]));
+    for (size_t i = 0; i < G_N_ELEMENTS(sleepers); i++) {
+        if (sleepers[i] == NULL) continue;
+        const struct stored_state *stored = key_table_stored(table, sleepers[i]);
+        if (stored == NULL || stored->alarm_at_ms == 0) continue;
+        if (first.worker == NULL || stored->alarm_at_ms < first.at_ms)
+            first = (struct pending_alarm){sleepers[i]->name, stored->alarm_at_ms};
+    }
     return first;
 }
 

@@ -1,20 +1,6 @@
 #include "raft_fsm/views/step_records.h"
 #include "lib/base/message.h"
 
-/* Sets `reason`, `unplaced` and `surge`. */
-static void explain_step(const struct state *state, const struct step *step,
-                         Brood__RolloutStep *shown)
-{
-    const Brood__FailingChild *failure = step->state == STEP(FAILED) ? step_failure(step) : NULL;
-    g_autofree char *name = step_subject(step);
-    bool is_live = step->state == STEP(STARTING) && rollout_is_active(step->change->rollout);
-    const struct child_record *child = is_live ? state_child(state, name) : NULL;
-    if (child != NULL) shown->reason = child_condition(child);
-    else shown->reason = g_strdup(failure != NULL ? failure->reason : "");
-    MESSAGE_SET(shown, unplaced, child != NULL && child_is_unplaced(child));
-    if (step->surge == SURGE_STARTING) shown->surge = g_steal_pointer(&name);
-}
-
 /* A rollback gives a failing worker its previous spec, but does not wait for it to serve. */
 static bool has_restored_worker(const struct step *step)
 {
@@ -38,7 +24,14 @@ static Brood__RolloutStep *describe_step(const struct state *state, const struct
     Brood__RolloutStep *shown = message_new(&brood__rollout_step__descriptor);
     shown->name = g_strdup(step->name);
     shown->service = g_strdup(step_service(step));
-    explain_step(state, step, shown);
+    const Brood__FailingChild *failure = step->state == STEP(FAILED) ? step_failure(step) : NULL;
+    g_autofree char *name = step_subject(step);
+    bool is_live = step->state == STEP(STARTING) && rollout_is_active(step->change->rollout);
+    const struct child_record *child = is_live ? state_child(state, name) : NULL;
+    if (child != NULL) shown->reason = child_condition(child);
+    else shown->reason = g_strdup(failure != NULL ? failure->reason : "");
+    MESSAGE_SET(shown, unplaced, child != NULL && child_is_unplaced(child));
+    if (step->surge == SURGE_STARTING) shown->surge = g_steal_pointer(&name);
     MESSAGE_SET(shown, canary, canary_includes(step->change, step->name));
     MESSAGE_SET(shown, action, step->action);
     MESSAGE_SET(shown, state, has_restored_worker(step) ? STEP(DONE) : step->state);
