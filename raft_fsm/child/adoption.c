@@ -109,10 +109,7 @@ static struct child_record *reassign(struct state *state, const char *node,
         if (parameters_check_new(spec, PARAMETERS_OF(live), &(struct fault){0}))
             PARAMETERS_SET(next->rare, PARAMETERS_OF(live));
     }
-    if (stops) {
-        shared_string_set(&next->reason, REASON_STOPPED);
-        child_want_down(state, next, -1);
-    }
+    if (stops) child_order_stop(state, next, REASON_STOPPED);
     return next;
 }
 

@@ -80,6 +80,18 @@ static void unassign_to_restart(struct state *state, struct child_record *next,
     child_set_restart_time(state, next, state->steady_ms + delay_ms);
 }
 
+static void unassign_lost(struct state *state, struct child_record *next, const char *reason,
+                          struct consequence *consequence)
+{
+    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+        child_give_up(state, next, reason);
+        return;
+    }
+    child_transition(next, ON_NODE_LOST);
+    shared_string_set(&next->reason, reason);
+    consequence->restart = next->ordered;
+}
+
 /* The agent ended the assignment: the child completed, failed, spent its budget or was fenced. */
 static void unassign_by_status(struct state *state, struct child_record *next,
                                const Brood__ChildStatus *status, uint32_t failed_exits,
@@ -87,13 +99,7 @@ static void unassign_by_status(struct state *state, struct child_record *next,
 {
     const char *reason = next->reported_reason;
     if (status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) {
-        if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
-            child_give_up(state, next, "stopped because its node's lease expired");
-            return;
-        }
-        child_transition(next, ON_NODE_LOST);
-        shared_string_set(&next->reason, "stopped because its node's lease expired");
-        consequence->restart = next->ordered;
+        unassign_lost(state, next, "stopped because its node's lease expired", consequence);
         return;
     }
     if (status->limit_reached && status->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED) {
@@ -135,24 +141,6 @@ static void unassign_by_status(struct state *state, struct child_record *next,
     }
     child_transition(next, ON_UNASSIGNED); /* for example, its agent shut down */
     shared_string_set(&next->reason, "");
-}
-
-static void unassign_with_node(struct state *state, struct child_record *next,
-                               enum unassign_reason why, const char *node,
-                               struct consequence *consequence)
-{
-    g_autofree char *reason =
-        g_strdup_printf(why == UNASSIGN_NODE_LOST ? "its node '%s' was lost"
-                                                  : "its node '%s' has restarted or is gone",
-                        node);
-    next->failure = BROOD__CHILD_STATUS__FAILURE__LOST;
-    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
-        child_give_up(state, next, reason);
-        return;
-    }
-    child_transition(next, ON_NODE_LOST);
-    shared_string_set(&next->reason, reason);
-    consequence->restart = next->ordered;
 }
 
 /* After a restart, move, update or drain, the child is placed again at once. If a move or a drain
@@ -256,17 +244,13 @@ static bool record_outcomes(struct state *state, const struct child_record *chil
     return true;
 }
 
-static bool may_run_twice(const struct child_record *child)
-{
-    return child_assigned_spec(child)->may_run_twice;
-}
-
 static void record_kill(const struct state *state, const struct child_record *child,
                         struct child_record *next, const Brood__ChildStatus *status)
 {
     next->rare->killed_index = state->index;
     string_set(&next->rare->killed_reason, status->stop_error);
-    if (may_run_twice(child)) child_record_incident(state, next, status->stop_error);
+    if (child_assigned_spec(child)->may_run_twice)
+        child_record_incident(state, next, status->stop_error);
 }
 
 /* No command reports the failure of such a stop. */
@@ -297,7 +281,7 @@ static void unassign_stopped(const struct child_record *child, struct child_reco
 {
     const char *error = status != NULL ? status->stop_error : NULL;
     const char *warning = find_stop_failure(status);
-    if (warning == NULL && may_run_twice(child)) warning = DAEMON_CLIENT_DOUBT;
+    if (warning == NULL && child_assigned_spec(child)->may_run_twice) warning = DAEMON_CLIENT_DOUBT;
     g_autofree char *reason =
         g_strconcat(REASON_STOPPED, warning != NULL ? ", but " : NULL, warning, NULL);
     child_transition(next, ON_STOP_ENDED);
@@ -414,7 +398,12 @@ void child_unassign(struct state *state, const struct child_record *child, enum 
     } else if (why == UNASSIGN_ENDED) {
         unassign_by_status(state, next, status, failed_exits, &consequence);
     } else {
-        unassign_with_node(state, next, why, child->node, &consequence);
+        g_autofree char *reason =
+            g_strdup_printf(why == UNASSIGN_NODE_LOST ? "its node '%s' was lost"
+                                                      : "its node '%s' has restarted or is gone",
+                            child->node);
+        next->failure = BROOD__CHILD_STATUS__FAILURE__LOST;
+        unassign_lost(state, next, reason, &consequence);
     }
     penalties_record(state, child, next, status);
     run_end_attempt(state, child, next, status);
@@ -505,12 +494,8 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     copy_status(state, next, status);
     run_record_status(next, status);
     if (!next->want_down) limit = child_count_restarts(state, next, failed_exits);
-    if (limit != RESTARTS_KEPT) {
-        shared_string_set(&next->reason, next->rare->given_up);
-        child_want_down(state, next, -1);
-    } else {
-        child_settle(state, next);
-    }
+    if (limit != RESTARTS_KEPT) child_order_stop(state, next, next->rare->given_up);
+    else child_settle(state, next);
     prefetch_apply_status(state, next, status);
     data_apply_status(next, status);
     copy_apply_status(state, next, status);

@@ -162,17 +162,12 @@ bool budget_check_member(const struct state *state, const struct child_record *c
     bool may_serve =
         child_serves(child) || (child->state == BROOD__CHILD_STATE__UNKNOWN && !child->want_down);
     if (!child_is_member(child) || !may_serve) return true;
-    struct budget budget;
-    budget_open(&budget, state, count_others, (void *)child);
+    BUDGET_SCOPE(budget, state, count_others, (void *)child);
     const char *peer = ask(&budget, child, budget_limit(state, child), false);
-    bool is_spare = peer == NULL;
-    if (!is_spare) {
-        fault_set(
-            fault, FAULT_CONFLICT, "/force",
-            "stopping '%s' would exceed the availability budget of '%s', because '%s' is not ready",
-            child->name, child->spec->service, peer);
-        fault_advise(fault, ADVICE_FORCE, NULL, NULL);
-    }
-    budget_close(&budget);
-    return is_spare;
+    if (peer == NULL) return true;
+    fault_set(
+        fault, FAULT_CONFLICT, "/force",
+        "stopping '%s' would exceed the availability budget of '%s', because '%s' is not ready",
+        child->name, child->spec->service, peer);
+    return fault_advise(fault, ADVICE_FORCE, NULL, NULL);
 }

@@ -29,6 +29,10 @@ struct budget {
 void budget_open(struct budget *budget, const struct state *state, absence_evaluate evaluate,
                  void *data);
 void budget_close(struct budget *budget);
+/* Declares and opens a budget that is closed at the end of the enclosing block. */
+#define BUDGET_SCOPE(name, state, evaluate, data)                                                  \
+    __attribute__((cleanup(budget_close))) struct budget name;                                     \
+    budget_open(&name, state, evaluate, data)
 
 /* Decides whether `child` may be stopped. It may if that leaves at most `max_unavailable` of each
  * set of its peers out of service, itself included. 0 means no limit, and a child that does not

@@ -190,11 +190,6 @@ bool child_request_check(const struct state *state, const struct child_record *c
     }
 }
 
-static bool is_waiting_locally(const struct child_record *child)
-{
-    return child->node != NULL && !child->want_down && child->state == BROOD__CHILD_STATE__BACKOFF;
-}
-
 static const char *apply_start(struct state *state, const struct child_record *old,
                                struct child_record *next)
 {
@@ -205,15 +200,12 @@ static const char *apply_start(struct state *state, const struct child_record *o
         child_make_pending(state, next);
         return "start";
     }
-    if (is_waiting_locally(old)) { /* a new epoch starts at once, without the rest of the wait */
+    bool waits_locally = !old->want_down && old->state == BROOD__CHILD_STATE__BACKOFF;
+    if (waits_locally || old->rare->given_up != NULL) { /* it starts once it has stopped */
         child_reset_restarts(state, next);
         shared_string_set(&next->reason, "start requested");
-        child_want_down(state, next, -1);
-        return "start";
-    }
-    if (old->rare->given_up != NULL) { /* it starts once it has stopped */
-        child_reset_restarts(state, next);
-        shared_string_set(&next->reason, "start requested");
+        /* A new epoch starts at once, without the rest of the wait. */
+        if (waits_locally) child_want_down(state, next, -1);
         return "start";
     }
     return old->desired == BROOD__DESIRED__DESIRED_RUNNING ? NULL : "start";

@@ -16,9 +16,6 @@
 #define ERROR_NOT_STORED "its newest files were not in the backup or the store"
 #define ERROR_NO_VERSION "none of its versions was in the backup or the store"
 
-typedef struct key_record key_scope;
-G_DEFINE_AUTOPTR_CLEANUP_FUNC(key_scope, key_unref)
-
 /* The id of the object that completes the version, which may be NULL. */
 static uint64_t last_object(const Brood__FilesVersion *version)
 {
@@ -208,7 +205,7 @@ static struct holder find_holder(const struct state *state, const Brood__FilesCo
         g_autoptr(child_scope) child = state_child_or_sleeper(state, copy->name);
         if (child != NULL && !child->removing)
             return (struct holder){.record = record_of_child(child), .child = child_ref(child)};
-        kept = key_table_get(found_table(state, copy->name), copy->name);
+        kept = state_found_record(state, copy->name);
     }
     struct key_record *record = kept != NULL ? key_copy(kept) : NULL;
     if (record != NULL && record->files == NULL) record->files = saved_files_new(copy->files_id);
@@ -423,16 +420,6 @@ static bool take_room(const struct state *state, struct room *room, const char *
     return true;
 }
 
-static void apply_claim(struct state *state, const struct claim *claim, struct room *room)
-{
-    if (!is_plausible(state, claim)) return;
-    g_auto(holder_scope) holder = find_holder(state, claim->copy);
-    bool needs_room = holder.record == NULL && claim->node != NULL;
-    if (!merge(state, &holder, claim)) return;
-    if (needs_room && !take_room(state, room, claim->copy->name)) return;
-    store_holder(state, &holder);
-}
-
 bool file_adoption_has_missed(const struct state *state, const char *node,
                               const Brood__FilesCopy *copy)
 {
@@ -559,7 +546,12 @@ static void apply_claims(struct state *state, const Brood__ReviewFiles *review)
     EACH_REPEATED (const Brood__FilesCopy, copy, review, copies) {
         struct claim claim =
             claim_of(state, copy, review->node != NULL ? state_node(state, review->node) : NULL);
-        apply_claim(state, &claim, &room);
+        if (!is_plausible(state, &claim)) continue;
+        g_auto(holder_scope) holder = find_holder(state, copy);
+        bool needs_room = holder.record == NULL && claim.node != NULL;
+        if (!merge(state, &holder, &claim)) continue;
+        if (needs_room && !take_room(state, &room, copy->name)) continue;
+        store_holder(state, &holder);
     }
 }
 

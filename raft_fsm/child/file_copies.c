@@ -272,11 +272,9 @@ void copy_disown(struct state *state, struct child_record *next)
 
 void copies_abandon_node(struct state *state, const char *node)
 {
-    g_autoptr(GPtrArray) bound = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    EACH_CHILD (child, walk_children(state, NULL))
-        if (child->spec->saved && g_strcmp0(child->rare->files_on, node) == 0)
-            g_ptr_array_add(bound, child_ref(child));
-    EACH_POINTER (const struct child_record, child, bound) {
+    g_autoptr(GPtrArray) children = children_collect(walk_children(state, NULL));
+    EACH_POINTER (const struct child_record, child, children) {
+        if (!child->spec->saved || g_strcmp0(child->rare->files_on, node) != 0) continue;
         struct child_record *next = child_copy(child);
         child_forget_unsaved_files(next);
         child_store(state, next, "state");

@@ -84,6 +84,29 @@ static char *unreachable_reason(const struct state *state, const struct child_re
     return advice_append(reason, ADVICE_CONFIRM_DEAD, node->name, NULL);
 }
 
+/* What to show instead of the reason that the agent has reported, for g_free; or NULL. */
+static char *overriding_reason(const struct state *state, const struct child_record *child,
+                               const struct node_record *node)
+{
+    if (child->prefetch != NULL) return prefetch_reason(child);
+    if (child_move_waits(child) && child_is_left_to_finish(child))
+        return g_strdup(MOVE_REASON_DRAIN ", but the job is allowed to finish");
+    if (child_is_left_to_sleep(child))
+        return g_strdup(node->draining ? MOVE_REASON_DRAIN "; waiting for it to fall asleep"
+                                       : "a release is waiting for it to fall asleep");
+    if (child_awaits_surge(child)) return surge_wait_reason(state, child);
+    if (child->assigned->move_after != NULL)
+        return g_strdup_printf(MOVE_REASON_DRAIN
+                               "; waiting for '%s', which depends on it, to leave",
+                               child->assigned->move_after);
+    if (child_move_is_unplaced(child))
+        return g_strdup(MOVE_REASON_DRAIN ", but it keeps running because no other node fits");
+    if (child->state != BROOD__CHILD_STATE__RUNNING) return NULL;
+    if (child->assigned->move_waits_for != NULL) return move_wait_reason(state, child);
+    if (child->reason[0] != '\0') return NULL;
+    return overlap_reason(child) ?: g_strdup(child->assigned->misplaced);
+}
+
 void child_settle(const struct state *state, struct child_record *next)
 {
     g_assert(next->node != NULL);
@@ -111,35 +134,8 @@ void child_settle(const struct state *state, struct child_record *next)
     }
     child_transition(next, ON_REPORTED);
     shared_string_set(&next->reason, next->reported_reason);
-    if (next->prefetch != NULL) {
-        g_autofree char *reason = prefetch_reason(next);
-        shared_string_set(&next->reason, reason);
-    } else if (child_move_waits(next) && child_is_left_to_finish(next)) {
-        shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but the job is allowed to finish");
-    } else if (child_is_left_to_sleep(next)) {
-        shared_string_set(&next->reason, node->draining
-                                             ? MOVE_REASON_DRAIN "; waiting for it to fall asleep"
-                                             : "a release is waiting for it to fall asleep");
-    } else if (child_awaits_surge(next)) {
-        g_autofree char *reason = surge_wait_reason(state, next);
-        shared_string_set(&next->reason, reason);
-    } else if (next->assigned->move_after != NULL) {
-        g_autofree char *reason =
-            g_strdup_printf(MOVE_REASON_DRAIN "; waiting for '%s', which depends on it, to leave",
-                            next->assigned->move_after);
-        shared_string_set(&next->reason, reason);
-    } else if (child_move_is_unplaced(next)) {
-        shared_string_set(&next->reason,
-                          MOVE_REASON_DRAIN ", but it keeps running because no other node fits");
-    } else if (next->state == BROOD__CHILD_STATE__RUNNING &&
-               next->assigned->move_waits_for != NULL) {
-        g_autofree char *reason = move_wait_reason(state, next);
-        shared_string_set(&next->reason, reason);
-    } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
-        g_autofree char *overlap = overlap_reason(next);
-        const char *reason = overlap != NULL ? overlap : next->assigned->misplaced;
-        shared_string_set(&next->reason, reason != NULL ? reason : "");
-    }
+    g_autofree char *override = overriding_reason(state, next, node);
+    if (override != NULL) shared_string_set(&next->reason, override);
 }
 
 void child_set_idle(struct child_record *next, enum child_event event)

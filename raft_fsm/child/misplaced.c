@@ -61,28 +61,23 @@ static char *explain_stay(const struct child_record *child, const char *why, boo
 static char *misplaced_reason(const struct state *state, const struct child_record *child,
                               uint64_t *cause)
 {
-    struct arena arena;
-    char *reason = NULL;
     *cause = 0;
     if (!child->spec->constrained || child_stop_is_offered(child)) return NULL;
-    arena_begin(&arena);
+    ARENA_SCOPE(arena);
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
     const char *unmet = node_unmet_constraint(state_node(state, child->node), spec);
     const char *entry =
         unmet == NULL && child->spec->apart ? find_neighbour(state, child, spec->placement) : NULL;
     const char *target = sidecar_is_left_behind(state, child) ? child->spec->rare->follows : NULL;
-    if (unmet != NULL || entry != NULL || target != NULL) {
-        g_autofree char *why = place_refusal_text(child->node, unmet, entry, target);
-        bool tied = target == NULL && child->spec->rare->follows != NULL;
-        bool stays = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
-        const uint8_t kind[] = {unmet != NULL, stays, tied, child->spec->bound};
-        const char *subject = unmet != NULL ? unmet : entry;
-        if (subject == NULL) subject = target;
-        *cause = hash_string(hash_bytes(HASH_INIT, kind, sizeof kind), subject) | 1;
-        reason = explain_stay(child, why, tied);
-    }
-    arena_end(&arena);
-    return reason;
+    if (unmet == NULL && entry == NULL && target == NULL) return NULL;
+    g_autofree char *why = place_refusal_text(child->node, unmet, entry, target);
+    bool tied = target == NULL && child->spec->rare->follows != NULL;
+    bool stays = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
+    const uint8_t kind[] = {unmet != NULL, stays, tied, child->spec->bound};
+    const char *subject = unmet != NULL ? unmet : entry;
+    if (subject == NULL) subject = target;
+    *cause = hash_string(hash_bytes(HASH_INIT, kind, sizeof kind), subject) | 1;
+    return explain_stay(child, why, tied);
 }
 
 static void review_node(struct state *state, const char *node, enum place_change change)

@@ -184,7 +184,6 @@ static void move_or_wait(struct state *state, struct child_record *next, struct 
 void child_request_move(struct state *state, const struct child_record *old,
                         struct child_record *next)
 {
-    struct budget budget;
     if (child_stop_is_offered(old)) { /* it has left the availability budget already */
         if (child_falls_asleep(old)) begin_move(state, next, NULL);
         return;
@@ -195,10 +194,9 @@ void child_request_move(struct state *state, const struct child_record *old,
         move_or_wait(state, next, (struct clearance){.waits = true, .surges = true});
         return;
     }
-    budget_open(&budget, state, NULL, NULL);
+    BUDGET_SCOPE(budget, state, NULL, NULL);
     move_or_wait(state, next,
                  ask_to_move(&budget, child_is_left_to_sleep(old) ? next : old, NULL, NULL));
-    budget_close(&budget);
 }
 
 /* drain_order_new, cached in `orders`. NULL if the node is not draining. */
@@ -217,8 +215,7 @@ void moves_advance(struct state *state)
     g_autoptr(GHashTable) searches = searches_new();
     g_autoptr(GHashTable) orders =
         g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_hash_table_unref);
-    struct budget budget;
-    budget_open(&budget, state, NULL, NULL);
+    BUDGET_SCOPE(budget, state, NULL, NULL);
     EACH_POINTER (const struct child_record, child, children) {
         const struct node_record *node = state_node(state, child->node);
         if (!child_move_waits(child)) { /* a per-node member that waits for its removal */
@@ -241,7 +238,6 @@ void moves_advance(struct state *state)
         /* With an event for each change of the peer, n replicas would cause n² of them. */
         child_store(state, next, is_news ? type : NULL);
     }
-    budget_close(&budget);
 }
 
 /* --------------------------------------------------------------- sidecars */
@@ -291,14 +287,12 @@ void sidecars_advance(struct state *state)
             g_ptr_array_add(touched, child_ref(state_child(state, name)));
     g_tree_remove_all(state->touched_sidecars);
     g_ptr_array_sort(touched, compare_for_budget);
-    struct budget budget;
-    budget_open(&budget, state, NULL, NULL);
+    BUDGET_SCOPE(budget, state, NULL, NULL);
     EACH_POINTER (const struct child_record, earlier, touched) {
         const struct child_record *child = state_child(state, earlier->name);
         if (child != NULL && child->node != NULL && child->spec->rare->follows != NULL)
             review_sidecar(state, &budget, child);
     }
-    budget_close(&budget);
 }
 
 /* ------------------------------------------------------------------ drains */
@@ -551,9 +545,8 @@ static enum absence evaluate_for_plan(const struct child_record *peer, void *dat
 static void block_dependencies(const struct state *state, const char *node, Brood__DrainPlan *plan)
 {
     g_autoptr(GHashTable) blocked = g_hash_table_new(g_str_hash, g_str_equal);
-    for (size_t i = 0; i < plan->n_steps; i++)
-        if (plan->steps[i]->action == DRAIN(BLOCKED))
-            g_hash_table_add(blocked, plan->steps[i]->name);
+    EACH_REPEATED (const Brood__DrainStep, step, plan, steps)
+        if (step->action == DRAIN(BLOCKED)) g_hash_table_add(blocked, step->name);
     g_autoptr(GHashTable) order = drain_order_new(state, node, blocked);
     EACH_REPEATED (Brood__DrainStep, step, plan, steps) {
         const char *dependent = g_hash_table_lookup(order, step->name);
@@ -575,8 +568,7 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
     g_autoptr(GHashTable) searches = searches_new();
     Brood__DrainPlan *plan = message_new(&brood__drain_plan__descriptor);
     plan->steps = g_new(Brood__DrainStep *, children->len);
-    struct budget budget;
-    budget_open(&budget, state, evaluate_for_plan, NULL);
+    BUDGET_SCOPE(budget, state, evaluate_for_plan, NULL);
     EACH_POINTER (const struct child_record, child, children) {
         Brood__DrainStep *step = plan->steps[plan->n_steps++] =
             message_new(&brood__drain_step__descriptor);
@@ -598,13 +590,12 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
         plan->blocked = plan->blocked || step->action == DRAIN(BLOCKED);
         g_hash_table_insert(steps, step->name, step);
     }
-    budget_close(&budget);
     if (!overrides) block_dependencies(state, node->name, plan);
-    for (guint i = 0; i < children->len; i++)
-        if (plan->steps[i]->action == DRAIN(MOVE))
-            plan->steps[i]->action = inherit_action(state, children->pdata[i], steps);
-    for (guint i = 0; i < children->len; i++)
-        if (plan->steps[i]->reason == NULL)
-            plan->steps[i]->reason = g_strdup(step_reason(children->pdata[i], plan->steps[i]));
+    for (guint i = 0; i < children->len; i++) {
+        Brood__DrainStep *step = plan->steps[i];
+        if (step->action == DRAIN(MOVE))
+            step->action = inherit_action(state, children->pdata[i], steps);
+        if (step->reason == NULL) step->reason = g_strdup(step_reason(children->pdata[i], step));
+    }
     return plan;
 }

@@ -59,11 +59,9 @@ void child_set_restart_time(const struct state *state, struct child_record *next
 /* Describes the child's last exit, as far as it is known. */
 static char *last_end(const struct child_record *child)
 {
-    if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE &&
-        child->failure != BROOD__CHILD_STATUS__FAILURE__CRASH) {
-        return g_strdup(child->reported_reason);
-    }
-    if (!child->has_exit) return g_strdup(child->reported_reason);
+    bool has_other_cause = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE &&
+                           child->failure != BROOD__CHILD_STATUS__FAILURE__CRASH;
+    if (has_other_cause || !child->has_exit) return g_strdup(child->reported_reason);
     return g_strdup(exit_text(child->exit_code, 0, child->exit_signal).text);
 }
 
@@ -71,13 +69,10 @@ char *child_out_of_retries(const struct child_record *child)
 {
     ARENA_SCOPE(arena);
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
-    char *reason = NULL;
-    if (restart_is_out_of_retries(spec, child->rare->streak)) {
-        g_autofree char *last = last_end(child);
-        reason = g_strdup_printf("no retries are left (%u allowed); last failure: %s",
-                                 spec->retries, last);
-    }
-    return reason;
+    if (!restart_is_out_of_retries(spec, child->rare->streak)) return NULL;
+    g_autofree char *last = last_end(child);
+    return g_strdup_printf("no retries are left (%u allowed); last failure: %s", spec->retries,
+                           last);
 }
 
 enum restart_limit child_count_restarts(struct state *state, struct child_record *next,
@@ -127,12 +122,8 @@ static void stop_one(struct state *state, const struct child_record *child, cons
         next->rare->turn = TURN(NONE);
     } else {
         string_set(&next->rare->given_up, reason);
-        if (child->ordered) {
-            next->rare->turn = TURN(WAITS); /* it is stopped when its turn comes */
-        } else {
-            shared_string_set(&next->reason, reason);
-            child_want_down(state, next, -1);
-        }
+        if (child->ordered) next->rare->turn = TURN(WAITS); /* it is stopped when its turn comes */
+        else child_order_stop(state, next, reason);
     }
     child_store(state, next, "stop");
 }

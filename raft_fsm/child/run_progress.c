@@ -162,8 +162,7 @@ void run_replace(struct state *state, struct child_record *next, const char *rea
         announce(state, next, run);
         if (next->node == NULL) make_pending(next);
     } else if (!next->want_down) {
-        shared_string_set(&next->reason, reason);
-        child_want_down(state, next, -1);
+        child_order_stop(state, next, reason);
     }
 }
 
@@ -237,8 +236,7 @@ void run_stop_overdue(struct state *state, const struct child_record *job)
         cancel_withdrawn(state, next, REASON_OVERDUE);
     } else if (job->prefetch == NULL && !job->want_down) {
         string_set(&next->rare->given_up, REASON_OVERDUE);
-        shared_string_set(&next->reason, REASON_OVERDUE);
-        child_want_down(state, next, -1);
+        child_order_stop(state, next, REASON_OVERDUE);
     }
     child_store(state, next, "state");
 }

@@ -59,11 +59,11 @@ void sibling_restart_admit(struct state *state, const struct child_record *child
     wait_for_turn(state, child, reason);
 }
 
-static void end_turn(struct state *state, const struct child_record *child, const char *event)
+static void end_turn(struct state *state, const struct child_record *child)
 {
     struct child_record *next = child_copy(child);
     next->rare->turn = TURN(NONE);
-    child_store(state, next, event);
+    child_store(state, next, NULL);
 }
 
 void sibling_restart_end(struct state *state, const char *application)
@@ -90,7 +90,7 @@ static void gather(struct state *state, const struct supervisor_record *supervis
         if (placeable && (child->rare->turn == TURN(NONE) || lacks_reason))
             wait_for_turn(state, child, reason);
         else if (child->rare->turn != TURN(NONE) && child->node == NULL && !placeable)
-            end_turn(state, child, NULL);
+            end_turn(state, child);
     }
 }
 
@@ -103,8 +103,7 @@ static void step_stop(struct state *state, const struct child_record *child, con
         child->rare->given_up != NULL
             ? g_strdup(child->rare->given_up)
             : g_strdup_printf("its application is restarting its children: %s", why);
-    shared_string_set(&next->reason, reason);
-    child_want_down(state, next, -1);
+    child_order_stop(state, next, reason);
     child_store(state, next, "plan_stop");
 }
 
@@ -127,14 +126,6 @@ static void step_start(struct state *state, const struct supervisor_record *supe
     child_store(state, next, "plan_start");
 }
 
-static void set_step(struct state *state, const struct supervisor_record *supervisor,
-                     enum sibling_step step)
-{
-    struct supervisor_record *next = supervisor_copy(supervisor);
-    next->step = step;
-    state_store_supervision(state, next, "starting", next->restart_reason);
-}
-
 /* Takes one step. False if the restart has to wait for a child, or is done. */
 static bool advance(struct state *state, const char *name)
 {
@@ -155,7 +146,9 @@ static bool advance(struct state *state, const char *name)
             step_stop(state, stop, supervisor->restart_reason);
             return false;
         }
-        set_step(state, supervisor, SIBLINGS_STARTING);
+        struct supervisor_record *next = supervisor_copy(supervisor);
+        next->step = SIBLINGS_STARTING;
+        state_store_supervision(state, next, "starting", next->restart_reason);
         return true;
     }
     if (start == NULL) {
@@ -170,7 +163,7 @@ static bool advance(struct state *state, const char *name)
         return false;
     }
     if (start->state != BROOD__CHILD_STATE__RUNNING) return false;
-    end_turn(state, start, NULL);
+    end_turn(state, start);
     return true;
 }
 
@@ -180,8 +173,7 @@ void sibling_restarts_advance(struct state *state)
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     EACH_TREE_KEY (const char, name, state->restarting)
         g_ptr_array_add(names, g_strdup(name));
-    for (guint i = 0; i < names->len; i++) {
-        while (advance(state, g_ptr_array_index(names, i))) {}
-    }
+    EACH_POINTER (const char, name, names)
+        while (advance(state, name)) {}
     g_tree_remove_all(state->restarting);
 }

@@ -86,6 +86,5 @@ void data_search_apply_status(struct state *state, struct child_record *next,
     if (!has_unsearched_node(state, next)) return;
     g_autofree char *reason = g_strdup_printf(
         "its shared directory is not available on '%s'; trying another node", next->node);
-    shared_string_set(&next->reason, reason);
-    child_want_down(state, next, -1);
+    child_order_stop(state, next, reason);
 }

@@ -36,6 +36,12 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
                stop_within_ms);
 }
 
+void child_order_stop(struct state *state, struct child_record *next, const char *reason)
+{
+    shared_string_set(&next->reason, reason);
+    child_want_down(state, next, -1);
+}
+
 void child_confirm_stop(struct state *state, struct child_record *next,
                         Brood__PendingStop__Phase phase, Brood__PlannedStop__Cause cause)
 {

@@ -30,6 +30,8 @@ void child_plan_stop(struct state *state, struct child_record *next,
 /* Requests that the agent stop the assignment, within `stop_within_ms` unless that is -1. Follows
  * the same plan, but begins no hand-off. */
 void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms);
+/* The same without a deadline. `reason` is shown to users. */
+void child_order_stop(struct state *state, struct child_record *next, const char *reason);
 /* Makes the stop final, in `phase`. For a stop that the agent has already begun. */
 void child_confirm_stop(struct state *state, struct child_record *next,
                         Brood__PendingStop__Phase phase, Brood__PlannedStop__Cause cause);

@@ -45,15 +45,6 @@ static void set_order(struct state *state, const char *application, bool ordered
     }
 }
 
-static void set_spec(struct supervisor_record *record, const Brood__SupervisorSpec *spec)
-{
-    if (supervisor_has_spec(record, spec)) return; /* the restart count stays */
-    message_free(record->spec);
-    record->spec = supervisor_canonical_copy(spec);
-    g_clear_pointer(&record->window, message_free); /* a new limit counts from 0 */
-    string_set(&record->reason, "");
-}
-
 void supervisor_put(struct state *state, const Brood__SupervisorSpec *spec, bool by_manifest)
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, spec->name);
@@ -62,7 +53,12 @@ void supervisor_put(struct state *state, const Brood__SupervisorSpec *spec, bool
     if (slot == NULL) next->create_index = state->index;
     bool was_ordered = supervisor_is_ordered(next);
     next->by_manifest = by_manifest;
-    set_spec(next, spec);
+    if (!supervisor_has_spec(next, spec)) { /* otherwise the restart count stays */
+        message_free(next->spec);
+        next->spec = supervisor_canonical_copy(spec);
+        g_clear_pointer(&next->window, message_free); /* a new limit counts from 0 */
+        string_set(&next->reason, "");
+    }
     bool now_ordered = supervisor_is_ordered(next);
     state_store_supervisor(state, next, slot == NULL ? "created" : "updated");
     releases_record_supervisor(state, next);

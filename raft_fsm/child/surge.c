@@ -269,8 +269,9 @@ bool surge_check_restart(const struct state *state, const struct child_record *c
 }
 
 /* A new process would probably fail as the surge replica did, so the old one keeps running. */
-static void cancel_restart(struct state *state, const struct child_record *child, const char *why)
+static void cancel_restart(struct state *state, const struct child_record *child)
 {
+    g_autofree char *why = describe_refusal(state, child);
     g_autofree char *text = g_strconcat("its restart was cancelled because ", why, NULL);
     struct child_record *next = child_copy(child);
     child_stop_enter(state, next,
@@ -295,8 +296,7 @@ static void advance_restart(struct state *state, const struct child_record *chil
     } else if (need == SURGE_MISSING) {
         surge_start(state, child, SURGE_FOR_RESTART);
     } else if (is_hopeless(state, child, need)) {
-        g_autofree char *refusal = describe_refusal(state, child);
-        cancel_restart(state, child, refusal);
+        cancel_restart(state, child);
     }
 }
 

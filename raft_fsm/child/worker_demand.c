@@ -304,14 +304,9 @@ void worker_retire(struct state *state, const struct child_record *worker)
     string_set(&next->rare->worker_failure, failure);
     next->rare->woken_for_trial = false;
     extend_demand(state, next); /* it may decline an idle stop */
-    if (!child_serves(worker)) {
-        shared_string_set(&next->reason, failure);
-        child_want_down(state, next, -1);
-    } else if (failure != NULL) {
-        child_plan_stop(state, next, STOP_FOR(STOP), failure);
-    } else {
-        child_plan_stop(state, next, STOP_FOR(IDLE), REASON_IDLE);
-    }
+    if (!child_serves(worker)) child_order_stop(state, next, failure);
+    else if (failure != NULL) child_plan_stop(state, next, STOP_FOR(STOP), failure);
+    else child_plan_stop(state, next, STOP_FOR(IDLE), REASON_IDLE);
     child_stop_enter(state, next, child_stop(next)->phase, STOP_FOR(IDLE));
     child_store(state, next, "idle");
 }
