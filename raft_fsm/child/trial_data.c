@@ -8,6 +8,15 @@
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/worker_health.h"
 
+/* Whether the trial, which may be NULL, was of values of secrets that have been discarded. */
+static bool has_lost_secrets(const struct state *state, const Brood__Trial *trial)
+{
+    const struct rollout *rollout =
+        trial != NULL ? state_rollout(state, trial->secrets_rollout) : NULL;
+    return rollout != NULL && !rollout_is_active(rollout) &&
+           rollout->head->state != ROLLOUT(SUCCEEDED);
+}
+
 /* Whether a release or a rollback of the child's workload has yet to decide about this spec. */
 static bool is_undecided(const struct state *state, const struct child_record *child, uint32_t spec)
 {
@@ -17,19 +26,10 @@ static bool is_undecided(const struct state *state, const struct child_record *c
         return child->rare->trial != NULL ||
                (!child->has_run &&
                 (child->stored != NULL || saved_files_has_versions(child->files)));
+    if (change->tries_secrets || has_lost_secrets(state, child->rare->trial)) return true;
     bool cuts_short =
         rollout_is_rollback(change->rollout) && change->rollout->head->supersedes != NULL;
-    return cuts_short || change->tries_secrets || spec_fingerprint(change->from->spec) != spec;
-}
-
-/* Whether the trial was of a spec, or of values of secrets, that the child no longer gets. */
-static bool is_withdrawn(const struct state *state, const struct child_record *child)
-{
-    const Brood__Trial *trial = child->rare->trial;
-    const struct rollout *rollout = state_rollout(state, trial->secrets_rollout);
-    if (trial->spec != spec_fingerprint(child->spec)) return true;
-    return rollout != NULL && !rollout_is_active(rollout) &&
-           rollout->head->state != ROLLOUT(SUCCEEDED);
+    return cuts_short || spec_fingerprint(change->from->spec) != spec;
 }
 
 void trial_begin(const struct state *state, struct child_record *next)
@@ -106,7 +106,8 @@ void trial_review(struct state *state, struct child_record *next)
     } else if (next->node != NULL) { /* the process may outlast a change of its spec */
         if (next->assigned_generation == next->generation)
             trial->spec = spec_fingerprint(next->spec);
-    } else if (is_withdrawn(state, next) || worker_is_failing(next, now_ms)) {
+    } else if (trial->spec != spec_fingerprint(next->spec) || has_lost_secrets(state, trial) ||
+               worker_is_failing(next, now_ms)) {
         discard(state, next);
     } else if (is_decided) {
         trial_keep(next);

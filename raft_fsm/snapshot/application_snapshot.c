@@ -37,8 +37,8 @@ static void append_entry(GByteArray *bytes, const struct application *applicatio
     do {                                                                                           \
         (to)->application = (char *)(from)->application;                                           \
         (to)->number = (from)->number;                                                             \
-        (to)->kind = (from)->kind;                                                                 \
-        (to)->status = (from)->status;                                                             \
+        (to)->kind = (uint8_t)(from)->kind;                                                        \
+        (to)->status = (uint8_t)(from)->status;                                                    \
         (to)->worked = (from)->worked;                                                             \
         (to)->rolled_back_by = (from)->rolled_back_by;                                             \
         (to)->git_sha = (char *)(from)->git_sha;                                                   \
@@ -113,7 +113,7 @@ const char *release_entry_restore(struct state *state, const Brood__SnapshotRele
                                   .rollout = message->rollout,
                                   .revision = revision,
                                   .git_sha = message->git_sha,
-                                  .job = message->job,
+                                  .job = (uint8_t)message->job,
                                   .changed = message->changed,
                                   .moved = message->moved,
                                   .was_stopped = message->was_stopped};

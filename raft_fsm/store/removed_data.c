@@ -119,7 +119,8 @@ void removed_data_keep(struct state *state, const struct workload *workload,
         return;
     }
     bool may_hand_off = child->node != NULL && child_assigned_spec(child)->hands_off;
-    bool keeps_state = child->stored != NULL || may_hand_off || child->rare->trial != NULL;
+    bool had_state = child->rare->trial != NULL && child->rare->trial->stored != NULL;
+    bool keeps_state = child->stored != NULL || may_hand_off || had_state;
     if (!keeps_state && !has_files_to_keep(child)) return;
     struct key_record *record = key_record_new(child->name);
     if (keeps_state) record->create_index = child->create_index;
