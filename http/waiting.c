@@ -535,6 +535,9 @@ static bool read_subject(struct request *request)
         return response_problem(request, FAULT_INVALID, "/name",
                                 "specify exactly one of the query parameters 'name', 'rollout', "
                                 "'node', 'machine' and 'server', or 'wait=rebalanced'");
+    if (request->goal == GOAL_DEPLOYED && request_parameter(request, "stable_ms") != NULL)
+        return response_problem(request, FAULT_INVALID, "/stable_ms",
+                                "'stable_ms' does not apply to a rollout, whose policy sets it");
     if (request->goal == GOAL_REBALANCED || request->goal == GOAL_DEPLOYED) return true;
     struct fault fault;
     if (!child_name_check(request->arguments[0], "", &fault))

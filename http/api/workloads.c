@@ -102,8 +102,14 @@ void workloads_act(struct request *request)
     message_borrow_fields(&command.base, &body->base);
     command.kind = verbs[body->verb].kind;
     request->goal = verbs[body->verb].goal;
-    if (request->goal == GOAL_NONE && request_parameter(request, "wait") != NULL)
+    bool has_stable_time = request_parameter(request, "stable_ms") != NULL;
+    bool waits = has_stable_time || request_parameter(request, "wait") != NULL ||
+                 request_parameter(request, "timeout_ms") != NULL;
+    if (request->goal == GOAL_NONE && waits)
         response_problem(request, FAULT_INVALID, "/wait", "a signal has no outcome to wait for");
+    else if (request->goal == GOAL_DEPLOYED && has_stable_time)
+        response_problem(request, FAULT_INVALID, "/stable_ms",
+                         "a restart or a reload takes 'stable_ms' in the body's 'pace'");
     else submit(request, &command);
 }
 
