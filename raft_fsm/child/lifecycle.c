@@ -26,7 +26,8 @@
 static void update_workload(struct state *state, const struct child_record *old,
                             const struct child_record *next)
 {
-    bool was_single = child_is_single(old), is_single = child_is_single(next);
+    bool was_single = old != NULL && child_is_single(old);
+    bool is_single = next != NULL && child_is_single(next);
     if (was_single == is_single && (!is_single || old->desired == next->desired)) return;
     const struct workload *workload = state_workload(state, (next ?: old)->name);
     if (workload == NULL || workload->wanted->count != COUNT_SINGLE) return;

@@ -33,6 +33,7 @@ static Brood__ChildRequest request_for(const Brood__WorkloadRequest *command, ch
         [REQUEST(STOP)] = BROOD__CHILD_REQUEST__KIND__STOP,
         [REQUEST(SIGNAL)] = BROOD__CHILD_REQUEST__KIND__SIGNAL,
         [REQUEST(RELOAD)] = BROOD__CHILD_REQUEST__KIND__RELOAD};
+    g_assert(command->kind <= REQUEST(RELOAD));
     Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
     request.name = replica;
     request.kind = kinds[command->kind];
@@ -397,8 +398,10 @@ static bool plan_workload(const struct state *state, const Brood__WorkloadReques
     const struct workload *workload = state_workload(state, name);
     if (!check_condition(command->condition, workload != NULL ? workload->modify_index : 0, fault))
         return false;
+    if (command->kind == REQUEST(REMOVE))
+        return command->purge || check_removal_capacity(state, name, fault);
+    g_assert(workload != NULL);
     switch (command->kind) {
-    case REQUEST(REMOVE): return command->purge || check_removal_capacity(state, name, fault);
     case REQUEST(SCALE): return plan_scale(state, workload, command, intent, fault);
     case REQUEST(RESTART): return plan_restart(state, workload, command, intent, fault);
     case REQUEST(RELOAD): return plan_reload(state, workload, command, intent, fault);

@@ -474,7 +474,7 @@ struct application *application_edit(struct state *state, const char *name)
 {
     struct application *old = (struct application *)state_application(state, name);
     if (old == NULL || g_atomic_int_get(&old->references) == 1) return old;
-    struct application *copy = application_new(name);
+    struct application *copy = application_new(old->name);
     EACH_REPEATED (const struct release, release, old, releases)
         insert_release(state, copy, release_copy(state, release));
     copy->n_entries = old->n_entries;
