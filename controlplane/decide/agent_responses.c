@@ -30,7 +30,7 @@ static uint64_t find_create_index(const struct state *state, const struct child_
         return service != NULL ? service->create_index : child->create_index;
     }
     if (!child->rare->surge) return child->create_index;
-    const char *name = child_workload(child);
+    const char *name = child_workload_name(child);
     const struct child_record *replaced = state_child(state, name);
     return replaced != NULL ? replaced->create_index : child->create_index;
 }
@@ -44,7 +44,7 @@ static GPtrArray *collect_secrets(const struct state *state, const struct child_
     bool has_committed = child_match_secrets(state, child, 0) == SECRETS_CURRENT;
     uint64_t rollout = has_committed ? 0 : child_secrets_rollout(state, child);
     GPtrArray *records = g_ptr_array_new_with_free_func(secret_record_unref);
-    const char *workload = child_workload(child);
+    const char *workload = child_workload_name(child);
     struct secret_scope scope = secret_scope_of(spec->application, workload);
     for (char **name = spec->rare->secrets; *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret_for(state, scope, *name, rollout);
@@ -161,7 +161,7 @@ static void add_route(Brood__Assignment *assignment, const struct child_record *
                       const char *route_key)
 {
     if (assignment->spec->expose == NULL || assignment->adopted || route_key == NULL) return;
-    assignment->workload = g_strdup(child_workload(child));
+    assignment->workload = g_strdup(child_workload_name(child));
     assignment->route_secret =
         route_secret_new(route_key, child->spec->application, assignment->workload);
 }

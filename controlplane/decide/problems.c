@@ -418,7 +418,7 @@ static void evaluate_secrets(const struct child_record *child, struct problem_se
     const struct state *state = search->state;
     if (spec_is_job(child_assigned_spec(child)) || child_restart_waits(child)) return;
     if (!child_has_old_secrets(state, child)) return;
-    const char *workload = child_workload(child);
+    const char *workload = child_workload_name(child);
     for (enum layer layer = 0; layer < LAYERS; layer++) {
         const struct change *change = state_change_in(state, layer, workload);
         if (change != NULL && change->rollout->head->state == ROLLOUT(RUNNING)) return;

@@ -180,7 +180,7 @@ void adoption_admit(struct state *state, const char *name)
     if (state->era.number == 1) return;
     const struct child_record *child = state_child(state, name);
     if (child->spec->bound &&
-        adoption_doubts_spec(state, child_workload(child), child->spec, child)) {
+        adoption_doubts_spec(state, child_workload_name(child), child->spec, child)) {
         struct child_record *next = child_copy(child);
         adoption_edit_recovery(next)->unconfirmed = true;
         child_store(state, next, NULL);

@@ -25,7 +25,7 @@ static bool check_process(const struct child_record *child, struct fault *fault)
                          child->name);
     if (has_process(child)) return true;
     fault_set(fault, FAULT_CONFLICT, "", "child '%s' is not running", child->name);
-    return fault_advise(fault, ADVICE_RUN_AS_JOB, child_workload(child), NULL);
+    return fault_advise(fault, ADVICE_RUN_AS_JOB, child_workload_name(child), NULL);
 }
 
 /* Returns the name of one of the service's children, borrowed, or NULL with a fault. */

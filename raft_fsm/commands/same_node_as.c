@@ -13,7 +13,8 @@ static const char *next_link(const struct state *state, GHashTable *written, con
 {
     const struct child_record *child = state_child(state, name);
     const Brood__ChildSpec *spec = g_hash_table_lookup(written, name);
-    if (spec == NULL && child != NULL) spec = g_hash_table_lookup(written, child_workload(child));
+    if (spec == NULL && child != NULL)
+        spec = g_hash_table_lookup(written, child_workload_name(child));
     if (spec != NULL) return target_of(spec);
     return child != NULL ? child->spec->rare->follows : NULL;
 }

@@ -86,7 +86,7 @@ static bool is_left_running(const struct child_record *child, void *data)
 {
     const struct search *search = data;
     return child_needs(child, search->dependency) &&
-           !g_hash_table_contains(search->included, child_workload(child)) &&
+           !g_hash_table_contains(search->included, child_workload_name(child)) &&
            access_child(search->token, BROOD__RULE__RIGHT__READ, child, NULL);
 }
 
@@ -106,7 +106,7 @@ bool check_no_dependents(const struct state *state, const GPtrArray *interrupted
         const struct child_record *dependent =
             dependents_find(state, search.dependency, DEPENDENTS_RUNNING, is_left_running, &search);
         if (dependent == NULL) continue;
-        const char *other = child_workload(dependent);
+        const char *other = child_workload_name(dependent);
         fault_set(&result->fault, FAULT_CONFLICT, "/force", "'%s' is running, and depends on '%s'",
                   other, name);
         return fault_advise(&result->fault, ADVICE_INCLUDE_DEPENDENT, other, NULL);

@@ -353,7 +353,7 @@ static void append_child(GByteArray *bytes, const struct child_record *child,
     if (child->files != NULL) MESSAGE_SET(&message, versions, saved_files_bytes(child->files));
     message.assigned = child->assigned;
     message.rare = child->rare;
-    char *workload = (char *)child_workload(child);
+    char *workload = (char *)child_workload_name(child);
     if (spec_equal(child->spec, revision_spec(wanted_in(workloads, workload))))
         message.workload = workload;
     else

@@ -132,7 +132,7 @@ const char *application_name(const char *workload, const struct spec *spec)
 
 const char *child_application(const struct child_record *child)
 {
-    return application_name(child_workload(child), child->spec);
+    return application_name(child_workload_name(child), child->spec);
 }
 
 bool application_has_supervisor(const struct state *state, const char *name)
@@ -413,7 +413,7 @@ struct release_label child_release_label(const struct state *state,
                                          const struct child_record *child)
 {
     struct release_label label =
-        workload_release(state, child_workload(child), child_assigned_spec(child));
+        workload_release(state, child_workload_name(child), child_assigned_spec(child));
     label.number = MAX(label.number, child_assigned_release(child)); /* if it has no entry */
     return label;
 }
@@ -421,7 +421,7 @@ struct release_label child_release_label(const struct state *state,
 bool release_has_spec_of(const struct state *state, uint64_t number,
                          const struct child_record *child)
 {
-    const char *name = child_workload(child);
+    const char *name = child_workload_name(child);
     const struct release_entry *entry = application_entry(
         state_application(state, application_name(name, child->spec)), name, number);
     return number == child->release || spec_equal(entry_spec(entry), child->spec);

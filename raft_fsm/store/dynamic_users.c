@@ -42,8 +42,8 @@ Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const c
         offset = (keyed_hash(route_key, "") + user->key_number) % KEY_UIDS;
     } else {
         message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
-        user->owner =
-            g_strjoin("/", spec->application, spec->dynamic_user_of ?: child_workload(child), NULL);
+        user->owner = g_strjoin("/", spec->application,
+                                spec->dynamic_user_of ?: child_workload_name(child), NULL);
         offset = KEY_UIDS + keyed_hash(route_key, user->owner) % WORKLOAD_UIDS;
     }
     MESSAGE_SET(user, uid, DYNAMIC_UID_FIRST + offset);

@@ -57,7 +57,7 @@ static void count_child(struct state *state, const struct child_record *child, i
 {
     if (child == NULL) return;
     if (!child->spec->exposed && !child_assigned_spec(child)->exposed) return;
-    count_record(state, child_workload(child), step);
+    count_record(state, child_workload_name(child), step);
 }
 
 void exposed_record_child(struct state *state, const struct child_record *old,

@@ -98,7 +98,7 @@ static struct child_record *child_alloc(const char *name)
     return child;
 }
 
-const char *child_workload(const struct child_record *child)
+const char *child_workload_name(const struct child_record *child)
 {
     bool stands_in = child->rare->surge && is_surge_name(child->name);
     return child->spec->service ?: stands_in ? strchr(child->name, '\0') + 1 : child->name;

@@ -451,7 +451,7 @@ static void record_job(struct state *state, const struct child_record *job,
                        Brood__ReleaseRecord__JobResult outcome)
 {
     const struct spec *spec = child_assigned_spec(job);
-    const char *name = child_workload(job);
+    const char *name = child_workload_name(job);
     struct application *application = application_edit(state, application_name(name, spec));
     if (application == NULL) return;
     g_autoptr(GPtrArray) entries = workload_entries(application, name);

@@ -154,7 +154,7 @@ static struct key_table *find_keeper(const struct state *state, const char *work
 
 static struct key_table *keeper_of(const struct state *state, const struct child_record *child)
 {
-    return find_keeper(state, child_workload(child), child->name, child->create_index);
+    return find_keeper(state, child_workload_name(child), child->name, child->create_index);
 }
 
 bool removed_data_has_state(const struct state *state, const struct child_record *child)

@@ -249,8 +249,8 @@ static void visit_spec(struct user_walk *walk, const char *workload, const struc
 static void visit_child(struct user_walk *walk, const struct child_record *child)
 {
     if (child == NULL || child->removing || child->rare->surge) return;
-    visit_spec(walk, child_workload(child), child->spec);
-    visit_spec(walk, child_workload(child), child_assigned_spec(child));
+    visit_spec(walk, child_workload_name(child), child->spec);
+    visit_spec(walk, child_workload_name(child), child_assigned_spec(child));
 }
 
 static void visit_change(struct user_walk *walk, const struct change *change)
@@ -355,7 +355,7 @@ uint64_t child_secrets_rollout(const struct state *state, const struct child_rec
     const struct spec *spec = child_assigned_spec(child);
     if (spec->rare->secrets == NULL) return 0;
     const struct step *step = state_step_in(state, LAYER_RELEASE, child->name);
-    const struct change *change = state_change_in(state, LAYER_RELEASE, child_workload(child));
+    const struct change *change = state_change_in(state, LAYER_RELEASE, child_workload_name(child));
     if (change == NULL || !spec_equal(spec, revision_spec(change->to))) return 0;
     const Brood__Rollout *head = change->rollout->head;
     if (!spec_equal(spec, revision_spec(change->from))) return head->create_index;
@@ -381,7 +381,7 @@ static struct values values_of(const struct state *state, const struct child_rec
 {
     struct values values = {0};
     const struct spec *spec = child_assigned_spec(child);
-    struct secret_scope scope = secret_scope_of(spec->application, child_workload(child));
+    struct secret_scope scope = secret_scope_of(spec->application, child_workload_name(child));
     for (char **name = spec->rare->secrets; *name != NULL; name++) {
         const Brood__SecretRecord *record = state_secret_for(state, scope, *name, rollout);
         if (record == NULL) return (struct values){.digest = child->secrets_digest}; /* deleted */

@@ -159,7 +159,7 @@ void child_unref(struct child_record *child);
 typedef struct child_record child_scope;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(child_scope, child_unref)
 /* The name of its workload, borrowed from the record. */
-const char *child_workload(const struct child_record *child);
+const char *child_workload_name(const struct child_record *child);
 /* The key of a worker, borrowed from the record; NULL for any other child. */
 const char *child_key(const struct child_record *child);
 /* Whether it is a worker that has no process, and gets none until it is requested. See keys.h. */

@@ -304,7 +304,7 @@ void state_remove_child(struct state *state, const char *name)
     files_record_release(state, old->name, old->files, old->copy_epoch);
     add_child_event(state, "removed", old, NULL, NULL);
     if (!old->is_worker) data_retain(state, old); /* a key that is created again starts afresh */
-    g_autofree char *workload = g_strdup(child_workload(old));
+    g_autofree char *workload = g_strdup(child_workload_name(old));
     state_unload_child(state, name);
     secrets_drop_workload(state, workload);
 }

@@ -40,7 +40,7 @@ Brood__Command *web_with(int number, const char *fields)
 static char *describe_key(const struct child_record *child)
 {
     if (!spec_uses_secret(child->spec, "KEY")) return g_strdup("");
-    const char *workload = child_workload(child);
+    const char *workload = child_workload_name(child);
     struct secret_scope scope = secret_scope_of(child->spec->application, workload);
     const Brood__SecretRecord *key =
         state_secret_for(state, scope, "KEY", child_secrets_rollout(state, child));
