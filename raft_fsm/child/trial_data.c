@@ -32,6 +32,15 @@ static bool is_undecided(const struct state *state, const struct child_record *c
     return cuts_short || spec_fingerprint(change->from->spec) != spec;
 }
 
+bool trial_is_reversible(const struct key_record *key, const struct spec *from,
+                         const struct spec *to)
+{
+    if (key->data != NULL && (from->bound || from->has_shared || to->bound || to->has_shared))
+        return false;
+    if (!to->saved) return !from->saved || key->epoch == 0;
+    return !key_has_unsaved_files(key) && !saved_files_newest(key->files).lost;
+}
+
 void trial_begin(const struct state *state, struct child_record *next)
 {
     Brood__ChildRare *rare = next->rare;

@@ -6,8 +6,13 @@
 #ifndef BROOD_RAFT_FSM_CHILD_TRIAL_DATA_H
 #define BROOD_RAFT_FSM_CHILD_TRIAL_DATA_H
 
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/rollouts.h"
 
+/* Whether all that the sleeper has under the spec `from` could be put back after a trial of `to`.
+ * This is not so for files that exist only on a node or on shared storage. */
+bool trial_is_reversible(const struct key_record *key, const struct spec *from,
+                         const struct spec *to);
 /* The child has just been assigned. */
 void trial_begin(const struct state *state, struct child_record *next);
 /* Its assignment is about to end. `status` is the last one, or NULL if the node is gone. */

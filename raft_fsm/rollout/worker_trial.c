@@ -4,6 +4,7 @@
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/sleep_wait.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -135,13 +136,8 @@ static bool can_start(const struct state *state, const struct change *change,
                       const struct key_record *key)
 {
     const struct workload *service = state_service(state, change->name);
-    if (!worker_check_record(state, service, key_text(key), &(struct fault){0})) return false;
-    if (key->data == NULL && !key->has_files) return true;
-    g_autoptr(child_scope) worker = key_as_child(state, key);
-    if (child_binding(worker) == NULL) return true;
-    const struct node_record *node = state_node(state, child_binding(worker)->node);
-    return node != NULL && node->state == BROOD__NODE_STATE__NODE_READY && !node->draining &&
-           !node->leaving;
+    return trial_is_reversible(key, revision_spec(change->from ?: change->to), change->to->spec) &&
+           worker_check_record(state, service, key_text(key), &(struct fault){0});
 }
 
 /* Leaves out the keys that have failed during this rollout. */

@@ -126,7 +126,8 @@ static char *explain(const struct state *state, const struct rollout *rollout,
         const struct workload *service = state_service(state, name);
         if (service != NULL && service->wanted->count == COUNT_ON_DEMAND && !service->stopped)
             return g_strdup_printf("%s was updated, but the new release is unverified because its "
-                                   "workers were already failing or cannot reach their data",
+                                   "workers were already failing, or are asleep and have files "
+                                   "that a failed trial could damage",
                                    name);
         return g_strdup_printf("%s was updated, but the new release has not run because it is "
                                "stopped; run 'brood start %s'",

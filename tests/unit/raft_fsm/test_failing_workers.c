@@ -10,6 +10,9 @@
 
 #define ON_DEMAND "'count':'on_demand'"
 #define BOUND ON_DEMAND ",'directories':[{'type':'state','path':'${BROOD_NAME}'}]"
+#define SAVED ON_DEMAND ",'files':'saved'"
+#define LOCAL ON_DEMAND ",'files':'local'"
+#define DISPOSABLE ON_DEMAND ",'files':'disposable'"
 #define PATIENCE_MS 600000
 #define PATIENT ON_DEMAND ",'on_demand':{'wait_for_sleep_ms':" G_STRINGIFY(PATIENCE_MS) "}"
 #define CHANGE_NODE(kind) node_change("n1", BROOD__NODE_CHANGE__KIND__##kind)
@@ -554,24 +557,47 @@ START_TEST(exiting_at_once_fails_a_release_only_if_workers_did_not_do_so_before)
 }
 END_TEST
 
-START_TEST(a_key_whose_node_is_lost_before_or_during_its_trial_is_passed_over)
+static const struct {
+    const char *from, *to;
+    bool is_tried;
+} storage_changes[] = {
+    {SAVED, SAVED, true},       {DISPOSABLE, DISPOSABLE, true}, {DISPOSABLE, LOCAL, true},
+    {LOCAL, LOCAL, false},      {BOUND, BOUND, false},          {LOCAL, SAVED, false},
+    {LOCAL, DISPOSABLE, false}, {SAVED, LOCAL, false},          {SAVED, DISPOSABLE, false},
+};
+
+START_TEST(a_sleeper_is_woken_for_a_trial_only_if_its_files_can_be_restored)
+{
+    DO(worker_request("a", true));
+    DO(worker_request("b", true));
+    deploy(web_with(1, storage_changes[_i].from));
+    use('c');
+    DO(web_with(GOOD, storage_changes[_i].to));
+    ck_assert_int_eq(worker('c') != NULL, storage_changes[_i].is_tried);
+    FINISH(SUCCEEDED);
+    ck_assert_int_eq(lacks_proof(), !storage_changes[_i].is_tried);
+}
+END_TEST
+
+START_TEST(a_key_whose_node_is_lost_during_its_trial_is_passed_over)
 {
     DO(worker_request("a", true));
     DO(worker_request("b", true));
     deploy(web_with(1, BOUND));
-    ck_assert(!lacks_proof());
     DO(register_node("n2", "n2", "boot"));
-    use('a');
-    for (const char *key = "bc"; *key != '\0'; key++) {
-        DO(request(*key));
-        DO(assign(state, name_of(*key), "n2"));
-        use(*key);
-    }
+    DO(request('c'));
+    DO(assign(state, name_of('c'), "n2"));
+    run('c');
+    wake('d');
+    wait_ms(WORKER_SETTLE_MS);
     DO(web_with(GOOD, BOUND));
     DO(node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
     DO(assign(state, name_of('c'), NULL));
-    ck_assert(worker('a') != NULL && worker('b') == NULL);
-    FINISH(SUCCEEDED);
+    for (int i = 0; i < 2; i++) {
+        run('d');
+        DO(rollout_timeout(current, state_index(state), 0));
+    }
+    ck_assert_msg(rollout_state() == ROLLOUT(SUCCEEDED), "%s", picture());
     ck_assert(!lacks_proof());
 }
 END_TEST
@@ -973,7 +999,9 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, a_reversal_records_the_workers_that_it_has_restored);
     tcase_add_test(tests, an_only_key_that_was_failing_does_not_fail_the_release);
     tcase_add_test(tests, exiting_at_once_fails_a_release_only_if_workers_did_not_do_so_before);
-    tcase_add_test(tests, a_key_whose_node_is_lost_before_or_during_its_trial_is_passed_over);
+    tcase_add_loop_test(tests, a_sleeper_is_woken_for_a_trial_only_if_its_files_can_be_restored, 0,
+                        G_N_ELEMENTS(storage_changes));
+    tcase_add_test(tests, a_key_whose_node_is_lost_during_its_trial_is_passed_over);
     tcase_add_loop_test(tests,
                         whatever_other_keys_do_a_release_is_rolled_back_if_and_only_if_it_is_bad, 0,
                         seed_count(180));

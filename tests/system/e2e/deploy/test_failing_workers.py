@@ -152,6 +152,19 @@ def test_a_failed_trial_leaves_states_and_files_as_they_were(cluster, tmp_path):
         assert call(cluster, key) == [3, "xxx"]
 
 
+@pytest.mark.cluster(kind=ManagedCluster, agents=1)
+def test_a_sleeper_whose_files_cannot_be_restored_is_not_woken_for_a_trial(cluster, tmp_path):
+    local = {"count": "on_demand", "files": "local"}
+    assert apply_ledger(cluster, tmp_path, "1", **local).returncode == 0
+    assert call(cluster, "a") == [1, "x"]
+    assert cluster.run("stop", "room/a").returncode == 0
+
+    untried = apply_ledger(cluster, tmp_path, "botches", **local)
+    assert untried.returncode == 0 and "unverified" in untried.stderr, untried.stderr
+    assert cluster.run("rollback", "room", timeout=120 * cluster.slow).returncode == 0
+    assert call(cluster, "a") == [2, "xx"]
+
+
 def test_a_rollback_discards_only_what_a_child_has_stored_before_it_served(cluster, tmp_path):
     def count():
         return cluster.api("POST", "/v1/names/room/call?timeout_ms=30000", b"1")
