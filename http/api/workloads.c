@@ -105,12 +105,19 @@ void workloads_act(struct request *request)
     bool has_stable_time = request_parameter(request, "stable_ms") != NULL;
     bool waits = has_stable_time || request_parameter(request, "wait") != NULL ||
                  request_parameter(request, "timeout_ms") != NULL;
-    if (request->goal == GOAL_NONE && waits)
+    if (request->goal == GOAL_NONE && waits) {
         response_problem(request, FAULT_INVALID, "/wait", "a signal has no outcome to wait for");
-    else if (request->goal == GOAL_DEPLOYED && has_stable_time)
-        response_problem(request, FAULT_INVALID, "/stable_ms",
-                         "a restart or a reload takes 'stable_ms' in the body's 'pace'");
-    else submit(request, &command);
+        return;
+    }
+    /* A rollout measures the time itself, so the parameter overrides its pace, as in an apply. */
+    Brood__Pace pace = command.pace != NULL ? *command.pace : (Brood__Pace)BROOD__PACE__INIT;
+    if (request->goal == GOAL_DEPLOYED && has_stable_time) {
+        uint64_t stable_ms = 0;
+        if (!request_number(request, "stable_ms", 0, LIMIT_WAIT_MS, &stable_ms)) return;
+        MESSAGE_SET(&pace, stable_ms, (int64_t)stable_ms);
+        command.pace = &pace;
+    }
+    submit(request, &command);
 }
 
 void workloads_act_on_application(struct request *request)
