@@ -675,6 +675,24 @@ static uint64_t plan_id_of(const struct state *state, const Brood__ApplyManifest
 
 /* ---------------------------------------------------------------- all of it */
 
+/* A program that connects lazily starts with any password, so only the job that it awaits can
+ * reject a wrong one. Other jobs keep their result: their work may not be safe to repeat. */
+static void plan_repeated_jobs(const struct state *state, const Brood__ApplyManifest *command,
+                               const struct apply_result *result)
+{
+    g_autoptr(GHashTable) users = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < command->n_children; i++)
+        if (secrets_change_spec(state, result->secrets, command->children[i]))
+            g_hash_table_insert(users, command->children[i]->name, result->plan->pdata[i]);
+    EACH_REPEATED (const Brood__EntryRule, rule, command, rules) {
+        EACH_REPEATED (const Brood__EntryRule__After, after, rule, after) {
+            Brood__PlanStep *job = g_hash_table_lookup(users, after->name);
+            if (job != NULL && after->completed && g_hash_table_contains(users, rule->name))
+                job->restarts = true;
+        }
+    }
+}
+
 /* Sets `changed` and `plan_id`. */
 static bool check_plan(const struct state *state, const Brood__ApplyManifest *command,
                        struct apply_result *result)
@@ -688,6 +706,7 @@ static bool check_plan(const struct state *state, const Brood__ApplyManifest *co
     /* The id does not cover values: a reviewer cannot see them, and it could be used to test
      * guesses. */
     secrets_describe(state, command->children, command->n_children, result);
+    plan_repeated_jobs(state, command, result);
     EACH_POINTER (const Brood__SupervisorStep, step, result->supervisors)
         result->changed |= strcmp(step->action, "none") != 0;
     EACH_POINTER (const Brood__PlanStep, step, result->plan)

@@ -479,6 +479,7 @@ static void add_changes(const struct state *state, struct rollout *draft,
 
         bool stays = is_stored(state, change);
         change->tries_secrets = change->to != NULL && uses_pending_value(state, change);
+        change->repeats_job = change->tries_secrets && change_is_job(change) && planned->restarts;
         change->rotates = change->tries_secrets || workload_has_old_secrets(state, change->name);
         change_derive_steps(state, change, !stays || !plan->has_changes, taken);
         keep_adopted(change);

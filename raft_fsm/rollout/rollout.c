@@ -176,8 +176,11 @@ static bool must_complete(const struct change *change)
 static void evaluate_starting(struct state *state, struct step *step,
                               const struct child_record *child)
 {
-    if (child->state == BROOD__CHILD_STATE__COMPLETED ||
-        child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
+    bool has_completed = child->state == BROOD__CHILD_STATE__COMPLETED;
+    if (change_repeats_job(state, step->change, child)) {
+        if (!has_completed) return;
+        rollout_request_child(state, child->name, BROOD__CHILD_REQUEST__KIND__START);
+    } else if (has_completed || child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
         step_pass(state, step);
     } else if (child_is_up(child) && !must_complete(step->change)) {
         if (child->assigned->checked_index < child->assigned->check_index) return;

@@ -37,6 +37,13 @@ bool change_restarts_child(const struct state *state, const struct change *chang
     return is_restartable(child) && lacks_values(state, change, child);
 }
 
+bool change_repeats_job(const struct state *state, const struct change *change,
+                        const struct child_record *child)
+{
+    return change->repeats_job && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           child_predates_secrets(state, child, change->rollout->head->create_index);
+}
+
 /* ---------------------------------------------------------------- beginning */
 
 /* Makes the change describe the workload as it is now. */

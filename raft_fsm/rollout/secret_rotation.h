@@ -24,6 +24,9 @@ bool rotation_restarts_child(const struct state *state, const struct child_recor
  * that have a value which was never committed. */
 bool change_restarts_child(const struct state *state, const struct change *change,
                            const struct child_record *child);
+/* Whether the child is a job that has to run again, once its present run, if any, has completed. */
+bool change_repeats_job(const struct state *state, const struct change *change,
+                        const struct child_record *child);
 /* Whether `older` has other pending values than the current command for one of the workloads. Each
  * would wait for the other. */
 bool rotation_contends(const struct state *state, const struct rollout *older, GTree *workloads);

@@ -53,6 +53,7 @@ static bool disrupts(struct derivation *derivation, const struct spec *from)
 static bool needs_watching(const struct derivation *derivation, const struct child_record *child)
 {
     const struct rollout *rollout = derivation->change->rollout;
+    if (change_repeats_job(derivation->state, derivation->change, child)) return true;
     if (child->spec->scheduled || change_expects_idle(derivation->change, child)) return false;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING)
         return change_has_stopped_job(derivation->change, child);

@@ -67,6 +67,7 @@ static void fill_change(Brood__SnapshotRollout__Change *message, const struct ch
     message->unchanged = change->unchanged;
     if (change->rotates) MESSAGE_SET(message, rotates, true);
     if (change->tries_secrets) MESSAGE_SET(message, tries_secrets, true);
+    if (change->repeats_job) MESSAGE_SET(message, repeats_job, true);
     if (change->only_rotates) MESSAGE_SET(message, only_rotates, true);
     fill_canary_state(message, &change->canary_state);
     message->adopts = change->adopts;
@@ -136,6 +137,7 @@ static bool restore_change(const struct state *state, struct rollout *rollout,
                                         .unchanged = message->unchanged,
                                         .rotates = message->rotates,
                                         .tries_secrets = message->tries_secrets,
+                                        .repeats_job = message->repeats_job,
                                         .only_rotates = message->only_rotates,
                                         .adopts = message->adopts,
                                         .was_stopped = message->was_stopped,

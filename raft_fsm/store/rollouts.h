@@ -85,6 +85,7 @@ struct change {
      * rollout/secret_rotation.h. */
     bool rotates;
     bool tries_secrets;   /* its target uses a pending value of the rollout: see secret_store.h */
+    bool repeats_job;     /* it is a job that others await, and has to complete with that value */
     bool only_rotates;    /* it changes neither spec nor policy, and is not part of a release */
     bool adopts;          /* other children that have its replicas' names become replicas */
     bool was_stopped;     /* so what a rollback creates is stopped too */

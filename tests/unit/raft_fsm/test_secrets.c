@@ -3,6 +3,7 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
@@ -205,6 +206,75 @@ START_TEST(a_repeated_apply_joins_the_release_that_has_its_value)
     DO(shop(1 + _i, "'b'", "'canary':1"));
     ck_assert(rollout_is_active(state_rollout(state, first)));
     ck_assert_uint_eq(secrets_pending(state, state_index(state)), 0);
+}
+END_TEST
+
+/* "web" awaits "migrate", and nothing awaits "seed". */
+static Brood__Command *shop_with_jobs(const char *value, bool web_uses_it)
+{
+    g_autofree char *secrets = g_strdup_printf(",'secrets':{'KEY':'%s'}", value);
+    return apply_manifest(
+        "{'application':'shop','children':["
+        "{'name':'migrate','restart':'temporary','command':['1']%s},"
+        "{'name':'seed','restart':'temporary','command':['1']%s},"
+        "{'name':'web','count':2,'after':{'migrate':'completed'},'command':['1']%s}]}",
+        secrets, secrets, web_uses_it ? secrets : "");
+}
+
+static uint64_t runs_of(const char *job)
+{
+    return child_newest_run(state_child(state, job))->number;
+}
+
+static void deploy_shop_with_jobs(bool web_uses_it)
+{
+    DO(shop_with_jobs("a", web_uses_it));
+    bring_up("migrate"), complete("migrate");
+    bring_up("seed"), complete("seed");
+    settle();
+    expect_state(ROLLOUT(SUCCEEDED));
+}
+
+START_TEST(a_new_value_reaches_a_workload_only_after_the_job_that_it_awaits_has_completed_with_it)
+{
+    bool is_wrong = _i == 1;
+    deploy_shop_with_jobs(true);
+    DO(shop_with_jobs("b", true));
+    bring_up("migrate");
+    expect_children("migrate=1b seed=1a web-0=1a web-1=1a worker=xa");
+    if (is_wrong) DO(report(state, "migrate", BROOD__CHILD_STATE__FAILED, true));
+    else complete("migrate");
+    settle();
+    expect_children(is_wrong ? "migrate=1a seed=1a web-0=1a web-1=1a worker=xa"
+                             : "migrate=1b seed=1b web-0=1b web-1=1b worker=xb");
+    expect_state(ROLLOUT(SUCCEEDED));
+    ck_assert_int_eq(rollout_is_rollback(state_rollout(state, current)), is_wrong);
+    ck_assert(runs_of("migrate") == 2 && runs_of("seed") == 1);
+}
+END_TEST
+
+START_TEST(a_run_that_began_with_another_value_does_not_count)
+{
+    deploy_shop_with_jobs(true);
+    DO(shop_with_jobs("b", true));
+    bring_up("migrate");
+    DO(shop_with_jobs("c", true));
+    complete("migrate");
+    ck_assert(child_is_up(state_child(state, "web-0")) && runs_of("migrate") == 3);
+    bring_up("migrate"), complete("migrate");
+    settle();
+    expect_children("migrate=1c seed=1c web-0=1c web-1=1c worker=xc");
+    ck_assert_uint_eq(runs_of("migrate"), 3);
+}
+END_TEST
+
+START_TEST(a_job_does_not_run_again_for_a_value_that_its_dependents_do_not_use)
+{
+    deploy_shop_with_jobs(false);
+    DO(shop_with_jobs("b", false));
+    settle();
+    expect_state(ROLLOUT(SUCCEEDED));
+    ck_assert_uint_eq(runs_of("migrate"), 1);
 }
 END_TEST
 
@@ -480,6 +550,12 @@ Suite *suite_secrets(void)
     tcase_add_test(tests, a_replica_that_is_down_does_not_wait_for_the_release);
     tcase_add_loop_test(tests, a_rollout_that_supersedes_a_rotation_finishes_it, 0, 2);
     tcase_add_test(tests, a_change_that_needs_no_restart_does_not_hide_a_new_value);
+    tcase_add_loop_test(
+        tests,
+        a_new_value_reaches_a_workload_only_after_the_job_that_it_awaits_has_completed_with_it, 0,
+        2);
+    tcase_add_test(tests, a_run_that_began_with_another_value_does_not_count);
+    tcase_add_test(tests, a_job_does_not_run_again_for_a_value_that_its_dependents_do_not_use);
     tcase_add_test(tests, a_rotation_waits_until_an_assigned_job_has_started);
     tcase_add_test(tests, invalid_requests_change_no_value);
     tcase_add_test(tests, a_name_leaves_the_process_and_a_rollback_needs_its_value);

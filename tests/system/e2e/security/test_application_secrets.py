@@ -86,6 +86,14 @@ def test_a_release_that_does_not_succeed_leaves_the_earlier_value(cluster):
     assert values() == ["first", "first"]
     assert "outdated_secret" not in cluster.problems()
 
+    # The pipeline runs again for the same build. Only the migration can reject the value.
+    brood(cluster, "apply -f -", release("1", "first"))
+    pid = cluster.child("web-0")["pid"]
+    brood(cluster, "apply -f -", release("1", "wrong"), code=10)
+    assert cluster.child("web-0")["pid"] == pid and values() == ["first", "first"]
+    brood(cluster, "apply -f -", release("1", "third"))
+    assert values() == ["third", "third"]
+
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
 def test_a_job_that_has_ended_does_not_keep_a_secret_in_use(cluster):
