@@ -227,13 +227,13 @@ static int add_target(struct api *api, const char *name, bool is_alone, const st
     int exit_code = resource_resolve(api, &resource);
     const Brood__Service *single = resource.single;
     bool is_workload = resource_workload(&resource) != NULL;
-    if (is_alone && single != NULL)
-        is_workload = is_rolling(action) && single->deployed &&
-                      (action->goal != GOAL_RELOADED ||
-                       single->spec->restart != BROOD__RESTART_POLICY__TEMPORARY);
+    if (is_alone && single != NULL && is_rolling(action))
+        is_workload =
+            single->deployed && (action->goal != GOAL_RELOADED ||
+                                 single->spec->restart != BROOD__RESTART_POLICY__TEMPORARY);
+    if (options.parameters != NULL && single != NULL) is_workload = false; /* to be refused */
     /* --purge also applies to a workload that has been removed. */
     if (options.purge && !resource_is_worker(name)) is_workload = true;
-    if (options.dry_run && single != NULL) is_workload = true;
     g_ptr_array_add(is_workload ? targets->workloads : targets->children, g_strdup(name));
     return exit_code;
 }
@@ -252,6 +252,14 @@ static int check_first_word(const struct invocation *call)
                         first, first);
 }
 
+/* The resolver knows nothing of a removed workload, whose name may now be that of anything else. */
+static bool purges_removed_workload(struct api *api, const char *text)
+{
+    g_auto(api_response) response = {0};
+    return options.purge && strchr(text, '/') == NULL &&
+           !api_read(api, "/v1/services/{}", text, &response) && response.status == 404;
+}
+
 /* Adds what the arguments mean to `targets`. Returns the exit code. */
 static int read_arguments(const struct invocation *call, const struct action *action,
                           target_list *targets)
@@ -262,7 +270,7 @@ static int read_arguments(const struct invocation *call, const struct action *ac
         exit_code = resource_identify(call->api, *text, false, &meaning);
         if (exit_code != EXIT_DONE) return exit_code;
         const char *kind = ENUM_TEXT(meaning, kind);
-        if (resource_is_workload(meaning) || (options.purge && strchr(*text, '/') == NULL)) {
+        if (resource_is_workload(meaning) || purges_removed_workload(call->api, *text)) {
             exit_code = add_target(call->api, meaning->name, call->count == 1, action, targets);
             continue;
         }
@@ -513,6 +521,11 @@ static int check_entry(struct api *api, const Brood__ChildSpec *entry)
     resource_autoclear struct resource resource = {.name = entry->name, .is_exact = true};
     int exit_code = resource_resolve(api, &resource);
     const Brood__Service *workload = resource_workload(&resource);
+    if (workload == NULL && exit_code == EXIT_DONE && options.purge)
+        return command_fail(EXIT_NOT_FOUND,
+                            "'%s' does not exist, so nothing was removed; 'brood rm --purge %s' "
+                            "erases what any application has left under that name",
+                            entry->name, entry->name);
     if (workload == NULL) return exit_code;
     const Brood__ChildSpec *spec = workload->spec;
     const char *application = entry->application != NULL ? entry->application : "default";

@@ -326,11 +326,13 @@ void workload_discard_idle_states(struct state *state, const struct workload *wo
     name_set_free(records);
 }
 
-void removed_data_purge(struct state *state, const char *workload)
+void removed_data_purge(struct state *state, const char *workload, const char *application)
 {
     g_autoptr(GPtrArray) tables = key_tables_named(state, workload);
     EACH_POINTER (struct key_table, table, tables)
-        drop_table(state, table);
+        if (application == NULL || table->head->kind == TABLE(FOUND_FILES) ||
+            strcmp(table->head->application, application) == 0)
+            drop_table(state, table);
 }
 
 /* The data of a replica that was scaled away lasts as long as its workload. */

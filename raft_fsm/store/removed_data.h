@@ -58,8 +58,8 @@ bool removed_data_check(const struct state *state, const Brood__ChildSpec *spec,
                         const char *field, struct fault *fault);
 /* Deletes the states of all sleepers and removed children of an existing workload, but no files. */
 void workload_discard_idle_states(struct state *state, const struct workload *workload);
-/* Deletes all data of a name that no workload has. */
-void removed_data_purge(struct state *state, const char *workload);
+/* Deletes the application's data under a name that no workload has. NULL means all applications. */
+void removed_data_purge(struct state *state, const char *workload, const char *application);
 /* Deletes the data that no workload has had for the retention time. Cost: O(tables). */
 void removed_data_expire(struct state *state);
 

@@ -378,6 +378,16 @@ static void evaluate_service(struct evaluation *evaluation, const struct workloa
                     advice);
 }
 
+/* While a workload gains or loses its count, it has replicas beside its single `child`. That is
+ * NULL for most services, and until a release has created it. */
+static void evaluate_stopped_workload(struct evaluation *evaluation,
+                                      const struct workload *workload,
+                                      const struct child_record *child)
+{
+    if (child != NULL) evaluate_child(evaluation, child, GOAL_STOPPED);
+    if (child == NULL || workload->stopped) evaluate_service(evaluation, workload);
+}
+
 /* A newer spec does not affect the run of a job that has begun. */
 static bool is_superseded(const struct evaluation *evaluation, const struct child_record *child)
 {
@@ -393,7 +403,11 @@ void evaluate_name(struct evaluation *evaluation)
     const struct expectation *expected = evaluation->expected;
     const struct workload *service = state_service(evaluation->state, expected->name);
     g_autoptr(child_scope) child = state_child_or_sleeper(evaluation->state, expected->name);
+    const struct workload *workload = state_workload(evaluation->state, expected->name);
     if (expected->goal == GOAL_REMOVED) evaluate_removal(evaluation, expected->name);
+    else if (workload != NULL && expected->goal == GOAL_STOPPED &&
+             (child == NULL || child->create_index <= expected->since))
+        evaluate_stopped_workload(evaluation, workload, child);
     else if (service != NULL && expected->goal != GOAL_READY) evaluate_service(evaluation, service);
     else if (child == NULL && expected->goal == GOAL_ROLLED_BACK)
         return; /* its creation was undone */

@@ -468,6 +468,17 @@ START_TEST(another_application_gets_no_state_and_deletes_none)
 }
 END_TEST
 
+START_TEST(a_purge_deletes_no_state_that_another_application_has_left)
+{
+    const char *name = store_and_depart(_i, BY_REMOVAL);
+    deploy(web_in("blog", _i));
+    DO(WEB("'remove','purge':true"));
+    if (state_child(state, name) != NULL) bring_up(name);
+    deploy(web_in("shop", _i));
+    ck_assert_str_eq(state_of(name), "7");
+}
+END_TEST
+
 START_TEST(a_workload_of_another_kind_leaves_the_data_for_the_next_one)
 {
     const char *name = store_and_depart(_i == 0 ? ASLEEP : REPLICA, BY_REMOVAL);
@@ -841,6 +852,8 @@ Suite *suite_keys(void)
     tcase_add_loop_test(
         tests, a_removal_during_a_trial_leaves_the_earlier_state_unless_the_process_has_served, 0,
         4 * SHAPES);
+    tcase_add_loop_test(tests, a_purge_deletes_no_state_that_another_application_has_left, 0,
+                        SHAPES);
     tcase_add_loop_test(tests, another_application_gets_no_state_and_deletes_none, 0, SHAPES);
     tcase_add_loop_test(tests, a_workload_of_another_kind_leaves_the_data_for_the_next_one, 0, 2);
     tcase_add_loop_test(

@@ -4,7 +4,7 @@ import pytest
 
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
-from tests.system.e2e.cli.test_commands import CONFLICT, DONE, check
+from tests.system.e2e.cli.test_commands import CONFLICT, DONE, NOT_FOUND, check
 from tests.system.e2e.deploy.test_pipeline import says
 from tests.system.e2e.deploy.test_services import AWAITS_PROMOTION, apply, web
 from tests.system.e2e.security.test_authorization import holder
@@ -142,3 +142,27 @@ def test_the_servers_operate_an_application_as_a_whole(cluster):
     assert cluster.api("POST", "/v1/applications/shop/start?wait")["workloads"] == ["db", "web"]
     assert cluster.child("db")["epoch"] < cluster.child("web-0")["epoch"]
     check(cluster, DONE, "stop", "db", "--force")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_purge_erases_only_what_its_arguments_clearly_mean(cluster, tmp_path):
+    apply(cluster, DONE, web(1, 1, name="shop"), web(1, None, name="db"))
+    says(cluster, NOT_FOUND, "is the name of an application", "rm", "--purge", "shop")
+    check(cluster, DONE, "rm", "db")
+    staging = tmp_path / "staging.yaml"
+    staging.write_text("{application: staging, children: [{name: db, command: [sleep, '600']}]}")
+    says(cluster, NOT_FOUND, "nothing was removed", "rm", "--purge", "-f", str(staging))
+    check(cluster, DONE, "rollback", "shop")
+    assert running(cluster) == {"shop-0": "1", "db": "1"}
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_stop_reaches_a_workload_that_a_release_is_creating_or_renaming(cluster):
+    apply(cluster, DONE, web(1, 2))
+    endless = {"stable_ms": 600000, "deadline_ms": 1200000}
+    later = web(1, None, name="later", after={"web": "ready"})
+    apply(cluster, DONE, web(2, None), later, options=["--no-wait"], **endless)
+    wait_until("both forms run", lambda: len(running(cluster)) == 3)
+    check(cluster, DONE, "stop", "later", "--abort-release")
+    check(cluster, DONE, "stop", "web", "--abort-release")
+    assert not any(child["pid"] for child in cluster.children())
