@@ -6342,7 +6342,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
       type: "object"
-      required: ["name", "action", "restarts", "reloads", "changes", "moves", "reason", "warnings", "privileged_field", "service", "count", "previous_count", "returns_to", "keys", "data"]
+      required: ["name", "action", "restarts", "reloads", "changes", "moves", "reason", "warnings", "privileged_field", "service", "count", "previous_count", "keys", "data"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
@@ -6356,7 +6356,6 @@ components:
         service: {"type": "boolean", "description": "The step is for a service and all its replicas."}
         count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: its replicas after the change."}
         previous_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: the replicas that exist now."}
-        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "For a rollback: the release whose spec is restored."}
         keys: {"type": "integer", "format": "int64", "nullable": true, "description": "For an on-demand service: the keys, awake or asleep, that the step removes, updates or brings back."}
         data: {"type": "string", "enum": ["kept", "restored", "discarded", null], "nullable": true, "description": "What becomes of keys, stored states and saved files: `kept` for the name although their children are removed, `restored` from an earlier removal, or `discarded` on request. Null if none of these applies."}
         diff: {"$ref": "#/components/schemas/SpecDiff"}

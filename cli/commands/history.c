@@ -44,8 +44,8 @@ static void cell_changes(struct table *table, const Brood__ApplicationRelease *r
 {
     g_autoptr(GString) text = g_string_new(NULL);
     if (release->returns_to > 0)
-        g_string_printf(text, "%srollback to %" PRIu64 ":", release->partial ? "partial " : "",
-                        release->returns_to);
+        g_string_printf(text, "%srollback to %" PRIu64 "%s", release->partial ? "partial " : "",
+                        release->returns_to, release->change_count > 0 ? ":" : "");
     EACH_REPEATED (const Brood__ReleaseChange, change, release, changes) {
         if (text->len > 0) g_string_append_c(text, ' ');
         if (g_strcmp0(change->action, "create") == 0) g_string_append_c(text, '+');

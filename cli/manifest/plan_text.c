@@ -154,7 +154,6 @@ static Brood__PlanStep shown_part(const Brood__PlanStep *step)
     part.name = NULL;
     part.reason = NULL;
     part.n_warnings = 0;
-    part.has_returns_to = false;
     return part;
 }
 

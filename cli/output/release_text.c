@@ -42,13 +42,15 @@ static void cell_release_commits(struct table *table, Brood__ReleaseLabel *const
                                  size_t count)
 {
     g_autoptr(GString) text = g_string_new(NULL);
+    bool has_commit = false;
     for (size_t i = 0; i < count; i++) {
         const Brood__ReleaseLabel *release = releases[i];
         const char *commit = text_or(release->git_sha, "-");
+        has_commit |= release->git_sha != NULL;
         if (text->len > 0) g_string_append_c(text, ',');
         g_string_append_len(text, commit, commit_length(commit));
     }
-    table_add(table, text->str);
+    table_add(table, has_commit ? text->str : NULL);
 }
 
 void cell_job_results(struct table *table, Brood__ReleaseJob *const *jobs, size_t count)

@@ -510,8 +510,7 @@ void show_service(const Brood__Service *service)
     text_field("state", ENUM_TEXT(service, state));
     if (service->mixed) {
         g_autofree char *detail = advice_describe_mixed_service(service);
-        g_autofree char *advice = advice_for_mixed_service(service);
-        show_field("problem", "%s; %s", detail, advice);
+        show_field("problem", "%s; for advice, run 'brood status %s'", detail, service->name);
     }
     if (service->on_demand)
         show_field("workers", "%u awake, %u asleep, %" PRIu64 " bytes of state", service->replicas,

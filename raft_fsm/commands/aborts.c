@@ -61,9 +61,10 @@ void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManife
     EACH_POINTER (const struct rollout, rival, rivals) {
         /* A manifest takes over the remaining work of a rotation. */
         if (rollout_only_rotates(rival) || !is_release_in_progress(rival)) continue;
-        if (rivals->len == 1 && !secrets_have_changes(result->secrets) &&
-            manifest_joined_rollout(state, command, &plan) == rival->head->create_index)
-            return;
+        uint64_t number = rival->head->create_index;
+        bool may_join = rivals->len == 1 && (result->is_preview ||
+                                             secrets_match_rollout(state, result->secrets, number));
+        if (may_join && manifest_joined_rollout(state, command, &plan) == number) return;
         g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
         EACH_POINTER (Brood__PlanStep, step, result->plan)
             g_hash_table_add(names, step->name);

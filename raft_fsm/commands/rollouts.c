@@ -48,18 +48,6 @@ static bool check_active(const Brood__Rollout *head, Brood__RolloutRequest__Kind
     return true;
 }
 
-static void name_targets(const struct state *state, struct apply_result *result)
-{
-    EACH_POINTER (const Brood__RollbackTarget, target, result->targets) {
-        const struct application *application = state_application(state, target->application);
-        EACH_POINTER (Brood__PlanStep, step, result->plan) {
-            if (entry_spec(application_entry(application, step->name, target->release)) != NULL &&
-                target->release != 0)
-                MESSAGE_SET(step, returns_to, target->release);
-        }
-    }
-}
-
 /* Fills in `*rollback` and the plan of the result. */
 static bool check_rollback(const struct state *state, const Brood__RolloutRequest *command,
                            struct apply_result *result, struct rollback *rollback)
@@ -76,7 +64,6 @@ static bool check_rollback(const struct state *state, const Brood__RolloutReques
     result->plan = g_ptr_array_new_with_free_func(message_free);
     if (rollback->draft != NULL) {
         rollout_preview(state, rollback->draft, result->plan);
-        name_targets(state, result);
         EACH_POINTER (Brood__PlanStep, step, result->plan)
             if (command->discard_state) string_set(&step->data, "discarded");
         result->changed = true;

@@ -392,6 +392,17 @@ bool secrets_have_changes(GTree *values)
     return false;
 }
 
+bool secrets_match_rollout(const struct state *state, GTree *values, uint64_t rollout)
+{
+    if (!secrets_have_changes(values)) return secrets_pending(state, rollout) == 0;
+    EACH_TREE_VALUE (const Brood__SecretRecord, value, values) {
+        const Brood__SecretRecord *its =
+            state_secret_for(state, secret_record_scope(value), value->name, rollout);
+        if (its == NULL || !secret_has_same_value(its->value, value->value)) return false;
+    }
+    return true;
+}
+
 /* Only a secret that the stored spec names counts. A plan would otherwise confirm a guess of an
  * unused value, which the caller may not be allowed to read. */
 static bool replaces_used_value(const struct state *state, GTree *values,
@@ -452,13 +463,16 @@ static void warn_about_other_users(GTree *users, Brood__PlanStep *step)
     MESSAGE_APPEND(step, warnings, g_string_free(text, FALSE));
 }
 
-/* The difference of the specs cannot show a new value. */
+/* The difference of the specs cannot show a new value. `named` is the set of those with a warning.
+ */
 static void name_new_values(const struct state *state, GTree *values, const Brood__ChildSpec *spec,
-                            Brood__PlanStep *step)
+                            GHashTable *named, Brood__PlanStep *step)
 {
+    struct secret_scope scope = secret_scope_of(spec->application, spec->name);
     EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
         const char *name = secret_name(entry);
         if (!replaces_used_value(state, values, spec, name)) continue;
+        if (!g_hash_table_add(named, (void *)secret_set_find(values, scope, name))) continue;
         char *warning = g_strdup_printf("the secret '%.64s' gets a new value", name);
         MESSAGE_APPEND(step, warnings, warning);
     }
@@ -469,6 +483,7 @@ void secrets_describe(const struct state *state, Brood__ChildSpec *const *specs,
 {
     if (result->secrets == NULL) return;
     g_autoptr(GTree) others = users_of(state, result->secrets);
+    g_autoptr(GHashTable) named = g_hash_table_new(NULL, NULL);
     Brood__PlanStep *first = NULL;
     for (size_t i = 0; i < count; i++) {
         const Brood__ChildSpec *spec = specs[i];
@@ -477,7 +492,7 @@ void secrets_describe(const struct state *state, Brood__ChildSpec *const *specs,
                              workload_has_old_secrets(state, spec->name);
         if (!is_unfinished && !secrets_change_spec(state, result->secrets, spec)) continue;
         describe_rotation(state, result->plan->pdata[i]);
-        name_new_values(state, result->secrets, spec, result->plan->pdata[i]);
+        name_new_values(state, result->secrets, spec, named, result->plan->pdata[i]);
         if (first == NULL) first = result->plan->pdata[i];
     }
     if (first != NULL && g_tree_nnodes(others) > 0) warn_about_other_users(others, first);

@@ -16,6 +16,8 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
 
 /* Whether one of the values differs from the stored one. */
 bool secrets_have_changes(GTree *values);
+/* Whether they are those that the rollout gives to its processes. */
+bool secrets_match_rollout(const struct state *state, GTree *values, uint64_t rollout);
 /* Whether one of the values replaces a stored one that the spec uses. */
 bool secrets_change_spec(const struct state *state, GTree *values, const Brood__ChildSpec *spec);
 /* Checks that a rollout may restart the workloads that use the values. */

@@ -186,11 +186,12 @@ static void record_entry(struct state *state, struct application *application,
     entry.release = release->number;
     entry.rollout = release->rollout;
     entry.git_sha = keeps_commit && last != NULL ? last->git_sha : release->git_sha;
+    bool runs_again = entry.job == JOB_RESULT(NOT_RUN);
     if (is_one_off_job(spec)) entry.job = JOB_RESULT(NOT_RUN);
     if (release->kind == RELEASE_KIND(ROLLBACK) && spec != NULL)
         restore_entry(state, application, release->returns_to, &entry);
-    bool is_retry = repeats && entry.changed && last->job == JOB_RESULT(UNSUCCESSFUL);
-    if (repeats && !is_retry && last->job != JOB_RESULT(NO_JOB) && workload != NULL)
+    runs_again |= repeats && entry.changed && last->job == JOB_RESULT(UNSUCCESSFUL);
+    if (repeats && !runs_again && last->job != JOB_RESULT(NO_JOB) && workload != NULL)
         entry.job = last->job;
     release->size_bytes += ENTRY_BYTES;
     if (spec != NULL) {
@@ -285,6 +286,8 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
         struct release_entry entry = {.name = change->name,
                                       .revision = change->to,
                                       .changed = alters_workload(state, change),
+                                      .job = change->repeats_job ? JOB_RESULT(NOT_RUN)
+                                                                 : JOB_RESULT(NO_JOB),
                                       .was_stopped = change->to == NULL && change->was_stopped};
         parts_add_workload(state, parts, entry);
         if (entry.changed || !change_has_new_commit(state, change)) continue;

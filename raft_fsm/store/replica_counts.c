@@ -47,10 +47,15 @@ static void count_totals(struct tally *tally, const struct child_record *replica
     else totals->outdated += step;
 }
 
-void replica_counts_update(GHashTable *counts, const struct child_record *child, bool one_more)
+static bool is_counted(const struct child_record *child)
+{
+    return child != NULL && child->spec->service != NULL && !child_is_asleep(child);
+}
+
+static void count_replica(GHashTable *counts, const struct child_record *child, bool one_more,
+                          bool has_moved)
 {
     const char *service = child->spec->service;
-    if (service == NULL || child_is_asleep(child)) return;
     struct tally *tally = g_hash_table_lookup(counts, service);
     if (tally == NULL) {
         assert_rule(one_more);
@@ -59,11 +64,22 @@ void replica_counts_update(GHashTable *counts, const struct child_record *child,
         tally->by_node = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
         g_hash_table_insert(counts, g_strdup(service), tally);
     }
-    const char *node = replica_counted_node(child);
+    const char *node = has_moved ? replica_counted_node(child) : NULL;
     if (node != NULL) count_in(tally->by_node, g_strdup(node), one_more);
     if (!child->rare->surge && !child->removing) count_totals(tally, child, one_more);
     tally->children = one_more ? tally->children + 1 : tally->children - 1;
     if (tally->children == 0) g_hash_table_remove(counts, service);
+}
+
+void replica_counts_update(GHashTable *counts, const struct child_record *old,
+                           const struct child_record *next)
+{
+    bool stays = is_counted(old) && is_counted(next) &&
+                 strcmp(old->spec->service, next->spec->service) == 0 &&
+                 g_strcmp0(replica_counted_node(old), replica_counted_node(next)) == 0;
+    /* In this order, the tally of a service with one replica is not freed in between. */
+    if (is_counted(next)) count_replica(counts, next, true, !stays);
+    if (is_counted(old)) count_replica(counts, old, false, !stays);
 }
 
 /* ------------------------------------------------------------------ reading */
@@ -102,7 +118,7 @@ bool replica_counts_are_current(const struct state *state)
     GHashTable *counts = state->workloads->replica_counts;
     g_autoptr(GHashTable) recounted = replica_counts_new();
     EACH_CHILD (child, walk_children(state, NULL))
-        replica_counts_update(recounted, child, true);
+        replica_counts_update(recounted, NULL, child);
     EACH_HASH_KEY (const char, service, recounted) {
         const struct tally *expected = g_hash_table_lookup(recounted, service);
         const struct tally *kept = g_hash_table_lookup(counts, service);

@@ -25,8 +25,9 @@ struct replica_totals state_replica_totals(const struct state *state,
 /* ---- Maintenance, private to raft_fsm/store/. */
 /* An empty table of counts, for g_hash_table_unref. */
 GHashTable *replica_counts_new(void);
-/* Adds or removes a record, which is borrowed in between. Ignores a child without a service. */
-void replica_counts_update(GHashTable *counts, const struct child_record *child, bool one_more);
+/* Counts `next`, which stays borrowed, in place of `old`. Either may be NULL. */
+void replica_counts_update(GHashTable *counts, const struct child_record *old,
+                           const struct child_record *next);
 /* Whether the state's counts agree with its children. Cost: O(children). */
 bool replica_counts_are_current(const struct state *state);
 

@@ -105,7 +105,6 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     else if (child->spec->rare->follows != NULL) g_tree_remove(state->sidecars, child);
     groups_count(state->groups, child, one_more);
     availability_count(state->availability, child, one_more);
-    replica_counts_update(state->workloads->replica_counts, child, one_more);
     memory_sums_count(state->memory, child, one_more);
     claims_count(state->claims, child->name, child->spec, claims_of(child), one_more);
     keys_count_child(state, child, one_more);
@@ -198,6 +197,7 @@ void state_load_child(struct state *state, struct child_record *child)
     drift_index(state, child);
     blobs_record_child(state->blobs, old, child);
     exposed_record_child(state, old, child);
+    replica_counts_update(state->workloads->replica_counts, old, child);
     if (slot == NULL) {
         add_slot(state, child);
         child_map_put(state->children, child);
@@ -317,6 +317,7 @@ void state_unload_child(struct state *state, const char *name)
     struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->application);
     state->children_index = state->index;
     changes_record_child(state, old, NULL);
+    replica_counts_update(state->workloads->replica_counts, old, NULL);
     unindex_child(state, state_child_slot(state, old->name));
     g_hash_table_remove(state->names, old->name);
     g_tree_remove(state->child_events, old->name);

@@ -77,7 +77,9 @@ def test_a_release_that_does_not_succeed_leaves_the_earlier_value(cluster):
     brood(cluster, "restart web")
     assert values() == ["first", "first"]
 
-    brood(cluster, "apply -f -", release("1", "second", canary=1), code=12)
+    for _ in range(2):
+        output = brood(cluster, "apply -f -", release("1", "second", canary=1), code=12)
+        assert output.count("gets a new value") == 1 and "supersedes" not in output
     assert values() == ["first", "second"]
     assert "outdated_secret" not in cluster.problems()
     brood(cluster, "rollout abort shop@4")
@@ -91,6 +93,7 @@ def test_a_release_that_does_not_succeed_leaves_the_earlier_value(cluster):
     pid = cluster.child("web-0")["pid"]
     brood(cluster, "apply -f -", release("1", "wrong"), code=10)
     assert cluster.child("web-0")["pid"] == pid and values() == ["first", "first"]
+    assert "migrate failed" in brood(cluster, "history shop").splitlines()[2]
     brood(cluster, "apply -f -", release("1", "third"))
     assert values() == ["third", "third"]
 
