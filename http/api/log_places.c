@@ -36,6 +36,13 @@ const char *log_place_of(const struct state *state, const char *name, uint64_t e
     return node_of_child(child);
 }
 
+uint64_t log_first_epoch(const struct state *state, const struct child_record *child)
+{
+    if (!child->is_worker) return child->create_index;
+    const struct workload *service = state_workload(state, child->spec->service);
+    return MAX(child->create_index, service != NULL ? service->create_index : child->epoch);
+}
+
 struct log_process log_previous_process(const struct state *state, const char *name)
 {
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
@@ -49,7 +56,8 @@ struct log_process log_previous_process(const struct state *state, const char *n
     for (guint end = events->len; end > 0; end--) {
         const struct event *event = events->pdata[end - 1];
         if (event->incarnation > 0 &&
-            (child == NULL || (event->epoch >= child->create_index && event->epoch < child->epoch)))
+            (child == NULL ||
+             (event->epoch >= log_first_epoch(state, child) && event->epoch < child->epoch)))
             return (struct log_process){event->epoch, 0};
     }
     return (struct log_process){0};
@@ -60,7 +68,7 @@ enum log_next log_place_next(const struct state *state, const char *name, uint64
 {
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     const struct events *ring = state_events(state);
-    bool same = child != NULL && child->create_index == created;
+    bool same = child != NULL && log_first_epoch(state, child) == created;
 
     if (same && child->epoch <= epoch) return LOG_NEXT_NONE; /* as nearly always */
     /* The command that creates a worker may also begin its first epoch. */

@@ -11,6 +11,10 @@
  * events show; otherwise the node where it last ran. NULL if that is not known. */
 const char *log_place_of(const struct state *state, const char *name, uint64_t epoch);
 
+/* Output of the name from before this index is not the child's. A key returns with its service, but
+ * another application may have used the name in between. */
+uint64_t log_first_epoch(const struct state *state, const struct child_record *child);
+
 struct log_process {
     uint64_t epoch;       /* 0: there is none */
     uint32_t incarnation; /* 0: all processes of the epoch */
@@ -28,12 +32,12 @@ struct log_place {
     uint64_t epoch;
     const char *node;
 };
-/* What came after `epoch` of the child `name` that was created at the index `created`. Short-lived
+/* What came after `epoch` of the child `name` whose log_first_epoch is `created`. Short-lived
  * epochs are not skipped, as long as the events reach back to them. */
 enum log_next log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next);
 
-/* The highest epoch that can belong to the rollout, not counting its undo steps. UINT64_MAX
+/* The highest epoch that can belong to the rollout. UINT64_MAX
  * while it may start more. */
 uint64_t log_last_epoch_of(const struct rollout *rollout);
 /* Maps the name of each child that the rollout has started, including removed ones, to the

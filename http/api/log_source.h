@@ -36,7 +36,7 @@ struct log_query {
 struct log_source {
     const struct log_query *query;
     char *name;
-    uint64_t created;   /* the child's create_index; 0: it has been removed */
+    uint64_t created;   /* see log_first_epoch; 0: it has been removed */
     bool begun;         /* the first agent has accepted the request */
     struct fault fault; /* why it has not; code FAULT_NONE until that is known */
     bool idle;          /* the child has completed or failed, and all its output has arrived */

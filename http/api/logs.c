@@ -219,9 +219,10 @@ static void add_rollout_inputs(struct log_stream *log, const struct state *state
     for (void *name, *value; g_hash_table_iter_next(&each, &name, &value);) {
         const struct log_place *place = value;
         const struct child_record *child = state_child(state, name);
-        bool exists = child != NULL && child->create_index <= place->epoch;
+        bool exists = child != NULL && log_first_epoch(state, child) <= place->epoch;
         if (exists && !may_read(log, child)) continue;
-        struct log_source *source = add_input(log, name, exists ? child->create_index : 0);
+        struct log_source *source =
+            add_input(log, name, exists ? log_first_epoch(state, child) : 0);
         log_source_seek_place(source, state, place, resume_position(log, name));
     }
     g_clear_pointer(&log->from, g_hash_table_unref);
@@ -254,7 +255,7 @@ static void update_inputs(struct log_stream *log, const struct state *state)
     for (guint i = log->inputs->len; i-- > 0;) {
         const struct log_source *source = input_at(log, i)->source;
         const struct child_record *child = state_child(state, source->name);
-        if (child != NULL && child->create_index == source->created)
+        if (child != NULL && log_first_epoch(state, child) == source->created)
             g_hash_table_add(known, (void *)child);
         else child = NULL;
         bool is_finished = false;
@@ -272,11 +273,11 @@ static void update_inputs(struct log_stream *log, const struct state *state)
         if (log->query.previous && log_previous_process(state, child->name).epoch == 0) continue;
         log->broken |= log->inputs->len >= inputs_max;
         if (log->broken) break;
-        struct log_source *source = add_input(log, child->name, child->create_index);
+        struct log_source *source = add_input(log, child->name, log_first_epoch(state, child));
         if (log->from == NULL) continue;
         struct log_position from = resume_position(log, child->name);
         /* An older position is that of an earlier child, so all of this one's output is new. */
-        if (from.epoch >= child->create_index) log_source_seek(source, state, from);
+        if (from.epoch >= log_first_epoch(state, child)) log_source_seek(source, state, from);
         else if (from.epoch == 0 || !log->query.follow)
             log_source_seek(source, state, (struct log_position){0});
     }
@@ -499,7 +500,7 @@ void logs_get(struct request *request)
     struct log_position from = resume_position(log, name);
     const struct state *state = request_read_lock(request);
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
-    uint64_t created = child != NULL ? child->create_index : 0;
+    uint64_t created = child != NULL ? log_first_epoch(state, child) : 0;
     /* ?from may point into the output of an earlier child of the same name. */
     bool known = child != NULL ? from.epoch == 0 || from.epoch >= created
                                : child_name_is_valid(name) &&

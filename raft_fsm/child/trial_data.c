@@ -3,6 +3,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
@@ -69,11 +70,19 @@ void trial_keep(struct child_record *next)
     g_clear_pointer(&next->rare->trial, message_free);
 }
 
-void trial_apply_end(struct child_record *next, const Brood__ChildStatus *status)
+void trial_apply_end(struct state *state, struct child_record *next,
+                     const Brood__ChildStatus *status)
 {
-    if (next->rare->trial == NULL || (status != NULL && child_has_never_run(next, status))) return;
-    Brood__ChildStatus__Served served = status != NULL ? status->served : SERVED(YES);
-    if (served == SERVED(YES) || (served == SERVED(MAYBE) && !next->rare->trial->is_unrequested))
+    const Brood__Trial *trial = next->rare->trial;
+    if (trial == NULL || (status != NULL && child_has_never_run(next, status))) return;
+    Brood__ChildStatus__Served served = status != NULL ? status->served : SERVED(UNKNOWN);
+    if (served == SERVED(UNKNOWN) && trial->is_unrequested) {
+        if (!trial->was_ready) return;
+        child_record_incident(state, next,
+                              "its node or agent was lost during the trial of a release, so what "
+                              "that process stored is kept");
+    }
+    if (served != SERVED(NO) && !(served == SERVED(MAYBE) && trial->is_unrequested))
         trial_keep(next);
 }
 
@@ -104,6 +113,7 @@ void trial_review(struct state *state, struct child_record *next)
 {
     Brood__Trial *trial = next->rare->trial;
     if (trial == NULL) return;
+    if (next->state == BROOD__CHILD_STATE__RUNNING) MESSAGE_SET(trial, was_ready, true);
     const struct child_record *old = state_child(state, next->name) ?: next;
     uint64_t now_ms = state->steady_ms;
     bool has_worked = worker_is_sound(old, now_ms) &&

@@ -16,7 +16,8 @@ bool trial_is_reversible(const struct key_record *key, const struct spec *from,
 /* The child has just been assigned. */
 void trial_begin(const struct state *state, struct child_record *next);
 /* Its assignment is about to end. `status` is the last one, or NULL if the node is gone. */
-void trial_apply_end(struct child_record *next, const Brood__ChildStatus *status);
+void trial_apply_end(struct state *state, struct child_record *next,
+                     const Brood__ChildStatus *status);
 /* Ends the trial, if there is one, and keeps what has been stored since it began. */
 void trial_keep(struct child_record *next);
 /* Ends it either way if its result is known. Call this for every change of the record. */

@@ -64,7 +64,7 @@ void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManife
         uint64_t number = rival->head->create_index;
         bool may_join = rivals->len == 1 && (result->is_preview ||
                                              secrets_match_rollout(state, result->secrets, number));
-        if (may_join && manifest_joined_rollout(state, command, &plan) == number) return;
+        if (may_join && manifest_joins(state, command, &plan, rival)) return;
         g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
         EACH_POINTER (Brood__PlanStep, step, result->plan)
             g_hash_table_add(names, step->name);

@@ -612,11 +612,12 @@ static bool may_steer(struct auth_context *auth, const Brood__Command *command)
 }
 
 /* Releases are kept longer than their rollouts. */
-static bool may_erase_history(struct auth_context *auth, const char *name)
+static bool may_erase_history(struct auth_context *auth, const char *name, const struct spec *own)
 {
     const struct child_record *member = state_child(auth->state, name);
     g_autoptr(GPtrArray) applications = applications_listing(auth->state, name);
     EACH_POINTER (const struct application, application, applications) {
+        if (own != NULL && strcmp(application->name, application_name(name, own)) != 0) continue;
         g_autoptr(GPtrArray) entries = workload_entries(application, name);
         EACH_POINTER (const struct release_entry, entry, entries) {
             if (entry->revision == NULL) continue;
@@ -632,15 +633,18 @@ static bool may_erase_history(struct auth_context *auth, const char *name)
 /* A workload that has been removed is in the scope of the specs that it had. */
 static bool may_purge(struct auth_context *auth, const char *name)
 {
+    const struct workload *workload = state_workload(auth->state, name);
+    const struct spec *own = workload != NULL ? workload->wanted->spec : NULL;
     EACH_ROLLOUT (rollout, auth->state, UINT64_MAX) {
         const struct change *change = rollout_find_change(rollout, name);
-        if (change == NULL) continue;
+        if (change == NULL || !change_is_in_application_of(change, own)) continue;
         const struct spec *spec = change_spec(change);
         if (!access_change(auth->state, auth->token, DEPLOY, change, auth->fault)) return false;
         if (spec != NULL && !may_replace(auth, name, spec, state_child(auth->state, name)))
             return false;
     }
-    return may_erase_history(auth, name) && may_take_data(auth, name, NULL);
+    return may_erase_history(auth, name, own) &&
+           may_take_data(auth, name, own != NULL ? own->application : NULL);
 }
 
 static bool may_put_secrets(struct auth_context *auth, const Brood__Command *command)

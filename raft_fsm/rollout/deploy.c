@@ -442,7 +442,8 @@ static bool uses_pending_value(const struct state *state, const struct change *c
 {
     struct secret_scope scope = secret_scope_of(change->to->spec->application, change->name);
     for (char **name = change->to->spec->rare->secrets; name != NULL && *name != NULL; name++) {
-        const Brood__SecretRecord *record = state_secret_for(state, scope, *name, state->index);
+        const Brood__SecretRecord *record =
+            state_secret_for(state, scope, *name, change->rollout->head->create_index);
         if (record != NULL && record->rollout != 0) return true;
     }
     return false;
@@ -546,15 +547,16 @@ GPtrArray *manifest_rivals(const struct state *state, const Brood__ApplyManifest
     return rivals;
 }
 
-uint64_t manifest_joined_rollout(const struct state *state, const Brood__ApplyManifest *command,
-                                 const struct manifest_plan *plan)
+bool manifest_joins(const struct state *state, const Brood__ApplyManifest *command,
+                    const struct manifest_plan *plan, const struct rollout *earlier)
 {
     struct rollout *draft = draft_of(state, command, plan);
+    draft->head->create_index = earlier->head->create_index; /* for its pending values */
     add_changes(state, draft, command, plan);
-    const struct rollout *same = newest_with_digest(state, draft->digest);
-    bool joins = same != NULL && covers(state, same, draft, plan);
+    bool joins =
+        earlier == newest_with_digest(state, draft->digest) && covers(state, earlier, draft, plan);
     rollout_unref(draft);
-    return joins ? same->head->create_index : 0;
+    return joins;
 }
 
 uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *command,

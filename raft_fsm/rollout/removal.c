@@ -84,6 +84,6 @@ void workload_purge(struct state *state, const char *name)
     g_autoptr(spec_scope) spec = exists ? spec_ref(workload->wanted->spec) : NULL;
     if (exists) workload_delete(state, name, DATA_ERASED);
     removed_data_purge(state, name, exists ? spec->application : NULL);
-    rollouts_erase_workload(state, name);
+    rollouts_erase_workload(state, name, spec);
     if (spec != NULL) secrets_drop_spec(state, name, spec);
 }

@@ -14,9 +14,8 @@ uint64_t workloads_remove(struct state *state, const GPtrArray *names);
 /* Whether all names are completed jobs of active rollouts. Their removal is final, so that tidying
  * up does not abort the release that ran them. */
 bool removal_only_tidies(const struct state *state, const GPtrArray *names);
-/* Removes the workload if it exists, and erases its data, and its specs and secrets in all
- * rollouts.
- */
+/* Removes the workload, and erases its data, specs and secrets. What another application has under
+ * that name is erased only if no such workload exists. */
 void workload_purge(struct state *state, const char *name);
 
 #endif

@@ -629,7 +629,6 @@ static void end_stranded(struct state *state, struct rollout *rollout)
         "all other children are done, but '%s' cannot run at present (%s); it starts with its new "
         "spec as soon as it can",
         last->name, last->reason);
-    secrets_end_pending(state, head->create_index, true);
     rollout_end(state, rollout, ROLLOUT(FAILED), reason);
 }
 

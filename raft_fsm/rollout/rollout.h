@@ -44,9 +44,9 @@ uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *co
  * caller unrefs the array, which borrows them. */
 GPtrArray *manifest_rivals(const struct state *state, const Brood__ApplyManifest *command,
                            const GPtrArray *steps);
-/* The number of the rollout that already does all that the manifest requests, or 0. */
-uint64_t manifest_joined_rollout(const struct state *state, const Brood__ApplyManifest *command,
-                                 const struct manifest_plan *plan);
+/* Whether `earlier` already does all that the manifest requests, if their secrets are the same. */
+bool manifest_joins(const struct state *state, const Brood__ApplyManifest *command,
+                    const struct manifest_plan *plan, const struct rollout *earlier);
 /* An empty draft for the current command. `pace` may be NULL. */
 struct rollout *rollout_draft(const struct state *state, Brood__Rollout__Kind kind,
                               const Brood__Pace *pace);

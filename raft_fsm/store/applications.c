@@ -552,10 +552,12 @@ static bool was_removed_before(const struct application *application, const char
     return last != NULL && last->revision == NULL && !last->moved && last->rollout < rollout;
 }
 
-void applications_erase_workload(struct state *state, const char *workload, uint64_t last_rollout)
+void applications_erase_workload(struct state *state, const char *workload, const struct spec *own,
+                                 uint64_t last_rollout)
 {
     g_autoptr(GPtrArray) applications = applications_listing(state, workload);
     EACH_POINTER (const struct application, found, applications) {
+        if (own != NULL && strcmp(found->name, application_name(workload, own)) != 0) continue;
         if (last_rollout != UINT64_MAX && was_removed_before(found, workload, last_rollout))
             continue;
         struct application *application = application_edit(state, found->name);

@@ -144,9 +144,11 @@ bool release_has_spec_of(const struct state *state, uint64_t number,
 
 /* Returns a kept release for editing. */
 struct release *release_edit(struct state *state, const struct release *release);
-/* Deletes the workload's entries from every application, except those of rollouts after
- * `last_rollout`. Unless that is UINT64_MAX, an application that had removed the name earlier keeps
- * its entries, because they describe another workload. Cost: O(supervisors). */
-void applications_erase_workload(struct state *state, const char *workload, uint64_t last_rollout);
+/* Deletes the workload's entries from the application of the spec `own`, or from all if that is
+ * NULL, except those of rollouts after `last_rollout`. Unless that is UINT64_MAX, an application
+ * that had removed the name earlier keeps its entries: they describe another workload. Cost:
+ * O(supervisors). */
+void applications_erase_workload(struct state *state, const char *workload, const struct spec *own,
+                                 uint64_t last_rollout);
 
 #endif

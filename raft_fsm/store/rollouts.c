@@ -732,14 +732,17 @@ static void drop_failures(struct rollout *rollout, const char *workload)
         message_free(head->failed_keys[--head->n_failed_keys]);
 }
 
-/* Erases the changes for the set `names`. Returns the rollout, or the copy that has replaced it. */
+/* Erases the changes for `names`, which maps each to one of its specs, or to NULL for any
+ * application. Returns the rollout, or the copy that has replaced it. */
 static struct rollout *erase_changes(struct state *state, struct rollout *rollout,
                                      GHashTable *names)
 {
     g_autoptr(GHashTable) omitted = g_hash_table_new(NULL, NULL);
     EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
         if (!change->unchanged && rollout_is_active(rollout)) continue;
-        if (g_hash_table_contains(names, change->name)) g_hash_table_add(omitted, change);
+        if (g_hash_table_contains(names, change->name) &&
+            change_is_in_application_of(change, g_hash_table_lookup(names, change->name)))
+            g_hash_table_add(omitted, change);
     }
     if (g_hash_table_size(omitted) == 0) return rollout;
     remove_from_indexes(state, rollout);
@@ -762,11 +765,11 @@ static void erase_range(struct state *state, GHashTable *names, uint64_t first, 
     }
 }
 
-void rollouts_erase_workload(struct state *state, const char *name)
+void rollouts_erase_workload(struct state *state, const char *name, const struct spec *spec)
 {
-    applications_erase_workload(state, name, UINT64_MAX);
+    applications_erase_workload(state, name, spec, UINT64_MAX);
     g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
-    g_hash_table_add(names, (char *)name);
+    g_hash_table_insert(names, (char *)name, (void *)spec);
     erase_range(state, names, 0, UINT64_MAX);
 }
 
@@ -778,8 +781,8 @@ static void expire_removal(struct state *state, const struct rollout *removal)
     g_autoptr(GHashTable) present = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     EACH_IN (const struct change, change, removal->changes, removal->change_count) {
         bool exists = state_workload(state, change->name) != NULL;
-        g_hash_table_add(exists ? present : gone, g_strdup(change->name));
-        if (!exists) applications_erase_workload(state, change->name, number);
+        g_hash_table_insert(exists ? present : gone, g_strdup(change->name), NULL);
+        if (!exists) applications_erase_workload(state, change->name, NULL, number);
     }
     if (g_hash_table_size(gone) > 0) erase_range(state, gone, 0, number);
     if (g_hash_table_size(present) > 0) erase_range(state, present, number, number);

@@ -345,7 +345,9 @@ static bool depends_on_epoch(const struct child_record *child)
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->removing) return false;
     bool is_job = spec_is_job(child_assigned_spec(child));
-    if (child->node != NULL) return !child->want_down && (!is_job || child->incarnation == 0);
+    /* A process on a node that is cut off has not heard that it should stop. */
+    bool stays = !child->want_down || (child->state == BROOD__CHILD_STATE__UNKNOWN && !is_job);
+    if (child->node != NULL) return stays && (!is_job || child->incarnation == 0);
     return !is_job && (child->state == BROOD__CHILD_STATE__FAILED ||
                        child->state == BROOD__CHILD_STATE__BACKOFF);
 }

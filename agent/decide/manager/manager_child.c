@@ -752,7 +752,7 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     child->state = state_of_record(status);
     child->failure = status->failure;
     child->conflict = status->conflict != NULL;
-    child->served = SERVED(YES); /* the previous agent has not recorded its callers */
+    child->served = SERVED(UNKNOWN); /* the previous agent has not recorded its callers */
     child->had_been_up = same_boot;
     child->had_ended = record->has_retry_ms;
     if (status->reason != NULL && (status->ended || status->restart_at != 0))

@@ -759,11 +759,12 @@ static const struct {
     Brood__ChildStatus__Served served;
     const char *state;
 } trials[] = {
-    {"f", SERVED(NO), "1"},   {"f", SERVED(YES), "2"},    {"f", SERVED(MAYBE), "1"},
-    {"rf", SERVED(NO), "1"},  {"rf", SERVED(MAYBE), "2"}, {"be", SERVED(NO), "1"},
-    {"be", SERVED(YES), "2"}, {"s", SERVED(NO), "2"},     {"sb", SERVED(NO), "1"},
-    {"sb", SERVED(YES), "2"}, {"spb", SERVED(NO), "2"},   {"pbe", SERVED(NO), "2"},
-    {"ne", SERVED(NO), "1"},  {"sn", SERVED(NO), "1"},    {"lb", SERVED(NO), "2"},
+    {"f", SERVED(NO), "1"},      {"f", SERVED(YES), "2"},    {"f", SERVED(MAYBE), "1"},
+    {"rf", SERVED(NO), "1"},     {"rf", SERVED(MAYBE), "2"}, {"be", SERVED(NO), "1"},
+    {"be", SERVED(YES), "2"},    {"s", SERVED(NO), "2"},     {"sb", SERVED(NO), "1"},
+    {"sb", SERVED(YES), "2"},    {"spb", SERVED(NO), "2"},   {"pbe", SERVED(NO), "2"},
+    {"ne", SERVED(NO), "1"},     {"sn", SERVED(NO), "1"},    {"lb", SERVED(NO), "2"},
+    {"f", SERVED(UNKNOWN), "2"},
 };
 
 /* In the second round, the release changes only the value of a secret. */
@@ -788,6 +789,24 @@ START_TEST(a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays)
         if (*action == 'n') DO(web_with(1, STATEFUL ",'env':{'V':'3'}"));
     }
     expect_state('b', trials[_i].state);
+}
+END_TEST
+
+START_TEST(a_trial_whose_node_or_agent_is_lost_is_discarded_if_it_was_never_ready_or_else_reported)
+{
+    bool was_ready = _i % 2 == 1;
+    store_states(STATEFUL);
+    DO(web_with(GOOD, STATEFUL));
+    advance('b');
+    if (was_ready) advance('b');
+    save('b', "2");
+    if (_i >= 2) end_epoch('b', STATE(FAILED), SERVED(UNKNOWN));
+    else DO(CHANGE_NODE(LOST));
+    g_autoptr(child_scope) key = state_child_or_sleeper(state, name_of('b'));
+    ck_assert_int_eq(key->rare->incident != NULL && strstr(key->rare->incident, "is kept") != NULL,
+                     was_ready);
+    DO(rollback_request("web", 0));
+    expect_state('b', was_ready ? "2" : "1");
 }
 END_TEST
 
@@ -993,6 +1012,10 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, a_rollback_that_breaks_every_key_fails);
     tcase_add_loop_test(tests, a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays,
                         0, 2 * G_N_ELEMENTS(trials));
+    tcase_add_loop_test(
+        tests,
+        a_trial_whose_node_or_agent_is_lost_is_discarded_if_it_was_never_ready_or_else_reported, 0,
+        4);
     tcase_add_test(tests, a_key_that_fails_after_its_release_keeps_its_state);
     tcase_add_test(tests,
                    a_key_does_not_prove_a_release_of_another_application_with_the_same_number);

@@ -278,6 +278,48 @@ START_TEST(a_job_does_not_run_again_for_a_value_that_its_dependents_do_not_use)
 }
 END_TEST
 
+/* "db" uses the secret too, and may still be running on its lost node. */
+static void hold_database(void)
+{
+    DO(register_node("n2", "n2", "boot"));
+    DO(apply_manifest("{'application':'shop','children':[{'name':'db','files':'local',"
+                      "'command':['1'],'secrets':{'KEY':" NAMED "}}]}"));
+    DO(assign(state, "db", "n2"));
+    settle();
+    DO(node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
+    ck_assert_int_eq(state_child(state, "db")->state, BROOD__CHILD_STATE__UNKNOWN);
+}
+
+static void let_reachable_children_pass(void)
+{
+    for (int round = 0; round < 3 && rollout_is_active(state_rollout(state, current)); round++)
+        pass("web-0"), pass("web-1"), pass("worker");
+}
+
+START_TEST(no_rotation_succeeds_while_a_held_child_may_have_the_old_value)
+{
+    hold_database();
+    for (int i = 0; i < 3; i++) {
+        DO(i < 2 ? SET("'b'") : SET("'c'"));
+        let_reachable_children_pass();
+        ck_assert_msg(state_rollout(state, current)->head->state != ROLLOUT(SUCCEEDED), "%d", i);
+        ck_assert(child_has_old_secrets(state, state_child(state, "db")));
+    }
+}
+END_TEST
+
+START_TEST(a_release_that_cannot_reach_a_held_child_discards_its_value)
+{
+    hold_database();
+    DO(shop(2, "'b'", ""));
+    let_reachable_children_pass();
+    expect_state(ROLLOUT(FAILED));
+    g_autofree char *committed =
+        secret_text(state_secret(state, secret_scope_of("shop", ""), "KEY")->value);
+    ck_assert_str_eq(committed, "a");
+}
+END_TEST
+
 static Brood__Command *database(const char *application, int number, const char *value)
 {
     return apply_manifest("{'application':'%s','adopt':true,'update':{},'children':[{'name':'db',"
@@ -556,6 +598,8 @@ Suite *suite_secrets(void)
         2);
     tcase_add_test(tests, a_run_that_began_with_another_value_does_not_count);
     tcase_add_test(tests, a_job_does_not_run_again_for_a_value_that_its_dependents_do_not_use);
+    tcase_add_test(tests, no_rotation_succeeds_while_a_held_child_may_have_the_old_value);
+    tcase_add_test(tests, a_release_that_cannot_reach_a_held_child_discards_its_value);
     tcase_add_test(tests, a_rotation_waits_until_an_assigned_job_has_started);
     tcase_add_test(tests, invalid_requests_change_no_value);
     tcase_add_test(tests, a_name_leaves_the_process_and_a_rollback_needs_its_value);

@@ -153,6 +153,26 @@ def test_a_failed_trial_leaves_states_and_files_as_they_were(cluster, tmp_path):
 
 
 @pytest.mark.cluster(kind=ManagedCluster, agents=1)
+def test_a_trial_that_was_never_ready_is_discarded_after_a_crash_of_the_agent(cluster, tmp_path):
+    assert apply_ledger(cluster, tmp_path, "1", count="on_demand").returncode == 0
+    assert call(cluster, "a") == [1, "x"]
+    assert cluster.run("stop", "room/a").returncode == 0
+
+    entry = json.loads((tmp_path / "room.json").read_text())
+    entry["command"] = [
+        "/bin/sh",
+        "-c",
+        """echo '{"type":"save","state":-100}' >&3; exec sleep 600""",
+    ]
+    entry["ready"] = {"type": "command", "command": ["/bin/false"], "timeout_ms": 600000}
+    cluster.api("POST", "/v1/apply", {"children": [entry]}, status=(200, 202))
+    wait_until("it has saved", lambda: cluster.api("GET", path("a") + "/state") == -100)
+    cluster.kill("agent-n1")
+    assert cluster.run("rollback", "room", timeout=120 * cluster.slow).returncode == 0
+    assert call(cluster, "a") == [2, "xx"]
+
+
+@pytest.mark.cluster(kind=ManagedCluster, agents=1)
 def test_a_sleeper_whose_files_cannot_be_restored_is_not_woken_for_a_trial(cluster, tmp_path):
     local = {"count": "on_demand", "files": "local"}
     assert apply_ledger(cluster, tmp_path, "1", **local).returncode == 0

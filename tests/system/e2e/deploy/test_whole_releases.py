@@ -166,3 +166,31 @@ def test_a_stop_reaches_a_workload_that_a_release_is_creating_or_renaming(cluste
     check(cluster, DONE, "stop", "later", "--abort-release")
     check(cluster, DONE, "stop", "web", "--abort-release")
     assert not any(child["pid"] for child in cluster.children())
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_applications_that_take_turns_with_a_name_see_and_erase_only_their_own(cluster):
+    def use(application):
+        command = ["/bin/sh", "-c", f"echo output of {application}; exec sleep 600"]
+        entry = {"name": "cart", "count": "on_demand", "channel": True, "command": command}
+        cluster.api("POST", "/v1/apply?wait", {"application": application, "children": [entry]})
+        cluster.api("PUT", "/v1/services/cart/workers/k")
+        wait_until("it has written", lambda: f"of {application}" in output())
+
+    def output():
+        return cluster.run("logs", "cart/k").stdout
+
+    state = "/v1/services/cart/workers/k/state"
+    use("blog")
+    check(cluster, DONE, "rm", "cart")
+    use("shop")
+    cluster.api("PUT", state, 7)
+    check(cluster, DONE, "rm", "cart")
+    use("blog")
+    assert "of shop" not in output() + cluster.run("logs", "cart").stdout
+
+    blog = holder(cluster, "blog", "deploy application:blog")
+    purge = {"verb": "remove", "names": ["cart"], "purge": True}
+    cluster.api("POST", "/v1/workloads?wait", purge, headers=blog)
+    check(cluster, DONE, "rollback", "shop")
+    assert cluster.api("GET", state) == 7
