@@ -617,7 +617,7 @@ static bool may_erase_history(struct auth_context *auth, const char *name, const
     const struct child_record *member = state_child(auth->state, name);
     g_autoptr(GPtrArray) applications = applications_listing(auth->state, name);
     EACH_POINTER (const struct application, application, applications) {
-        if (own != NULL && strcmp(application->name, application_name(name, own)) != 0) continue;
+        if (purge_spares(application, name, own)) continue;
         g_autoptr(GPtrArray) entries = workload_entries(application, name);
         EACH_POINTER (const struct release_entry, entry, entries) {
             if (entry->revision == NULL) continue;
@@ -637,8 +637,8 @@ static bool may_purge(struct auth_context *auth, const char *name)
     const struct spec *own = workload != NULL ? workload->wanted->spec : NULL;
     EACH_ROLLOUT (rollout, auth->state, UINT64_MAX) {
         const struct change *change = rollout_find_change(rollout, name);
-        if (change == NULL || !change_is_in_application_of(change, own)) continue;
-        const struct spec *spec = change_spec(change);
+        const struct spec *spec = change != NULL ? change_spec(change) : NULL;
+        if (change == NULL || purge_spares_spec(auth->state, spec, name, own)) continue;
         if (!access_change(auth->state, auth->token, DEPLOY, change, auth->fault)) return false;
         if (spec != NULL && !may_replace(auth, name, spec, state_child(auth->state, name)))
             return false;

@@ -552,12 +552,27 @@ static bool was_removed_before(const struct application *application, const char
     return last != NULL && last->revision == NULL && !last->moved && last->rollout < rollout;
 }
 
+bool purge_spares(const struct application *application, const char *workload,
+                  const struct spec *own)
+{
+    return own != NULL && application != NULL &&
+           was_removed_before(application, workload, UINT64_MAX) &&
+           strcmp(application->name, application_name(workload, own)) != 0;
+}
+
+bool purge_spares_spec(const struct state *state, const struct spec *spec, const char *workload,
+                       const struct spec *own)
+{
+    return spec != NULL &&
+           purge_spares(state_application(state, application_name(workload, spec)), workload, own);
+}
+
 void applications_erase_workload(struct state *state, const char *workload, const struct spec *own,
                                  uint64_t last_rollout)
 {
     g_autoptr(GPtrArray) applications = applications_listing(state, workload);
     EACH_POINTER (const struct application, found, applications) {
-        if (own != NULL && strcmp(found->name, application_name(workload, own)) != 0) continue;
+        if (purge_spares(found, workload, own)) continue;
         if (last_rollout != UINT64_MAX && was_removed_before(found, workload, last_rollout))
             continue;
         struct application *application = application_edit(state, found->name);

@@ -144,10 +144,15 @@ bool release_has_spec_of(const struct state *state, uint64_t number,
 
 /* Returns a kept release for editing. */
 struct release *release_edit(struct state *state, const struct release *release);
-/* Deletes the workload's entries from the application of the spec `own`, or from all if that is
- * NULL, except those of rollouts after `last_rollout`. Unless that is UINT64_MAX, an application
- * that had removed the name earlier keeps its entries: they describe another workload. Cost:
- * O(supervisors). */
+/* Whether the application, or that of `spec`, has removed a workload of this name that is not the
+ * present one. `own` is the spec of that, or NULL if there is none. */
+bool purge_spares(const struct application *application, const char *workload,
+                  const struct spec *own);
+bool purge_spares_spec(const struct state *state, const struct spec *spec, const char *workload,
+                       const struct spec *own);
+/* Deletes the workload's entries from every application that is not spared, except those of
+ * rollouts after `last_rollout`. Unless that is UINT64_MAX, an application that had removed the
+ * name earlier keeps its entries, because they describe another workload. Cost: O(supervisors). */
 void applications_erase_workload(struct state *state, const char *workload, const struct spec *own,
                                  uint64_t last_rollout);
 

@@ -732,16 +732,17 @@ static void drop_failures(struct rollout *rollout, const char *workload)
         message_free(head->failed_keys[--head->n_failed_keys]);
 }
 
-/* Erases the changes for `names`, which maps each to one of its specs, or to NULL for any
- * application. Returns the rollout, or the copy that has replaced it. */
+/* Erases the changes for `names`, which maps each to its `own` spec for purge_spares. Returns the
+ * rollout, or the copy that has replaced it. */
 static struct rollout *erase_changes(struct state *state, struct rollout *rollout,
                                      GHashTable *names)
 {
     g_autoptr(GHashTable) omitted = g_hash_table_new(NULL, NULL);
     EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
         if (!change->unchanged && rollout_is_active(rollout)) continue;
-        if (g_hash_table_contains(names, change->name) &&
-            change_is_in_application_of(change, g_hash_table_lookup(names, change->name)))
+        void *own;
+        if (g_hash_table_lookup_extended(names, change->name, NULL, &own) &&
+            !purge_spares_spec(state, change_spec(change), change->name, own))
             g_hash_table_add(omitted, change);
     }
     if (g_hash_table_size(omitted) == 0) return rollout;
@@ -765,11 +766,11 @@ static void erase_range(struct state *state, GHashTable *names, uint64_t first, 
     }
 }
 
-void rollouts_erase_workload(struct state *state, const char *name, const struct spec *spec)
+void rollouts_erase_workload(struct state *state, const char *name, const struct spec *own)
 {
-    applications_erase_workload(state, name, spec, UINT64_MAX);
+    applications_erase_workload(state, name, own, UINT64_MAX);
     g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
-    g_hash_table_insert(names, (char *)name, (void *)spec);
+    g_hash_table_insert(names, (char *)name, (void *)own);
     erase_range(state, names, 0, UINT64_MAX);
 }
 

@@ -127,13 +127,6 @@ static inline struct spec *change_spec(const struct change *change)
     return revision_spec(change->to ?: change->from);
 }
 
-/* True if either has no spec. */
-static inline bool change_is_in_application_of(const struct change *change, const struct spec *spec)
-{
-    const struct spec *own = change_spec(change);
-    return own == NULL || spec == NULL || g_str_equal(own->application, spec->application);
-}
-
 /* Whether `after` governs its steps, and whether they begin with a surge replica. */
 bool change_follows_order(const struct change *change);
 bool change_starts_first(const struct change *change);

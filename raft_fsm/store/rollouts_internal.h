@@ -80,9 +80,8 @@ void rollout_enter(struct state *state, struct rollout *rollout, Brood__Rollout_
                    const char *reason);
 void rollout_set_blocked(struct state *state, struct rollout *rollout, uint64_t blocked_by);
 /* Deletes the specs of a workload from all releases and rollouts, except from a rollout that is
- * changing it. Only the application of `spec` is affected, unless that is NULL. Invalidates
- * pointers to them. Cost: O(stored changes). */
-void rollouts_erase_workload(struct state *state, const char *name, const struct spec *spec);
+ * changing it, and see purge_spares. Invalidates pointers to them. Cost: O(stored changes). */
+void rollouts_erase_workload(struct state *state, const char *name, const struct spec *own);
 /* Deletes the ended rollouts that exceed the limits, and the specs of workloads whose removal
  * can no longer be undone. */
 void rollouts_trim(struct state *state);
