@@ -1,9 +1,16 @@
-/* compare.h — strcmp in the forms that trees, sorts and searches need. Pure. */
+/* compare.h — comparisons in the forms that trees, sorts and searches need. Pure. */
 #ifndef BROOD_BASE_COMPARE_H
 #define BROOD_BASE_COMPARE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <string.h>
+
+/* As strcmp, for two numbers. */
+static inline int compare_unsigned(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
 
 /* For a GTree whose keys are strings. */
 static inline int compare_keys(const void *a, const void *b, void *unused)

@@ -1,4 +1,5 @@
 #include "raft_fsm/store/applications.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
@@ -10,27 +11,22 @@
 
 /* ------------------------------------------------------------------ records */
 
-static int compare_numbers(uint64_t left, uint64_t right)
-{
-    return (left > right) - (left < right);
-}
-
 typedef int (*entry_order)(const struct release_entry *left, const struct release_entry *right);
 
 static int compare_by_name(const struct release_entry *left, const struct release_entry *right)
 {
-    return strcmp(left->name, right->name) ?: compare_numbers(left->release, right->release);
+    return strcmp(left->name, right->name) ?: compare_unsigned(left->release, right->release);
 }
 
 static int compare_by_release(const struct release_entry *left, const struct release_entry *right)
 {
-    return compare_numbers(left->release, right->release) ?: strcmp(left->name, right->name);
+    return compare_unsigned(left->release, right->release) ?: strcmp(left->name, right->name);
 }
 
 static int compare_by_rollout(const char *a, const char *b)
 {
     const struct release *left = (const void *)a, *right = (const void *)b;
-    return compare_numbers(left->rollout, right->rollout)
+    return compare_unsigned(left->rollout, right->rollout)
                ?: strcmp(left->application, right->application);
 }
 

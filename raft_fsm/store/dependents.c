@@ -39,10 +39,8 @@ uint64_t child_order_index(const struct child_record *child)
 
 int child_compare_order(const struct child_record *a, const struct child_record *b)
 {
-    uint64_t left = child_order_index(a), right = child_order_index(b);
-    if (left != right) return left < right ? -1 : 1;
-    if (a->place != b->place) return a->place < b->place ? -1 : 1;
-    return strcmp(a->name, b->name);
+    int order = compare_unsigned(child_order_index(a), child_order_index(b));
+    return order ?: compare_unsigned(a->place, b->place) ?: strcmp(a->name, b->name);
 }
 
 bool child_is_stopping(const struct child_record *child)

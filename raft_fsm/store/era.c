@@ -1,4 +1,5 @@
 #include "raft_fsm/store/era.h"
+#include "lib/base/compare.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
@@ -225,7 +226,7 @@ static int compare_strays(const void *a, const void *b, void *data)
     (void)data;
     int order = strcmp(left->name, right->name);
     if (order == 0) order = strcmp(left->node, right->node);
-    if (order == 0) order = (left->epoch > right->epoch) - (left->epoch < right->epoch);
+    if (order == 0) order = compare_unsigned(left->epoch, right->epoch);
     return order;
 }
 

@@ -10,12 +10,11 @@ struct external_names {
     GTree *failing;    /* name → struct name_record, for those that have a notifier_error */
 };
 
-static int compare_refresh(const void *a, const void *b, void *data)
+static int compare_refresh(const void *a, const void *b)
 {
     const struct name_refresh *left = a, *right = b;
-    (void)data;
-    if (left->index != right->index) return left->index < right->index ? -1 : 1;
-    return strcmp(left->record->name, right->record->name);
+    return compare_unsigned(left->index, right->index)
+               ?: strcmp(left->record->name, right->record->name);
 }
 
 static void slot_free(void *data)
@@ -29,7 +28,7 @@ struct external_names *external_names_new(void)
 {
     struct external_names *names = g_new0(struct external_names, 1);
     names->by_name = g_tree_new_full(compare_keys, NULL, NULL, slot_free);
-    names->by_refresh = g_tree_new_full(compare_refresh, NULL, NULL, NULL);
+    names->by_refresh = g_tree_new(compare_refresh);
     names->failing = g_tree_new_full(compare_keys, NULL, NULL, NULL);
     return names;
 }

@@ -70,23 +70,18 @@ const char *key_failure(const struct key_record *key)
 
 static int compare_uses(const char *a, const char *b)
 {
-    uint64_t left = record_of(a)->used_ms, right = record_of(b)->used_ms;
-    if (left != right) return left < right ? -1 : 1;
-    return strcmp(a, b);
+    return compare_unsigned(record_of(a)->used_ms, record_of(b)->used_ms) ?: strcmp(a, b);
 }
 
 static int compare_alarms(const char *a, const char *b)
 {
-    uint64_t left = record_of(a)->wake_at_ms, right = record_of(b)->wake_at_ms;
-    if (left != right) return left < right ? -1 : 1;
-    return strcmp(a, b);
+    return compare_unsigned(record_of(a)->wake_at_ms, record_of(b)->wake_at_ms) ?: strcmp(a, b);
 }
 
 static int compare_postponed_alarms(const char *a, const char *b)
 {
     uint64_t left = record_of(a)->stored->alarm_at_ms, right = record_of(b)->stored->alarm_at_ms;
-    if (left != right) return left < right ? -1 : 1;
-    return strcmp(a, b);
+    return compare_unsigned(left, right) ?: strcmp(a, b);
 }
 
 static struct name_set *index_new(enum key_index index)

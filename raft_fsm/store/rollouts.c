@@ -404,16 +404,15 @@ uint64_t rollout_grace_ms(const struct state *state, const struct rollout *rollo
 
 static int compare_numbers(const void *a, const void *b, void *data G_GNUC_UNUSED)
 {
-    uint64_t left = ((const struct rollout *)a)->head->create_index;
-    uint64_t right = ((const struct rollout *)b)->head->create_index;
-    return (left > right) - (left < right);
+    const struct rollout *left = a, *right = b;
+    return compare_unsigned(left->head->create_index, right->head->create_index);
 }
 
 static int compare_ends(const void *a, const void *b, void *data)
 {
-    uint64_t left = ((const struct rollout *)a)->ended_steady_ms;
-    uint64_t right = ((const struct rollout *)b)->ended_steady_ms;
-    return left != right ? (left > right) - (left < right) : compare_numbers(a, b, data);
+    const struct rollout *left = a, *right = b;
+    return compare_unsigned(left->ended_steady_ms, right->ended_steady_ms)
+               ?: compare_numbers(a, b, data);
 }
 
 struct rollouts *rollouts_new(void)

@@ -1,4 +1,5 @@
 #include "raft_fsm/store/schedules.h"
+#include "lib/base/compare.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -34,8 +35,7 @@ static int compare_wake(const void *a, const void *b)
 {
     const struct child_record *left = a, *right = b;
     uint64_t left_ms = schedule_wake_at_ms(left), right_ms = schedule_wake_at_ms(right);
-    if (left_ms != right_ms) return left_ms < right_ms ? -1 : 1;
-    return strcmp(left->name, right->name);
+    return compare_unsigned(left_ms, right_ms) ?: strcmp(left->name, right->name);
 }
 
 GTree *schedules_new(void)

@@ -58,8 +58,7 @@ static void idempotency_free(struct idempotency *record)
 static int compare_sessions(const void *a, const void *b)
 {
     const struct node_record *left = a, *right = b;
-    if (left->session != right->session) return left->session < right->session ? -1 : 1;
-    return strcmp(left->name, right->name);
+    return compare_unsigned(left->session, right->session) ?: strcmp(left->name, right->name);
 }
 
 struct state *state_new(void)

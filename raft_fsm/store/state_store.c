@@ -1,4 +1,5 @@
 /* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
+#include "lib/base/compare.h"
 #include "lib/base/exit_text.h"
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
@@ -336,9 +337,8 @@ static int compare_wanted(const void *a, const void *b)
 {
     const struct child_record *left = ((const struct child_slot *)a)->record;
     const struct child_record *right = ((const struct child_slot *)b)->record;
-    if (left->wanted_index != right->wanted_index)
-        return left->wanted_index < right->wanted_index ? -1 : 1;
-    return strcmp(left->name, right->name);
+    return compare_unsigned(left->wanted_index, right->wanted_index)
+               ?: strcmp(left->name, right->name);
 }
 
 void state_load_node(struct state *state, struct node_record *node, uint64_t wanted_index)

@@ -1,4 +1,5 @@
 #include "raft_fsm/store/worker_places.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/parameters.h"
@@ -17,9 +18,8 @@
 static int compare_arrivals(const void *a, const void *b)
 {
     const struct child_record *left = a, *right = b;
-    if (left->rare->woken_index != right->rare->woken_index)
-        return left->rare->woken_index < right->rare->woken_index ? -1 : 1;
-    return strcmp(left->name, right->name);
+    return compare_unsigned(left->rare->woken_index, right->rare->woken_index)
+               ?: strcmp(left->name, right->name);
 }
 
 /* 0 if it has no alarm. */
@@ -32,8 +32,7 @@ static uint64_t alarm_date(const struct child_record *worker)
 static int compare_alarms(const void *a, const void *b)
 {
     const struct child_record *left = a, *right = b;
-    if (alarm_date(left) != alarm_date(right)) return alarm_date(left) < alarm_date(right) ? -1 : 1;
-    return strcmp(left->name, right->name);
+    return compare_unsigned(alarm_date(left), alarm_date(right)) ?: strcmp(left->name, right->name);
 }
 
 void worker_places_init(struct worker_places *places)
