@@ -23,10 +23,8 @@ struct key_record *key_record_new(const char *name)
 struct key_record *key_copy(const struct key_record *key)
 {
     struct key_record *copy = key_record_new(key->name);
-    /* Another thread may be changing the reference count. */
-    size_t first = offsetof(struct key_record, release);
-    memcpy((char *)copy + first, (const char *)key + first,
-           offsetof(struct key_record, name) - first);
+    record_copy_part(copy, key, offsetof(struct key_record, release),
+                     offsetof(struct key_record, name));
     stored_state_ref(copy->stored);
     saved_files_ref(copy->files);
     shared_string_ref(copy->node);

@@ -45,9 +45,7 @@ void count_in(GHashTable *counts, void *key, bool one_more)
     if (count == 0) g_hash_table_remove(counts, key);
 }
 
-/* Copies the bytes from `first` up to `end`, and returns `copy`. That leaves out the reference
- * count and the caches, which other threads may be changing. */
-static void *record_copy_part(void *copy, const void *record, size_t first, size_t end)
+void *record_copy_part(void *copy, const void *record, size_t first, size_t end)
 {
     memcpy((char *)copy + first, (const char *)record + first, end - first);
     return copy;

@@ -58,6 +58,9 @@ bool child_is_ordered_by(const struct child_record *child,
 /* Takes ownership of the message. */
 struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);
 
+/* Copies the bytes from `first` up to `end`, and returns `copy`. That leaves out the reference
+ * count and the caches, which other threads may be changing. */
+void *record_copy_part(void *copy, const void *record, size_t first, size_t end);
 /* Adds 1 to the count (GPOINTER_TO_SIZE) of `key`, or subtracts it. Passes `key` to
  * g_hash_table_replace, and removes an entry whose count has become 0. */
 void count_in(GHashTable *counts, void *key, bool one_more);

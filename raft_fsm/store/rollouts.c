@@ -132,16 +132,9 @@ static struct rollout *rollout_copy(const struct rollout *old, GHashTable *omitt
     }
     for (guint i = 0; i < old->supervisors_before->len; i++)
         g_ptr_array_add(copy->supervisors_before, message_copy(old->supervisors_before->pdata[i]));
+    record_copy_part(copy, old, offsetof(struct rollout, order), offsetof(struct rollout, changed));
     copy->order = g_strdupv(old->order);
     copy->token = g_strdup(old->token);
-    copy->digest = old->digest;
-    copy->progress_index = old->progress_index;
-    copy->ended_steady_ms = old->ended_steady_ms;
-    copy->end_index = old->end_index;
-    copy->successor = old->successor;
-    copy->undoes = old->undoes;
-    copy->blocked_by = old->blocked_by;
-    copy->is_deferred = old->is_deferred;
     return copy;
 }
 

@@ -34,12 +34,8 @@ struct workload *workload_copy(const struct workload *workload)
     struct workload *copy = workload_new(workload->name);
     revision_set(&copy->wanted, workload->wanted);
     revision_set(&copy->last_good, workload->last_good);
-    copy->spec_index = workload->spec_index;
-    copy->create_index = workload->create_index;
-    copy->modify_index = workload->modify_index;
-    copy->ran_well = workload->ran_well;
-    copy->stopped = workload->stopped;
-    copy->deployed = workload->deployed;
+    record_copy_part(copy, workload, offsetof(struct workload, spec_index),
+                     offsetof(struct workload, name));
     return copy;
 }
 
