@@ -13,6 +13,20 @@ struct events {
 static const char *const node_states[] = {"ready",   "silent", "lost",   "draining",
                                           "drained", "left",   "leaving"};
 
+/* The shared strings of an event, which its message has under the same names. */
+#define EVENT_TEXTS(DO, a, b)                                                                      \
+    DO(a, b, application);                                                                         \
+    DO(a, b, previous_application);                                                                \
+    DO(a, b, node);                                                                                \
+    DO(a, b, previous_node);                                                                       \
+    DO(a, b, reason);                                                                              \
+    DO(a, b, by);                                                                                  \
+    DO(a, b, from);                                                                                \
+    DO(a, b, request_id)
+#define SHARE(event, strings, field) (event)->field = string_cache_get(strings, (event)->field)
+#define UNREF(event, unused, field) shared_string_unref((event)->field)
+#define BORROW(to, from, field) (to)->field = (char *)(from)->field
+
 struct event *event_new(const struct event *draft, struct string_cache *strings)
 {
     size_t name_size = draft->name != NULL ? strlen(draft->name) + 1 : 0;
@@ -23,28 +37,14 @@ struct event *event_new(const struct event *draft, struct string_cache *strings)
     if (draft->name != NULL) event->name = memcpy(event->name_bytes, draft->name, name_size);
     if (draft->by == NULL || draft->from == NULL || draft->request_id == NULL)
         event->by = event->from = event->request_id = NULL;
-    event->application = string_cache_get(strings, event->application);
-    event->previous_application = string_cache_get(strings, event->previous_application);
-    event->node = string_cache_get(strings, event->node);
-    event->previous_node = string_cache_get(strings, event->previous_node);
-    event->reason = string_cache_get(strings, event->reason);
-    event->by = string_cache_get(strings, event->by);
-    event->from = string_cache_get(strings, event->from);
-    event->request_id = string_cache_get(strings, event->request_id);
+    EVENT_TEXTS(SHARE, event, strings);
     return event;
 }
 
 void event_unref(struct event *event)
 {
     if (event == NULL || !g_atomic_int_dec_and_test(&event->references)) return;
-    shared_string_unref(event->application);
-    shared_string_unref(event->previous_application);
-    shared_string_unref(event->node);
-    shared_string_unref(event->previous_node);
-    shared_string_unref(event->reason);
-    shared_string_unref(event->by);
-    shared_string_unref(event->from);
-    shared_string_unref(event->request_id);
+    EVENT_TEXTS(UNREF, event, NULL);
     g_free(event);
 }
 
@@ -66,14 +66,7 @@ void event_to_message(const struct event *event, Brood__Event *message)
     MESSAGE_SET(message, topic, event->topic);
     message->type = (char *)event->type;
     message->name = (char *)event->name;
-    message->application = (char *)event->application;
-    message->previous_application = (char *)event->previous_application;
-    message->node = (char *)event->node;
-    message->previous_node = (char *)event->previous_node;
-    message->reason = (char *)event->reason;
-    message->by = (char *)event->by;
-    message->from = (char *)event->from;
-    message->request_id = (char *)event->request_id;
+    EVENT_TEXTS(BORROW, message, event);
     message->state = (char *)state_name(event, event->state);
     message->previous_state = (char *)state_name(event, event->previous_state);
     if (event->epoch != 0) MESSAGE_SET(message, epoch, event->epoch);
@@ -98,17 +91,10 @@ struct event *event_from_message(const Brood__Event *message, struct string_cach
                           .at_ms = message->at,
                           .type = g_intern_string(message->type),
                           .name = message->name,
-                          .application = message->application,
-                          .previous_application = message->previous_application,
-                          .node = message->node,
-                          .previous_node = message->previous_node,
-                          .reason = message->reason,
-                          .by = message->by,
-                          .from = message->from,
-                          .request_id = message->request_id,
                           .epoch = message->epoch,
                           .incarnation = message->incarnation,
                           .pid = message->pid};
+    EVENT_TEXTS(BORROW, &draft, message);
     draft.state = state_number(&draft, message->state);
     draft.previous_state = state_number(&draft, message->previous_state);
     return event_new(&draft, strings);
