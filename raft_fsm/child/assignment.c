@@ -544,8 +544,7 @@ void child_begin_assignment(struct state *state, struct child_record *next, cons
 bool child_awaits_assignment(const struct child_record *child)
 {
     return child->node == NULL && !child->removing && !child->rare->suspended &&
-           child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->rare->ended_at_ms == 0 &&
-           child->rare->turn != TURN(WAITS);
+           child_wants_to_run(child) && child->rare->turn != TURN(WAITS);
 }
 
 static bool may_assign(const struct state *state, const struct child_record *child,

@@ -167,8 +167,8 @@ static void update_idle(struct state *state, struct child_record *next, const Br
         child_set_idle(next, ON_CANCELLED);
         shared_string_set(&next->reason, REASON_STOPPED);
     }
-    bool waits = next->desired == BROOD__DESIRED__DESIRED_RUNNING && next->rare->ended_at_ms == 0;
-    if (step->restarts || (waits && changes_life)) child_make_pending(state, next);
+    if (step->restarts || (child_wants_to_run(next) && changes_life))
+        child_make_pending(state, next);
 }
 
 static void update_assigned(struct state *state, struct child_record *next,

@@ -106,7 +106,6 @@ static void review_node(struct state *state, const char *node, enum place_change
 /* A review moves no child, so it does not change the tree that it walks. */
 void places_review(struct state *state)
 {
-    if (g_tree_nnodes(state->touched_places) == 0) return;
     for (GTreeNode *at = g_tree_node_first(state->touched_places); at != NULL;
          at = g_tree_node_next(at))
         review_node(state, g_tree_node_key(at),

@@ -28,7 +28,7 @@ bool overlap_conflicts(const struct state *state, const char *node, const Brood_
 {
     const struct child_record *child = live->name != NULL ? state_child(state, live->name) : NULL;
     return child != NULL && live->epoch != 0 && child_overlap_on(child, node) == live->epoch &&
-           child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->rare->ended_at_ms == 0;
+           child_wants_to_run(child);
 }
 
 static void store_without(struct state *state, const struct child_record *child, const char *node)

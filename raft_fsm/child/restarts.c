@@ -114,7 +114,7 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
 
 static void stop_one(struct state *state, const struct child_record *child, const char *reason)
 {
-    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->rare->ended_at_ms != 0) return;
+    if (!child_wants_to_run(child)) return;
     struct child_record *next = child_copy(child);
     next->rare->stopped_by_supervisor = true;
     if (child->node == NULL) {

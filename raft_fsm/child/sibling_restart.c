@@ -1,5 +1,6 @@
 #include "raft_fsm/child/sibling_restart.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/store/state_internal.h"
 
@@ -117,8 +118,7 @@ static void step_start(struct state *state, const struct supervisor_record *supe
     shared_string_set(&next->reason, "");
     if (record->restart_not_before_ms > state->steady_ms) {
         child_transition(next, ON_DELAYED);
-        next->rare->not_before_ms = record->restart_not_before_ms;
-        next->rare->restart_at_ms = state_date_of(state, record->restart_not_before_ms);
+        child_set_restart_time(state, next, record->restart_not_before_ms);
         shared_string_set(&next->reason, record->restart_reason);
     }
     record->restart_not_before_ms = 0;

@@ -36,10 +36,8 @@ void handoff_discard(struct state *state, struct child_record *next)
 
 void child_replace_state(struct state *state, struct child_record *next, const char *text)
 {
-    if (next->node != NULL && !next->want_down) {
-        shared_string_set(&next->reason, "its stored state was replaced");
-        child_want_down(state, next, -1);
-    }
+    if (next->node != NULL && !next->want_down)
+        child_order_stop(state, next, "its stored state was replaced");
     overwrite_state(state, next, text);
 }
 

@@ -1,5 +1,6 @@
 #include "raft_fsm/child/workers.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/parameters.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/restarts.h"
@@ -14,8 +15,7 @@
 Brood__OnDemand worker_limits(const struct workload *service)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
-    Brood__OnDemand limits = BROOD__ON_DEMAND__INIT;
-    if (spec->on_demand != NULL) limits = *spec->on_demand;
+    Brood__OnDemand limits = *spec_on_demand(spec);
     limits.key_pattern = NULL; /* these are freed with the spec */
     limits.busy = NULL;
     return limits;

@@ -4,6 +4,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/access.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/dependents.h"
 #include <string.h>
 
@@ -37,8 +38,7 @@ GPtrArray *request_workloads(const struct state *state, const Brood__WorkloadReq
         }
         if (count > 0) continue;
         /* A workload that names no application is one itself. */
-        const struct workload *own = state_workload(state, application);
-        if (own != NULL && strcmp(own->wanted->spec->application, NO_APPLICATION) == 0)
+        if (application_lone_workload(state, application) != NULL)
             add_name(names, seen, application);
         else
             fault_set(fault, FAULT_NOT_FOUND, "",

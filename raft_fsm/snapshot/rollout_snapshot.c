@@ -169,9 +169,7 @@ const char *rollout_restore(struct state *state, const Brood__SnapshotRollout *m
     struct rollout *rollout = rollout_new(message_copy(&message->head->base));
     EACH_REPEATED (const Brood__SupervisorSpec, spec, message, supervisors_before)
         g_ptr_array_add(rollout->supervisors_before, message_copy(&spec->base));
-    if (message->n_order > 0) rollout->order = g_new0(char *, message->n_order + 1);
-    for (size_t i = 0; i < message->n_order; i++)
-        rollout->order[i] = g_strdup(message->order[i]);
+    rollout->order = strings_copy(message->order, message->n_order);
     rollout->token = g_strdup(message->token);
     ROLLOUT_FIELDS(COPY_FIELD, rollout, message);
     for (size_t i = 0; i < message->n_changes; i++) {

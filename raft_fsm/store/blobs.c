@@ -91,7 +91,6 @@ void blobs_count_rollout(struct blobs *blobs, const struct rollout *rollout, int
 
 const char *blobs_check_invariants(const struct state *state)
 {
-    GHashTable *uses = state->blobs->uses;
     struct blobs *again = blobs_new();
     EACH_CHILD (child, walk_children(state, NULL))
         count_child(again, child, 1);
@@ -102,9 +101,7 @@ const char *blobs_check_invariants(const struct state *state)
     EACH_APPLICATION(application, state, NULL)
     EACH_REPEATED (const struct release_entry, entry, application, entries)
         blobs_count_spec(again, entry_spec(entry), 1);
-    bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses);
-    EACH_HASH_KEY (const char, sum, again->uses)
-        if (g_hash_table_lookup(again->uses, sum) != g_hash_table_lookup(uses, sum)) same = false;
+    bool same = counts_equal(again->uses, state->blobs->uses);
     blobs_free(again);
     return same ? NULL : "a blob's reference count is wrong";
 }

@@ -110,7 +110,6 @@ struct events *events_new(size_t size_max)
 
 void events_free(struct events *events)
 {
-    if (events == NULL) return;
     for (uint64_t position = events->first; position < events->end; position++)
         event_unref(events->ring[position % events->size_max]);
     g_free(events);

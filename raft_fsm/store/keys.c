@@ -1,5 +1,6 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/child_files.h"
@@ -74,9 +75,8 @@ void keys_follow_service(struct state *state, const struct workload *service)
         table = key_table_new(&head);
         g_tree_insert(state->keys->tables, table->head->workload, table);
     }
-    const Brood__OnDemand defaults = BROOD__ON_DEMAND__INIT;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
-    const Brood__OnDemand *limits = spec->on_demand != NULL ? spec->on_demand : &defaults;
+    const Brood__OnDemand *limits = spec_on_demand(spec);
     table->expire_ms = (uint64_t)limits->expire_ms;
     table->max_running = limits->max_running;
     keys_index_crowded(state, table);

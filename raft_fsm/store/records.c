@@ -36,6 +36,14 @@ void strings_set(char ***strings, size_t *string_count, char *const *values, siz
     *string_count = count;
 }
 
+char **strings_copy(char *const *strings, size_t count)
+{
+    char **copy = count > 0 ? g_new0(char *, count + 1) : NULL;
+    for (size_t i = 0; i < count; i++)
+        copy[i] = g_strdup(strings[i]);
+    return copy;
+}
+
 void count_in(GHashTable *counts, void *key, bool one_more)
 {
     size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(counts, key));
@@ -43,6 +51,13 @@ void count_in(GHashTable *counts, void *key, bool one_more)
     count = one_more ? count + 1 : count - 1;
     g_hash_table_replace(counts, key, GSIZE_TO_POINTER(count));
     if (count == 0) g_hash_table_remove(counts, key);
+}
+
+bool counts_equal(GHashTable *counts, GHashTable *others)
+{
+    EACH_HASH_KEY (const void, key, counts)
+        if (g_hash_table_lookup(counts, key) != g_hash_table_lookup(others, key)) return false;
+    return g_hash_table_size(counts) == g_hash_table_size(others);
 }
 
 void *record_copy_part(void *copy, const void *record, size_t first, size_t end)

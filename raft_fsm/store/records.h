@@ -64,6 +64,7 @@ void *record_copy_part(void *copy, const void *record, size_t first, size_t end)
 /* Adds 1 to the count (GPOINTER_TO_SIZE) of `key`, or subtracts it. Passes `key` to
  * g_hash_table_replace, and removes an entry whose count has become 0. */
 void count_in(GHashTable *counts, void *key, bool one_more);
+bool counts_equal(GHashTable *counts, GHashTable *others);
 /* Replaces a g_malloc'ed string; `value` NULL clears it. */
 void string_set(char **string, const char *value);
 /* Replaces a repeated string field of a message with a copy of `values`, which may borrow from it.
@@ -72,5 +73,7 @@ void string_set(char **string, const char *value);
     strings_set(&(message)->field, &(message)->n_##field, values, count)
 #define STRINGS_CLEAR(message, field) STRINGS_SET(message, field, NULL, 0)
 void strings_set(char ***strings, size_t *string_count, char *const *values, size_t count);
+/* For g_strfreev; NULL if there are none. */
+char **strings_copy(char *const *strings, size_t count);
 
 #endif

@@ -106,13 +106,6 @@ struct replica_totals state_replica_totals(const struct state *state,
 
 /* --------------------------------------------------------------- invariants */
 
-static bool are_equal(GHashTable *counts, GHashTable *others)
-{
-    EACH_HASH_KEY (const void, key, counts)
-        if (g_hash_table_lookup(counts, key) != g_hash_table_lookup(others, key)) return false;
-    return g_hash_table_size(counts) == g_hash_table_size(others);
-}
-
 bool replica_counts_are_current(const struct state *state)
 {
     GHashTable *counts = state->workloads->replica_counts;
@@ -124,8 +117,8 @@ bool replica_counts_are_current(const struct state *state)
         const struct tally *kept = g_hash_table_lookup(counts, service);
         if (kept == NULL || kept->children != expected->children) return false;
         if (memcmp(&kept->totals, &expected->totals, sizeof kept->totals) != 0) return false;
-        if (!are_equal(kept->by_spec, expected->by_spec)) return false;
-        if (!are_equal(kept->by_node, expected->by_node)) return false;
+        if (!counts_equal(kept->by_spec, expected->by_spec)) return false;
+        if (!counts_equal(kept->by_node, expected->by_node)) return false;
     }
     return g_hash_table_size(counts) == g_hash_table_size(recounted);
 }

@@ -27,15 +27,6 @@ static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
     return spec;
 }
 
-/* For g_strfreev; NULL if there are none. */
-static char **copy_strings(char *const *strings, size_t count)
-{
-    char **copy = count > 0 ? g_new0(char *, count + 1) : NULL;
-    for (size_t i = 0; i < count; i++)
-        copy[i] = g_strdup(strings[i]);
-    return copy;
-}
-
 static void spec_copy_secrets(struct spec_rare *rare, const Brood__ChildSpec *message)
 {
     if (message->n_secrets == 0) return;
@@ -60,14 +51,14 @@ static const struct spec_rare *rare_new(const Brood__ChildSpec *message)
                              .retries = message->retries,
                              .keep_runs = message->keep_runs,
                              .group_count = (uint32_t)message->n_groups,
-                             .groups = copy_strings(message->groups, message->n_groups)};
+                             .groups = strings_copy(message->groups, message->n_groups)};
     if (message->limits != NULL) rare.memory_bytes = message->limits->memory_bytes;
     if (message->placement != NULL) rare.follows = g_strdup(message->placement->same_node_as);
     if (message->on_demand != NULL)
         rare.wait_for_sleep_ms = (uint32_t)message->on_demand->wait_for_sleep_ms;
     spec_copy_blobs(&rare, message);
     spec_copy_secrets(&rare, message);
-    rare.stop_before = copy_strings(message->stop_before, message->n_stop_before);
+    rare.stop_before = strings_copy(message->stop_before, message->n_stop_before);
     if (memcmp(&rare, &usual_rare, sizeof rare) == 0) return &usual_rare;
     return g_memdup2(&rare, sizeof rare);
 }
@@ -126,16 +117,12 @@ struct spec *spec_new(const Brood__ChildSpec *message)
 
 struct spec *spec_from_packed(const uint8_t *packed, size_t size)
 {
-    struct spec *spec = NULL;
-    struct arena arena;
-    arena_begin(&arena);
+    ARENA_SCOPE(arena);
     Brood__ChildSpec *message = brood__child_spec__unpack(&arena.allocator, size, packed);
-    if (message != NULL) {
-        spec = spec_alloc(message, size);
-        if (size > 0) memcpy(spec->packed, packed, size);
-        spec_copy_facts(spec, message);
-    }
-    arena_end(&arena);
+    if (message == NULL) return NULL;
+    struct spec *spec = spec_alloc(message, size);
+    if (size > 0) memcpy(spec->packed, packed, size);
+    spec_copy_facts(spec, message);
     return spec;
 }
 
