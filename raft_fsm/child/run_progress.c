@@ -370,9 +370,7 @@ static void end_with_child(const struct state *state, struct child_record *next,
 static bool has_new_work(const struct child_record *child)
 {
     if (child->prefetch == NULL) return false;
-    message_autofree Brood__ChildSpec *running = spec_unpack(child->prefetch->outgoing);
-    message_autofree Brood__ChildSpec *newest = spec_unpack(child->spec);
-    return spec_is_new_work(running, newest);
+    return spec_test_change(child->prefetch->outgoing, child->spec, spec_is_new_work);
 }
 
 void run_end_attempt(struct state *state, const struct child_record *old, struct child_record *next,

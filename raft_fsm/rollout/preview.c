@@ -12,7 +12,6 @@
 static bool restarts_any(const struct state *state, const struct change *change)
 {
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
-    message_autofree Brood__ChildSpec *to = spec_unpack(revision_spec(change->to));
     EACH_POINTER (const struct child_record, child, children) {
         if (change->rotates && change_restarts_child(state, change, child)) return true;
         if (child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
@@ -21,8 +20,7 @@ static bool restarts_any(const struct state *state, const struct change *change)
         /* A scheduled job gets the spec with its next run. */
         if (change->to->spec->scheduled && (child->node == NULL || child_is_left_to_finish(child)))
             continue;
-        message_autofree Brood__ChildSpec *from = spec_unpack(child->spec);
-        if (spec_needs_restart(from, to)) return true;
+        if (spec_test_change(child->spec, change->to->spec, spec_needs_restart)) return true;
     }
     return false;
 }

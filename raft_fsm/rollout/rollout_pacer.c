@@ -314,11 +314,10 @@ static bool needs_new_process(struct tally *tally, const struct step *step,
     if (step->action == STEP_ACTION(RELOAD)) return false;
     const struct spec *assigned = child_assigned_spec(child);
     if (assigned == tally->compared) return tally->needs_new_process;
-    message_autofree Brood__ChildSpec *now = spec_unpack(assigned);
-    message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(step->change->to));
     spec_unref(tally->compared);
     tally->compared = spec_ref(assigned);
-    tally->needs_new_process = spec_needs_restart(now, target);
+    tally->needs_new_process =
+        spec_test_change(assigned, step->change->to->spec, spec_needs_restart);
     return tally->needs_new_process;
 }
 
@@ -509,9 +508,7 @@ static bool waits_for_run(const struct step *step, const struct child_record *ch
     if (step->action != STEP_ACTION(UPDATE) || !change_is_job(step->change) || child == NULL ||
         !child_is_left_to_finish(child))
         return false;
-    message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
-    message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(step->change->to));
-    return spec_is_new_work(now, target);
+    return spec_test_change(child_assigned_spec(child), step->change->to->spec, spec_is_new_work);
 }
 
 /* Does a waiting step count for max_parallel, because it has a surge replica? */

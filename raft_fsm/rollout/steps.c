@@ -32,11 +32,7 @@ struct derivation {
 
 bool spec_change_disrupts(const struct spec *from, const struct spec *to)
 {
-    if (spec_equal(from, to)) return false;
-    ARENA_SCOPE(arena);
-    const Brood__ChildSpec *a = spec_unpack_in(from, &arena.allocator);
-    const Brood__ChildSpec *b = spec_unpack_in(to, &arena.allocator);
-    return spec_changes_life(a, b);
+    return !spec_equal(from, to) && spec_test_change(from, to, spec_changes_life);
 }
 
 static bool disrupts(struct derivation *derivation, const struct spec *from)

@@ -55,9 +55,7 @@ static bool must_suspend(const struct search *search, const struct child_record 
     if (search->rollout->head->kind == ROLLOUT_KIND(RESTART)) return true;
     if (step->action != STEP_ACTION(UPDATE) || canary_postpones(search->state, step->change))
         return false;
-    message_autofree Brood__ChildSpec *now = spec_unpack(child->spec);
-    message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(step->change->to));
-    return spec_needs_restart(now, target);
+    return spec_test_change(child->spec, revision_spec(step->change->to), spec_needs_restart);
 }
 
 static bool collect_dependent(const struct child_record *child, void *data)

@@ -79,13 +79,6 @@ bool worker_step_awaits_sleep(const struct state *state, const struct step *step
            starts_before_promotion(state, step, worker);
 }
 
-static bool needs_restart(const struct spec *from, const struct spec *to)
-{
-    message_autofree Brood__ChildSpec *before = spec_unpack(from);
-    message_autofree Brood__ChildSpec *after = spec_unpack(to);
-    return spec_needs_restart(before, after);
-}
-
 /* All waits begin at once, whatever max_parallel is. Returns whether any step waits. */
 static bool begin_sleep_waits(struct state *state, const struct change *change)
 {
@@ -97,8 +90,9 @@ static bool begin_sleep_waits(struct state *state, const struct change *change)
             may_await_sleep(step) ? state_child(state, step->name) : NULL;
         if (worker == NULL) continue;
         bool shortens = child_is_left_to_sleep(worker) && until_ms < worker->assigned->sleep_by_ms;
-        bool begins = sleep_wait_can_begin(state, worker) &&
-                      needs_restart(child_assigned_spec(worker), revision_spec(change->to));
+        bool begins =
+            sleep_wait_can_begin(state, worker) &&
+            spec_test_change(child_assigned_spec(worker), change->to->spec, spec_needs_restart);
         if (begins || shortens) sleep_wait_begin(state, worker, until_ms);
         waits |= worker_step_awaits_sleep(state, step);
     }

@@ -11,6 +11,9 @@ struct spec *spec_new(const Brood__ChildSpec *message);
 struct spec *spec_from_packed(const uint8_t *packed, size_t size);
 bool spec_in_group(const struct spec *spec, const char *group);
 bool spec_equal(const struct spec *a, const struct spec *b); /* either may be NULL */
+/* Applies a function such as spec_needs_restart to the unpacked specs. */
+typedef bool spec_change_test(const Brood__ChildSpec *from, const Brood__ChildSpec *to);
+bool spec_test_change(const struct spec *from, const struct spec *to, spec_change_test *test);
 
 struct child_record *child_record_new(const char *name, struct spec *spec); /* owns the reference */
 struct child_record *child_copy(const struct child_record *child); /* without the rendered caches */

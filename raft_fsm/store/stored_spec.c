@@ -151,6 +151,12 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
     return message;
 }
 
+bool spec_test_change(const struct spec *from, const struct spec *to, spec_change_test *test)
+{
+    ARENA_SCOPE(arena);
+    return test(spec_unpack_in(from, &arena.allocator), spec_unpack_in(to, &arena.allocator));
+}
+
 bool spec_in_group(const struct spec *spec, const char *group)
 {
     return strings_contain(spec->rare->groups, spec->rare->group_count, group);
