@@ -20,6 +20,17 @@
     COPY(to, from, wakes);                                                                         \
     COPY(to, from, has_failed)
 
+/* struct change and SnapshotRollout.Change */
+#define CHANGE_FIELDS(COPY, COPY_OPTIONAL, to, from)                                               \
+    COPY(to, from, unchanged);                                                                     \
+    COPY(to, from, adopts);                                                                        \
+    COPY(to, from, was_stopped);                                                                   \
+    COPY(to, from, has_no_fallback);                                                               \
+    COPY_OPTIONAL(to, from, rotates);                                                              \
+    COPY_OPTIONAL(to, from, tries_secrets);                                                        \
+    COPY_OPTIONAL(to, from, repeats_job);                                                          \
+    COPY_OPTIONAL(to, from, only_rotates)
+
 /* struct canary_state and SnapshotRollout.Change */
 #define CANARY_FIELDS(COPY, to, from)                                                              \
     COPY(to, from, is_limited);                                                                    \
@@ -64,15 +75,8 @@ static void fill_change(Brood__SnapshotRollout__Change *message, const struct ch
     message->from = revision_fill(&revisions[1], change->from, wanted);
     message->initial = change->initial;
     message->update = (Brood__UpdatePolicy *)change->update;
-    message->unchanged = change->unchanged;
-    if (change->rotates) MESSAGE_SET(message, rotates, true);
-    if (change->tries_secrets) MESSAGE_SET(message, tries_secrets, true);
-    if (change->repeats_job) MESSAGE_SET(message, repeats_job, true);
-    if (change->only_rotates) MESSAGE_SET(message, only_rotates, true);
+    CHANGE_FIELDS(COPY_FIELD, SET_FIELD, message, change);
     fill_canary_state(message, &change->canary_state);
-    message->adopts = change->adopts;
-    message->was_stopped = change->was_stopped;
-    message->has_no_fallback = change->has_no_fallback;
 }
 
 void rollout_append(GByteArray *bytes, const struct rollout *rollout,
@@ -129,20 +133,10 @@ static bool restore_step(struct change *change, const Brood__SnapshotRollout__St
 static bool restore_change(const struct state *state, struct rollout *rollout,
                            const Brood__SnapshotRollout__Change *message)
 {
-    struct change *change =
-        rollout_add_change(rollout, &(struct change){
-                                        .name = message->name,
-                                        .initial = message->initial,
-                                        .update = message->update,
-                                        .unchanged = message->unchanged,
-                                        .rotates = message->rotates,
-                                        .tries_secrets = message->tries_secrets,
-                                        .repeats_job = message->repeats_job,
-                                        .only_rotates = message->only_rotates,
-                                        .adopts = message->adopts,
-                                        .was_stopped = message->was_stopped,
-                                        .has_no_fallback = message->has_no_fallback,
-                                    });
+    struct change draft = {
+        .name = message->name, .initial = message->initial, .update = message->update};
+    CHANGE_FIELDS(COPY_FIELD, COPY_FIELD, &draft, message);
+    struct change *change = rollout_add_change(rollout, &draft);
     const struct revision *wanted = wanted_in(state->workloads->all, change->name);
     if (!revision_restore(&change->to, message->to, change->name, wanted) ||
         !revision_restore(&change->from, message->from, change->name, wanted))

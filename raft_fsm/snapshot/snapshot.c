@@ -259,22 +259,17 @@ void snapshot_free(struct snapshot *snapshot)
 
 /* ------------------------------------------------------------- serialising */
 
-void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record)
-{
-    size_t size = brood__snapshot_record__get_packed_size(record);
-    guint at = bytes->len;
-    g_byte_array_set_size(bytes, (guint)(at + 4 + size));
-    little_endian_put(bytes->data + at, size, 4);
-    brood__snapshot_record__pack(record, bytes->data + at + 4);
-}
-
 void snapshot_append_as(GByteArray *bytes, Brood__SnapshotRecord__KindCase kind,
                         const void *message)
 {
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = kind;
     record.header = (void *)message; /* a union of pointers: this sets the one of any kind */
-    snapshot_append(bytes, &record);
+    size_t size = brood__snapshot_record__get_packed_size(&record);
+    guint at = bytes->len;
+    g_byte_array_set_size(bytes, (guint)(at + 4 + size));
+    little_endian_put(bytes->data + at, size, 4);
+    brood__snapshot_record__pack(&record, bytes->data + at + 4);
 }
 
 static void append_node(GByteArray *bytes, const struct kept_node *kept)

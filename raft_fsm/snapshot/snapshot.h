@@ -39,9 +39,7 @@ const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
 /* A new state, or NULL with an error that says at which byte and what was wrong, or that its format
  * (format.h) is too old or too new for this version. The latter is ERROR_TOO_NEW. */
 struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error);
-/* Appends the length of the record, then the record. */
-void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record);
-/* The same for the record that holds `message`, which is of that kind. */
+/* Appends the record that holds `message`, which is of that kind, after its length. */
 void snapshot_append_as(GByteArray *bytes, Brood__SnapshotRecord__KindCase kind,
                         const void *message);
 

@@ -53,18 +53,15 @@ START_TEST(an_idempotency_key_with_the_maximum_time_is_restored)
     struct state *state = state_new();
     g_autoptr(GByteArray) bytes = bytes_of(state);
     Brood__SnapshotIdempotency key = BROOD__SNAPSHOT_IDEMPOTENCY__INIT;
-    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     state_free(state);
-    record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY;
-    record.idempotency = &key;
     key.key = (char *)"k";
     key.has_at_ms = true;
     key.at_ms = UINT64_MAX;
-    snapshot_append(bytes, &record);
+    snapshot_append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY, &key);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
     ck_assert_ptr_nonnull(state);
     state_free(state);
-    snapshot_append(bytes, &record);
+    snapshot_append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY, &key);
     ck_assert_ptr_null(snapshot_restore(bytes->data, bytes->len, NULL)); /* it comes twice */
 }
 END_TEST
@@ -74,10 +71,7 @@ START_TEST(a_snapshot_without_a_format_is_refused)
     g_autoptr(GByteArray) bytes = g_byte_array_new();
     g_autoptr(GError) error = NULL;
     Brood__SnapshotHeader header = BROOD__SNAPSHOT_HEADER__INIT;
-    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
-    record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_HEADER;
-    record.header = &header;
-    snapshot_append(bytes, &record);
+    snapshot_append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_HEADER, &header);
     ck_assert_ptr_null(snapshot_restore(bytes->data, bytes->len, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "has no format version"));
 }

@@ -119,7 +119,7 @@ static GByteArray *filter_snapshot(const GByteArray *bytes, const ProtobufCField
             brood__snapshot_record__unpack(NULL, size, bytes->data + at + 4);
         filter_message(&record->base, omitted, found);
         if (record->kind_case != BROOD__SNAPSHOT_RECORD__KIND__NOT_SET)
-            snapshot_append(filtered, record);
+            snapshot_append_as(filtered, record->kind_case, record->header);
         at += 4 + size;
     }
     return filtered;

@@ -49,7 +49,7 @@ static GByteArray *reworded_bytes(const struct state *of, bool distinct)
             brood__snapshot_record__unpack(NULL, size, bytes->data + at + 4);
         reword(&record->header->base,
                distinct); /* a union of pointers: this is the one of any kind */
-        snapshot_append(result, record);
+        snapshot_append_as(result, record->kind_case, record->header);
     }
     return result;
 }
