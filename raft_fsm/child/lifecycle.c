@@ -7,7 +7,6 @@
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
-#include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/workers.h"

@@ -8,7 +8,6 @@
 #include "raft_fsm/commands/rollback_request.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/step_index.h"
-#include "raft_fsm/store/tokens.h"
 
 #define REQUEST(kind) BROOD__ROLLOUT_REQUEST__KIND__##kind
 

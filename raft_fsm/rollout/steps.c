@@ -1,7 +1,6 @@
 /* steps.c — derives the steps of a change by comparing the children that it requires with those
  * that exist. An amendment derives them again, and so accounts for any progress. */
 #include "lib/base/message.h"
-#include "lib/model/arena.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/rollout.h"

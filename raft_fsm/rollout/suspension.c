@@ -1,5 +1,4 @@
 #include "raft_fsm/rollout/suspension.h"
-#include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec_diff.h"

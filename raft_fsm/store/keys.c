@@ -7,7 +7,6 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
-#include "raft_fsm/store/rollouts.h"
 #include <string.h>
 
 #define ALARM_RETRY_MIN_MS 1000

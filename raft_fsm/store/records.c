@@ -1,7 +1,6 @@
 #include "raft_fsm/store/records.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
-#include "lib/model/arena.h"
 #include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"

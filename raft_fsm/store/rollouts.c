@@ -14,7 +14,6 @@
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/stop_settings.h"
 #include "raft_fsm/store/tokens.h"
-#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 /* What a change, a step or a spec costs beside its bytes. No sizeof: all servers must count

@@ -8,7 +8,6 @@
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/stranded_keys.h"
 #include "raft_fsm/store/worker_health.h"
-#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 /* ------------------------------------------------------------------ workloads */
