@@ -156,7 +156,8 @@ bool saves_show(const struct saves *saves, Brood__ChildStatus *status, Brood__Sa
     const struct copy *used = find_used_copy(saves, status->name, status->epoch);
     *storage = (Brood__SaveStatus)BROOD__SAVE_STATUS__INIT;
     if (copy != NULL && copy->start != NULL) show_start(copy, status);
-    if (copy != NULL && copy->record != NULL && copy->record->copy->epoch == status->epoch)
+    if (copy != NULL && copy->record != NULL && copy->record->copy->epoch == status->epoch &&
+        !copy->hides_aside)
         storage->set_aside = copy->set_aside;
     if (used != NULL) {
         storage->error = used->record->copy->error;

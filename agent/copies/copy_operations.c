@@ -126,6 +126,8 @@ static void keep_set_aside(struct copy *copy, struct copy_job *job)
     sweep_add(aside);
     g_free(copy->set_aside);
     copy->set_aside = g_strdup(job->aside_name);
+    const Brood__FilesAssignment *files = job->assignment->files;
+    copy->hides_aside = files != NULL && files->files_id != aside->record->copy->files_id;
 }
 
 /* Takes the record and the index back, and leaves the copy idle. */

@@ -68,6 +68,16 @@ static void sweep_all(struct saves *saves)
 
 /* ---------------------------------------------------------------- verdicts */
 
+/* Only the servers know whether the files of a former child were deleted on request. If they were
+ * not, the copy stays, and the child that has displaced it must report that. */
+static void reveal_aside(struct saves *saves, const struct copy *aside)
+{
+    struct copy *copy = g_hash_table_lookup(saves->copies, aside->record->copy->name);
+    if (copy == NULL || !copy->hides_aside || g_strcmp0(copy->set_aside, aside->name) != 0) return;
+    copy->hides_aside = false;
+    agent_report(saves->agent, copy->name);
+}
+
 static void follow_verdict(struct saves *saves, const struct swept *swept,
                            const Brood__FilesCopy *response)
 {
@@ -87,6 +97,7 @@ static void follow_verdict(struct saves *saves, const struct swept *swept,
     /* Even a stale copy may be all that is left of a lost version, so it must not be evicted. */
     if (response->version != NULL && response->version->lost) copy_uncache(copy);
     enum copy_action action = copy_follow_verdict(copy->record, response);
+    if (action == COPY_KEEP && copy->record->copy->set_aside) reveal_aside(saves, copy);
     if (action == COPY_KEEP || (action == COPY_SAVE && !copy->is_fenced)) return;
     if (action == COPY_SAVE) {
         if (copy->phase == COPY_IDLE) copy_set_due(copy, clock_boot_ms() + SWEEP_RETRY_MS);

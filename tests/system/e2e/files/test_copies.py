@@ -159,6 +159,20 @@ def test_a_key_outlives_its_node_whose_unsaved_changes_are_set_aside(cluster):
     assert listed(cluster, home) == [ANN]
 
 
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_unsaved_changes_of_a_deleted_key_are_erased_without_a_warning(cluster):
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    node = run(cluster, "echo saved >notes; echo $BROOD_NODE")
+    for _ in range(3):  # the new key must start before a sweep has erased the old copy
+        wait_until("it has a version", lambda: newest(cluster))
+        run(cluster, "echo unsaved >>notes")
+        cluster.api("DELETE", "/v1/services/room/workers/ann", None, (200, 202))
+        assert run(cluster, "ls; echo saved >notes") == ""
+        wait_until("the old copy is gone", lambda: listed(cluster, node) == [ANN])
+        assert "set aside" not in str(cluster.problems())
+
+
 @pytest.mark.root
 @pytest.mark.parametrize("is_damaged", [False, True])
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
