@@ -5,6 +5,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications_internal.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/workloads.h"
 #include <string.h>
@@ -378,17 +379,18 @@ char *release_name(const struct release *release)
     return g_strdup_printf("%s@%u", release->application, release->number);
 }
 
-/* A workload that a release only lists keeps its earlier number until that release succeeds. */
+/* A workload that a release only lists keeps its earlier number until that release succeeds. So
+ * does a child that keeps its spec, while it awaits the release's values of secrets. */
 static bool has_taken_effect(const struct application *application,
-                             const struct release_entry *entry)
+                             const struct release_entry *entry, bool awaits_secrets)
 {
     const struct release *release = application_release(application, entry->release);
-    if (entry->changed || release == NULL) return true;
+    if ((entry->changed && !awaits_secrets) || release == NULL) return true;
     return release->status == RELEASE_STATUS(SUCCEEDED) && release->rolled_back_by == 0;
 }
 
 struct release_label workload_release(const struct state *state, const char *workload,
-                                      const struct spec *spec)
+                                      const struct spec *spec, bool awaits_secrets)
 {
     const struct application *application =
         state_application(state, application_name(workload, spec));
@@ -399,7 +401,9 @@ struct release_label workload_release(const struct state *state, const char *wor
          (entry = entry_before(application, position, workload)) != NULL; position--) {
         if (entry->revision == NULL || !spec_equal(entry_spec(entry), spec)) continue;
         struct release_label label = {entry->release, entry->git_sha};
-        if (has_taken_effect(application, entry)) return label;
+        const struct release_entry *previous = entry_before(application, position - 1, workload);
+        bool is_pending = awaits_secrets && spec_equal(entry_spec(previous), spec);
+        if (has_taken_effect(application, entry, is_pending)) return label;
         if (fallback.number == 0) fallback = label;
     }
     return fallback;
@@ -408,8 +412,11 @@ struct release_label workload_release(const struct state *state, const char *wor
 struct release_label child_release_label(const struct state *state,
                                          const struct child_record *child)
 {
-    struct release_label label =
-        workload_release(state, child_workload_name(child), child_assigned_spec(child));
+    const char *name = child_workload_name(child);
+    const struct change *change = state_change_in(state, LAYER_RELEASE, name);
+    bool awaits =
+        change != NULL && change->tries_secrets && child_secrets_rollout(state, child) == 0;
+    struct release_label label = workload_release(state, name, child_assigned_spec(child), awaits);
     label.number = MAX(label.number, child_assigned_release(child)); /* if it has no entry */
     return label;
 }

@@ -130,9 +130,10 @@ struct release_label {
     uint64_t number;     /* 0: unknown, or a PUT has added the child to a recorded application */
     const char *git_sha; /* or NULL */
 };
-/* The last release that has given this spec to the workload, or has listed it and succeeded. */
+/* The last release that has given this spec to the workload, or has listed it and succeeded.
+ * `awaits_secrets` is for a child that has yet to get a release's pending values. */
 struct release_label workload_release(const struct state *state, const char *workload,
-                                      const struct spec *spec);
+                                      const struct spec *spec, bool awaits_secrets);
 /* The same for what the child's node is to run; never 0. It is the only number that users see. */
 struct release_label child_release_label(const struct state *state,
                                          const struct child_record *child);

@@ -130,7 +130,7 @@ static void put_wanted(struct state *state, struct application *application,
         .name = (char *)workload->name,
         .release = number,
         .revision = workload->wanted,
-        .git_sha = workload_release(state, workload->name, workload->wanted->spec).git_sha,
+        .git_sha = workload_release(state, workload->name, workload->wanted->spec, false).git_sha,
         .changed = true};
     application_put_entry(state, application, &entry);
 }
@@ -166,7 +166,7 @@ static void restore_entry(const struct state *state, const struct application *a
     const struct spec *spec = entry_spec(entry);
     const struct release_entry *source = application_entry(application, entry->name, target);
     if (source == NULL || !spec_equal(entry_spec(source), spec)) {
-        entry->git_sha = workload_release(state, entry->name, spec).git_sha;
+        entry->git_sha = workload_release(state, entry->name, spec, false).git_sha;
         return;
     }
     entry->git_sha = source->git_sha;
@@ -244,7 +244,8 @@ bool change_has_new_commit(const struct state *state, const struct change *chang
     const char *commit = change->rollout->head->git_sha;
     if (change->to == NULL || (commit == NULL && !rollout_is_rollback(change->rollout)))
         return false;
-    return g_strcmp0(workload_release(state, change->name, change->to->spec).git_sha, commit) != 0;
+    return g_strcmp0(workload_release(state, change->name, change->to->spec, false).git_sha,
+                     commit) != 0;
 }
 
 /* A rollback of a release in progress is always recorded, even if that had changed nothing yet. */

@@ -75,7 +75,7 @@ Brood__ReleaseLabel *label_of_spec(const struct state *state, const char *worklo
                                    const struct spec *spec)
 {
     return look_up(state, application_name(workload, spec),
-                   workload_release(state, workload, spec));
+                   workload_release(state, workload, spec, false));
 }
 
 Brood__ReleaseLabel *label_of_child(const struct state *state, const struct child_record *child)

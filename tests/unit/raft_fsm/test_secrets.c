@@ -209,6 +209,34 @@ START_TEST(a_repeated_apply_joins_the_release_that_has_its_value)
 }
 END_TEST
 
+static uint64_t release_of_child(const char *name)
+{
+    return child_release_label(state, state_child(state, name)).number;
+}
+
+/* The second time, another release has superseded the first. */
+START_TEST(a_child_keeps_its_release_until_a_new_value_reaches_it)
+{
+    for (int i = 0; i <= _i; i++) {
+        DO(apply_manifest("{'application':'shop','update':{'canary':1},'children':["
+                          "{'name':'web','count':2,'command':['1'],'secrets':{'KEY':'%d'}},"
+                          "{'name':'worker','command':['x'],'secrets':{'KEY':" NAMED "}}]}",
+                          i));
+        settle();
+    }
+    uint64_t number = application_newest(state_application(state, "shop"))->number;
+    uint64_t first = number - (uint64_t)_i;
+    perform("~w");
+    ck_assert_uint_eq(release_of_child("web-0"), number);
+    ck_assert_uint_lt(release_of_child("web-1"), first);
+    ck_assert_uint_lt(release_of_child("worker"), first);
+    perform("promote");
+    settle();
+    ck_assert_uint_eq(release_of_child("web-1"), number);
+    ck_assert_uint_eq(release_of_child("worker"), number);
+}
+END_TEST
+
 /* "web" awaits "migrate", and nothing awaits "seed". */
 static Brood__Command *shop_with_jobs(const char *value, bool web_uses_it)
 {
@@ -586,6 +614,7 @@ Suite *suite_secrets(void)
     tcase_add_loop_test(tests, only_the_success_of_a_release_commits_its_value, 0,
                         G_N_ELEMENTS(releases));
     tcase_add_loop_test(tests, a_repeated_apply_joins_the_release_that_has_its_value, 0, 2);
+    tcase_add_loop_test(tests, a_child_keeps_its_release_until_a_new_value_reaches_it, 0, 2);
     tcase_add_loop_test(
         tests, the_rollback_of_a_renamed_application_keeps_only_a_value_that_was_accepted, 0, 2);
     tcase_add_loop_test(tests, a_rotation_beside_a_canary_lasts_however_that_ends, 0, 3);
