@@ -511,8 +511,12 @@ static bool covers(const struct state *state, const struct rollout *earlier,
     if (wanted->head->git_sha != NULL && g_strcmp0(head->git_sha, wanted->head->git_sha) != 0)
         return false;
     if (!rollout_is_active(earlier)) {
-        EACH_IN (const struct change, change, wanted->changes, wanted->change_count)
+        EACH_IN (const struct change, change, wanted->changes, wanted->change_count) {
+            const struct release_entry *entry = application_entry(
+                state_application_of(state, change->name), change->name, RELEASE_NOW);
+            if (entry != NULL && entry->rollout > head->create_index) return false; /* outdated */
             if (change_has_new_commit(state, change)) return false;
+        }
         return head->state == ROLLOUT(SUCCEEDED) && wanted->step_count == 0 && !plan->has_changes &&
                g_strcmp0(head->message, wanted->head->message) == 0;
     }

@@ -96,6 +96,21 @@ START_TEST(a_repeated_apply_a_restart_and_scaling_are_not_releases)
 }
 END_TEST
 
+START_TEST(a_repeated_apply_does_not_join_a_release_that_is_no_longer_current)
+{
+    deploy(release(2, ""));
+    uint64_t replaced = current;
+    deploy(release(3, ""));
+    deploy(rollback_request("shop", 0));
+    deploy(release(2, ""));
+    uint64_t repeated = current;
+    ck_assert_uint_gt(repeated, replaced);
+    deploy(release(2, ""));
+    ck_assert_uint_eq(current, repeated);
+    expect_history("shop", "1:succeeded 2:succeeded 3:succeeded<4 4:succeeded");
+}
+END_TEST
+
 START_TEST(a_failed_release_leaves_only_the_migration_that_it_ran)
 {
     deploy_commit(2);
@@ -502,6 +517,7 @@ Suite *suite_applications(void)
     tcase_add_test(tests, a_new_commit_is_a_release_that_restarts_nothing);
     tcase_add_test(tests, each_child_reports_the_commit_that_it_runs);
     tcase_add_test(tests, a_repeated_apply_a_restart_and_scaling_are_not_releases);
+    tcase_add_test(tests, a_repeated_apply_does_not_join_a_release_that_is_no_longer_current);
     tcase_add_test(tests, a_failed_release_leaves_only_the_migration_that_it_ran);
     tcase_add_test(tests, a_second_attempt_does_not_rewrite_the_result_of_a_failed_migration);
     tcase_add_test(tests, a_migration_that_outlasts_its_release_is_credited_to_that_release);
