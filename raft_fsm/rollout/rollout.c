@@ -541,6 +541,7 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
     }
     rollout_enter(state, rollout, end, reason);
     if (rollout->successor == 0) trials_review(state, rollout);
+    if (end == ROLLOUT(SUCCEEDED)) worker_steps_clear_failures(state, rollout);
     remove_emptied_workloads(state, rollout);
     releases_record_end(state, rollout);
 }

@@ -10,6 +10,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/step_index.h"
 
 #define SLEEPERS_TRIED_MAX 3
@@ -329,4 +330,22 @@ void worker_step_fail(struct state *state, struct step *step, Brood__FailingChil
     step->has_failed = true;
     worker_step_excuse(state, step);
     if (head->awaits_promotion) rollout_enter(state, rollout, ROLLOUT(RUNNING), "");
+}
+
+void worker_steps_clear_failures(struct state *state, const struct rollout *rollback)
+{
+    const struct rollout *undone = state_rollout(state, rollback->undoes);
+    if (undone == NULL) return;
+    EACH_IN (const struct step, step, undone->steps, undone->step_count) {
+        if (!step_is_of_worker(step) || (!step->has_failed && step->state != STEP(FAILED)))
+            continue;
+        const struct child_record *worker = sleeper_load(state, step->name);
+        if (worker == NULL) continue;
+        /* It may have failed with the restored spec too. */
+        if (worker->epoch > rollback->head->create_index && !child_serves(worker)) continue;
+        struct child_record *next = child_copy(worker);
+        string_set(&next->rare->worker_failure, NULL);
+        if (child_is_asleep(next)) next->rare->failed_ms = 0;
+        child_store(state, next, NULL);
+    }
 }

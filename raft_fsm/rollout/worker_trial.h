@@ -17,6 +17,8 @@ bool worker_step_counts(const struct state *state, const struct step *step);
 bool worker_step_awaits_sleep(const struct state *state, const struct step *step);
 /* Cancels those waits, when the rollout ends or turns back. */
 void worker_steps_stop_waiting(struct state *state, const struct rollout *rollout);
+/* The rollback has succeeded, so the keys that only the undone release broke count as working. */
+void worker_steps_clear_failures(struct state *state, const struct rollout *rollback);
 
 /* The sleeper for which the change needs a step besides those that it has, or NULL. Borrowed. */
 const struct key_record *worker_trial_choose(const struct state *state,

@@ -361,6 +361,26 @@ START_TEST(a_worker_that_a_rollback_has_repaired_judges_the_next_release_at_once
 }
 END_TEST
 
+START_TEST(a_rollback_clears_only_the_failures_that_its_release_has_caused)
+{
+    use('c');
+    wake('x');
+    retire('x');
+    DO(web_with(BAD, ON_DEMAND));
+    for (const char *key = "cb"; *key != '\0'; key++) {
+        run(*key);
+        retire(*key);
+        ck_assert_ptr_nonnull(key_failure(state_sleeper(state, name_of(*key))));
+    }
+    FINISH(ROLLED_BACK);
+    for (const char *key = "abcx"; *key != '\0'; key++) {
+        g_autoptr(child_scope) child = state_child_or_sleeper(state, name_of(*key));
+        ck_assert_int_eq(child->rare->worker_failure != NULL, *key == 'x');
+    }
+    ck_assert_ptr_null(service_recent_failure(state, "web", state_steady_ms(state)));
+}
+END_TEST
+
 START_TEST(a_change_of_limits_wakes_no_key)
 {
     DO(web_with(1, ON_DEMAND ",'on_demand':{'max_running':2}"));
@@ -995,6 +1015,7 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, failed_sleepers_are_reported_unless_one_key_was_merely_mistyped);
     tcase_add_test(tests, a_release_is_tried_on_the_last_used_key_which_then_sleeps_again);
     tcase_add_test(tests, a_worker_that_a_rollback_has_repaired_judges_the_next_release_at_once);
+    tcase_add_test(tests, a_rollback_clears_only_the_failures_that_its_release_has_caused);
     tcase_add_test(tests, a_change_of_limits_wakes_no_key);
     tcase_add_test(tests, other_keys_get_the_previous_revision_until_the_trial_has_passed);
     tcase_add_test(tests, a_sleeper_is_the_canary_instead_of_a_failing_worker);
