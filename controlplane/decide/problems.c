@@ -143,7 +143,7 @@ static void evaluate_rollout(const struct rollout *rollout, struct problem_searc
 static void evaluate_sleepers(const struct workload *service, struct problem_search *search)
 {
     unsigned examined = 0;
-    EACH_KEY (key, walk_failing_sleepers(search->state, service->name)) {
+    EACH_KEY (key, walk_last_keys(search->state, service->name, KEYS_FAILING)) {
         if (examined == SLEEPERS_MAX || key->used_ms + RECENT_MS <= search->now_ms) break;
         examined += 1;
         g_autoptr(child_scope) worker = key_as_child(search->state, key);
@@ -159,7 +159,7 @@ static char *describe_other_failures(const struct problem_search *search,
                                      const struct key_record *named, const char *service)
 {
     unsigned examined = 0, others = 0;
-    EACH_KEY (key, walk_failing_sleepers(search->state, service)) {
+    EACH_KEY (key, walk_last_keys(search->state, service, KEYS_FAILING)) {
         if (examined == SLEEPERS_MAX) break;
         examined += 1;
         others += key != named && key_failure(key) != NULL;
@@ -220,7 +220,7 @@ static void evaluate_files_of_sleepers(const struct workload *service,
 {
     if (search->selection != NULL && search->selection->kind == SELECTS(CHILD)) return;
     unsigned examined = 0;
-    EACH_KEY (key, walk_sleepers_with_file_errors(search->state, service->name)) {
+    EACH_KEY (key, walk_last_keys(search->state, service->name, KEYS_WITH_FILE_ERROR)) {
         if (examined == SLEEPERS_MAX) break;
         examined += 1;
         g_autoptr(child_scope) sleeper = key_as_child(search->state, key);

@@ -141,7 +141,7 @@ void trials_review(struct state *state, const struct rollout *rollout)
         g_autoptr(GPtrArray) children = workload_children(state, change->name);
         EACH_POINTER (const struct child_record, child, children)
             if (child->rare->trial != NULL) g_ptr_array_add(names, g_strdup(child->name));
-        EACH_KEY (key, walk_sleepers_on_trial(state, change->name))
+        EACH_KEY (key, walk_last_keys(state, change->name, KEYS_ON_TRIAL))
             g_ptr_array_add(names, g_strdup(key->name));
         EACH_POINTER (const char, name, names) {
             const struct child_record *child = sleeper_load(state, name);

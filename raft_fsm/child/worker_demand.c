@@ -211,7 +211,7 @@ static bool is_watched(const struct step *step)
 static bool usually_exits_at_once(const struct state *state, const struct child_record *worker)
 {
     if (worker->rare->exits_at_once) return true;
-    struct record_walk sleepers = walk_healthy_sleepers(state, worker->spec->service);
+    struct record_walk sleepers = walk_last_keys(state, worker->spec->service, KEYS_HEALTHY);
     const struct key_record *last = sleepers.next(&sleepers);
     return last != NULL && last->exits_at_once;
 }

@@ -172,10 +172,10 @@ const struct key_record *worker_trial_choose(const struct state *state, const st
         if (step_is_open(step) && (step->wakes || worker_step_counts(state, step))) return NULL;
     }
     const struct key_record *key =
-        find_sleeper(state, change, walk_healthy_sleepers(state, change->name), true);
+        find_sleeper(state, change, walk_last_keys(state, change->name, KEYS_HEALTHY), true);
     if (key != NULL || change->canary_state.keys_failed > 0) return key;
     /* The release may be the repair for keys that have failed. */
-    key = find_sleeper(state, change, walk_failing_sleepers(state, change->name), true);
+    key = find_sleeper(state, change, walk_last_keys(state, change->name, KEYS_FAILING), true);
     if (key != NULL || change->step_count > 0 || change->canary_state.sleepers_tried > 0)
         return key;
     return find_sleeper(state, change, walk_sleepers(state, change->name, NULL), false);

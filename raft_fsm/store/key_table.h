@@ -16,19 +16,6 @@ void key_unref(struct key_record *key);
 /* The record that contains this name, which comes from one of a table's sets. Accepts NULL. */
 const struct key_record *key_of_name(const char *name);
 
-/* Each index holds the keys that meet a condition, in the order of used_ms unless noted. */
-enum key_index {
-    KEYS_HEALTHY,         /* see walk_healthy_sleepers */
-    KEYS_FAILING,         /* see walk_failing_sleepers */
-    KEYS_WITH_FILE_ERROR, /* see walk_sleepers_with_file_errors */
-    KEYS_ON_TRIAL,
-    KEYS_WITH_RECEIPTS,
-    KEYS_WITHOUT_ALARM,
-    KEYS_WITH_ALARM,           /* in the order of wake_at_ms */
-    KEYS_WITH_POSTPONED_ALARM, /* those of them that wake after it, in the order of the alarms */
-    KEY_INDEXES,
-};
-
 struct key_table {
     Brood__KeyTable *head; /* the replicated fields; the rest is derived */
     struct name_set *keys; /* owns the records; shared with snapshots */

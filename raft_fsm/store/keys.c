@@ -340,31 +340,13 @@ struct record_walk walk_sleepers(const struct state *state, const char *service,
     return walk;
 }
 
-static struct record_walk walk_backwards(const struct key_table *table, enum key_index index)
+struct record_walk walk_last_keys(const struct state *state, const char *service,
+                                  enum key_index index)
 {
+    const struct key_table *table = state_key_table(state, service);
     struct record_walk walk = {.next = previous_key};
     if (table != NULL) walk.names = name_set_end(table->indexes[index]);
     return walk;
-}
-
-struct record_walk walk_healthy_sleepers(const struct state *state, const char *service)
-{
-    return walk_backwards(state_key_table(state, service), KEYS_HEALTHY);
-}
-
-struct record_walk walk_failing_sleepers(const struct state *state, const char *service)
-{
-    return walk_backwards(state_key_table(state, service), KEYS_FAILING);
-}
-
-struct record_walk walk_sleepers_with_file_errors(const struct state *state, const char *service)
-{
-    return walk_backwards(state_key_table(state, service), KEYS_WITH_FILE_ERROR);
-}
-
-struct record_walk walk_sleepers_on_trial(const struct state *state, const char *service)
-{
-    return walk_backwards(state_key_table(state, service), KEYS_ON_TRIAL);
 }
 
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,

@@ -55,15 +55,21 @@ struct child_record *state_child_or_sleeper(const struct state *state, const cha
 #define EACH_KEY(key, walk) EACH_RECORD(key_record, key, walk)
 /* In the order of worker names, from the first after `after` (NULL: all). */
 struct record_walk walk_sleepers(const struct state *state, const char *service, const char *after);
-/* Those that have run, and whose last run did not fail; the most recently used first. */
-struct record_walk walk_healthy_sleepers(const struct state *state, const char *service);
-/* Those whose last run failed, had a crash or an incident, or had to be killed; the most recent
- * first. */
-struct record_walk walk_failing_sleepers(const struct state *state, const char *service);
-/* Those whose files could not be saved or restored; the most recently used first. */
-struct record_walk walk_sleepers_with_file_errors(const struct state *state, const char *service);
-/* Those with ChildRare.trial. */
-struct record_walk walk_sleepers_on_trial(const struct state *state, const char *service);
+/* Each index holds the keys that meet a condition, in the order of used_ms unless noted. */
+enum key_index {
+    KEYS_HEALTHY,         /* they have run, and their last run did not fail */
+    KEYS_FAILING,         /* it failed, had a crash or an incident, or had to be killed */
+    KEYS_WITH_FILE_ERROR, /* their files could not be saved or restored */
+    KEYS_ON_TRIAL,        /* see ChildRare.trial */
+    KEYS_WITH_RECEIPTS,
+    KEYS_WITHOUT_ALARM,
+    KEYS_WITH_ALARM,           /* in the order of wake_at_ms */
+    KEYS_WITH_POSTPONED_ALARM, /* those of them that wake after it, in the order of the alarms */
+    KEY_INDEXES,
+};
+/* From the end of an index, so usually the most recently used first. */
+struct record_walk walk_last_keys(const struct state *state, const char *service,
+                                  enum key_index index);
 /* References to at most `limit` children of the service, with its sleepers as by key_as_child, in
  * the order of names from the first after `after` (NULL: all). The caller unrefs the array. */
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,

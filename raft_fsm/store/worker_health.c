@@ -152,8 +152,8 @@ bool service_has_working_key(const struct state *state, const char *service, uin
                               : worker->rare->worked_spec;
         if (!worker->removing && matches_spec(worked, spec)) return true;
     }
-    return has_working_sleeper(walk_healthy_sleepers(state, service), spec) ||
-           has_working_sleeper(walk_failing_sleepers(state, service), spec);
+    return has_working_sleeper(walk_last_keys(state, service, KEYS_HEALTHY), spec) ||
+           has_working_sleeper(walk_last_keys(state, service, KEYS_FAILING), spec);
 }
 
 static const struct key_record *first_key(struct record_walk sleepers)
@@ -164,9 +164,9 @@ static const struct key_record *first_key(struct record_walk sleepers)
 const struct key_record *service_total_failure(const struct state *state, const char *service,
                                                uint64_t now_ms)
 {
-    const struct key_record *last = first_key(walk_failing_sleepers(state, service));
+    const struct key_record *last = first_key(walk_last_keys(state, service, KEYS_FAILING));
     if (last == NULL || key_failure(last) == NULL) return NULL;
-    if (first_key(walk_healthy_sleepers(state, service)) != NULL) return NULL;
+    if (first_key(walk_last_keys(state, service, KEYS_HEALTHY)) != NULL) return NULL;
     EACH_CHILD (worker, walk_replicas(state, service, NULL))
         if (child_serves(worker) || worker_is_healthy(worker, now_ms)) return NULL;
     return last;
@@ -176,7 +176,7 @@ const struct key_record *service_recent_failure(const struct state *state, const
                                                 uint64_t now_ms)
 {
     unsigned examined = 0, failures = 0;
-    EACH_KEY (key, walk_failing_sleepers(state, service)) {
+    EACH_KEY (key, walk_last_keys(state, service, KEYS_FAILING)) {
         if (examined == SLEEPERS_EXAMINED_MAX || key->used_ms + RECENT_MS <= now_ms) break;
         examined += 1;
         if (key_failure(key) == NULL) continue;
@@ -190,7 +190,7 @@ const struct key_record *service_recent_crashes(const struct state *state, const
                                                 uint64_t now_ms)
 {
     unsigned examined = 0, crashes = 0;
-    EACH_KEY (key, walk_failing_sleepers(state, service)) {
+    EACH_KEY (key, walk_last_keys(state, service, KEYS_FAILING)) {
         if (examined == SLEEPERS_EXAMINED_MAX || key->used_ms + RECENT_MS <= now_ms) break;
         examined += 1;
         if (key->rare->failed_ms != 0) crashes += 1;

@@ -346,14 +346,14 @@ static void evaluate_removal(struct evaluation *evaluation, const char *name)
 /* Workers that have stopped are asleep by now. Their keys say whether a stop went wrong. */
 static void evaluate_stopped_workers(struct evaluation *evaluation, const char *service)
 {
-    EACH_KEY (key, walk_failing_sleepers(evaluation->state, service)) {
+    EACH_KEY (key, walk_last_keys(evaluation->state, service, KEYS_FAILING)) {
         if (key->modify_index < evaluation->expected->since ||
             evaluation->verdict->outcome == OUTCOME(STATE_LOST))
             break;
         g_autoptr(child_scope) worker = key_as_child(evaluation->state, key);
         evaluate_replica(worker, evaluation);
     }
-    EACH_KEY (key, walk_sleepers_with_file_errors(evaluation->state, service)) {
+    EACH_KEY (key, walk_last_keys(evaluation->state, service, KEYS_WITH_FILE_ERROR)) {
         if (key->modify_index < evaluation->expected->since ||
             evaluation->verdict->outcome == OUTCOME(FAILED))
             break;

@@ -392,12 +392,12 @@ START_TEST(a_key_that_cannot_be_restored_is_listed_while_it_sleeps)
     DO(CHILD(KEY, STOP));
     DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__STOPPED, true), NULL));
     ck_assert_ptr_null(bound_node(KEY));
-    struct record_walk keys = walk_sleepers_with_file_errors(state, "web");
+    struct record_walk keys = walk_last_keys(state, "web", KEYS_WITH_FILE_ERROR);
     ck_assert_ptr_eq(keys.next(&keys), state_sleeper(state, KEY));
     ck_assert_int_eq(verdict_on("n1", former), VERDICT(KEEP));
     DO(replace_files(state, KEY, ++last_object));
     ck_assert_int_eq(verdict_on("n1", former), VERDICT(STALE));
-    keys = walk_sleepers_with_file_errors(state, "web");
+    keys = walk_last_keys(state, "web", KEYS_WITH_FILE_ERROR);
     ck_assert_ptr_null(keys.next(&keys));
 }
 END_TEST

@@ -199,6 +199,16 @@ def release_with_a_refused_password(model, dice):
 
 
 @operation(Kind.RELEASE)
+def same_build_with_a_refused_password(model, dice):
+    """Only the migration uses the password when it starts, so it has to run again."""
+    yield deploy(model, with_new_web(model))
+    password = model.unique("refused.shop.")
+    action = call("apply", model.workloads, secrets={"shop": password})
+    yield Step(action, "rolled_back", runs=[(model.migration, password)])
+    yield deploy(model, with_new_web(model))
+
+
+@operation(Kind.RELEASE)
 def release_that_fits_nowhere(model, dice):
     name = dice.choice(("web", "db"))
     workloads = model.changed(
