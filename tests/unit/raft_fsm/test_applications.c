@@ -366,8 +366,9 @@ START_TEST(a_purge_needs_the_rights_to_a_history_that_has_outlived_its_rollouts)
     deploy(lone_child("blog", "web"));
     g_autofree char *blog =
         token_with("{'right':'deploy','scope':'application:blog','users':['root']}");
+    DO(by_token(blog, WEB("'remove','purge':true"))); /* this means only its own workload */
+    bring_up("web");
     REFUSED(by_token(blog, WEB("'remove','purge':true")), FORBIDDEN);
-    deploy(CHILD("web", REMOVE));
     sweep_much_later();
     expect_content("shop", 1, "web=1");
     DO(WEB("'remove','purge':true"));
