@@ -140,10 +140,11 @@ void agent_report_unwanted(struct agent *agent, const char *name, uint64_t epoch
 void agent_save_again(void *agent);
 
 /* idle.c */
-/* Records that a worker is being used, which keeps it awake for its idle_ms unless it is
- * already being stopped. Ignores any other name. */
+/* Records that a worker is being used or is about to be, which keeps it awake for its idle_ms
+ * unless it is already being stopped. Ignores any other name. */
 void agent_record_use(struct agent *agent, const char *name);
-/* A proxy without a link may have streams to the child, and needs time to report them again. */
+/* A proxy without a link may have streams or held responses, and needs time to report them again.
+ */
 void agent_await_proxy(const char *name, void *agent);
 /* agent_http_hooks.keep_awake. */
 bool agent_keep_awake(const char *name, uint64_t epoch, void *agent);

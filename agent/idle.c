@@ -7,11 +7,14 @@
 
 /* Listing the node's connections is expensive, so workers that are due together share one list. */
 #define SILENCES_REUSE_MS 100
+/* A proxy tries to connect again at least once a second. A short `idle` must not end first. */
+#define PROXY_RETURN_MS 3000
 
 /* The last use of a worker other than through its channel. */
 struct other_use {
     uint64_t epoch;
-    uint64_t used_ms; /* 0: none */
+    uint64_t used_ms;          /* 0: none */
+    uint64_t awaited_until_ms; /* see agent_await_proxy */
 };
 
 /* Creates the entry if necessary. Returns NULL if the child is not a worker of this node. */
@@ -31,13 +34,15 @@ void agent_record_use(struct agent *agent, const char *name)
 {
     struct other_use *use = other_use_of(agent, name);
     if (use != NULL) use->used_ms = clock_boot_ms();
-    manager_record_client(agent->manager, name);
 }
 
 void agent_await_proxy(const char *name, void *data)
 {
     struct agent *agent = data;
+    struct other_use *use = other_use_of(agent, name);
+    if (use != NULL) use->awaited_until_ms = clock_boot_ms() + PROXY_RETURN_MS;
     agent_record_use(agent, name);
+    manager_record_client(agent->manager, name);
     eviction_protect(agent->eviction, name, ROUTE_SILENCE_MS);
 }
 
@@ -79,6 +84,7 @@ struct worker_use agent_query_use(const char *name, void *data)
         exposure_is_in_use(agent->exposure, name) || exec_sessions_use(agent->execs, name);
     struct other_use *other = other_use_of(agent, name);
     if (other == NULL) return use;
+    if (clock_boot_ms() < other->awaited_until_ms) use.is_in_use = true;
     if (!use.is_in_use) record_connections(agent, manager_status(agent->manager, name), other);
     use.other_ms = other->used_ms;
     return use;

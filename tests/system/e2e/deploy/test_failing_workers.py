@@ -153,7 +153,10 @@ def test_a_failed_trial_leaves_states_and_files_as_they_were(cluster, tmp_path):
 
 
 @pytest.mark.cluster(kind=ManagedCluster, agents=1)
-def test_a_trial_that_was_never_ready_is_discarded_after_a_crash_of_the_agent(cluster, tmp_path):
+@pytest.mark.parametrize("agent_crashes", (True, False), ids=("crash", "request"))
+def test_neither_a_crash_of_the_agent_nor_a_mere_request_keeps_a_trial(
+    cluster, tmp_path, agent_crashes
+):
     assert apply_ledger(cluster, tmp_path, "1", count="on_demand").returncode == 0
     assert call(cluster, "a") == [1, "x"]
     assert cluster.run("stop", "room/a").returncode == 0
@@ -164,10 +167,15 @@ def test_a_trial_that_was_never_ready_is_discarded_after_a_crash_of_the_agent(cl
         "-c",
         """echo '{"type":"save","state":-100}' >&3; exec sleep 600""",
     ]
-    entry["ready"] = {"type": "command", "command": ["/bin/false"], "timeout_ms": 600000}
+    entry["update"] = {"stable_ms": 600000, "deadline_ms": 1200000}
+    if agent_crashes:
+        entry["ready"] = {"type": "command", "command": ["/bin/false"], "timeout_ms": 600000}
     cluster.api("POST", "/v1/apply", {"children": [entry]}, status=(200, 202))
     wait_until("it has saved", lambda: cluster.api("GET", path("a") + "/state") == -100)
-    cluster.kill("agent-n1")
+    if agent_crashes:
+        cluster.kill("agent-n1")
+    else:
+        cluster.api("PUT", path("a"))
     assert cluster.run("rollback", "room", timeout=120 * cluster.slow).returncode == 0
     assert call(cluster, "a") == [2, "xx"]
 
