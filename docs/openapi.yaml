@@ -5253,7 +5253,7 @@ components:
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook"], "x-default": "none"}
         ended: {"type": "boolean", "x-default": false, "description": "All processes of this epoch are gone. The agent will not restart it, so this finishes the assignment."}
         limit_reached: {"type": "boolean", "x-default": false, "description": "With `ended`: the local restart budget is exhausted; the child may be tried on another node."}
-        served: {"type": "string", "enum": ["yes", "maybe", "no"], "x-default": "yes", "description": "With `ended`: whether any process of this epoch has served anyone."}
+        served: {"type": "string", "enum": ["yes", "maybe", "no", "unknown"], "x-default": "yes", "description": "With `ended`: whether any process of this epoch has served anyone."}
         unkillable: {"type": "boolean", "x-default": false}
         limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "The mechanism that enforces each limit while it runs: \"memory:cgroup1\", \"cpu:cgroup2\", \"pids:none\"."}
         replaced_file: {"type": "string", "description": "A program or library that one of its processes still runs, although the file has been replaced."}
