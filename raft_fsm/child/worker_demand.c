@@ -76,6 +76,7 @@ bool worker_needs_request(const struct child_record *worker, uint64_t now_ms)
 {
     if (worker->rare->stopped_by_supervisor) return false;
     if (worker->rare->woken_for_trial || worker->state == CHILD(FAILED)) return true;
+    if (worker->rare->trial != NULL && worker->rare->trial->is_unrequested) return true;
     if (worker->rare->woken_for_alarm && worker->rare->awaits_place) return true;
     if (worker_is_sound(worker, now_ms)) return false;
     /* It cannot retire in this state, and is assumed to be wanted when it leaves it. */

@@ -628,8 +628,11 @@ static void end_stranded(struct state *state, struct rollout *rollout)
     const Brood__FailingChild *last = head->failing[head->n_failing - 1];
     g_autofree char *reason = g_strdup_printf(
         "all other children are done, but '%s' cannot run at present (%s); it starts with its new "
-        "spec as soon as it can",
-        last->name, last->reason);
+        "spec as soon as it can%s",
+        last->name, last->reason,
+        secrets_pending(state, head->create_index) != 0
+            ? ". The new values of secrets are discarded, so apply again"
+            : "");
     rollout_end(state, rollout, ROLLOUT(FAILED), reason);
 }
 

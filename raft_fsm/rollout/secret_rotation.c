@@ -41,7 +41,7 @@ bool change_repeats_job(const struct state *state, const struct change *change,
                         const struct child_record *child)
 {
     return change->repeats_job && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
-           child_predates_secrets(state, child, change->rollout->head->create_index);
+           child_ran_without_secrets(state, child, change->rollout->head->create_index);
 }
 
 /* ---------------------------------------------------------------- beginning */

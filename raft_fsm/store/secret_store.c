@@ -409,11 +409,12 @@ enum secrets_match child_match_secrets(const struct state *state, const struct c
     return values.digest == child->secrets_digest ? SECRETS_CURRENT : SECRETS_OTHER;
 }
 
-bool child_predates_secrets(const struct state *state, const struct child_record *child,
-                            uint64_t rollout)
+bool child_ran_without_secrets(const struct state *state, const struct child_record *child,
+                               uint64_t rollout)
 {
-    return child_assigned_spec(child)->rare->secrets != NULL &&
-           values_of(state, child, rollout).has_newer;
+    if (child_assigned_spec(child)->rare->secrets == NULL) return false;
+    struct values values = values_of(state, child, rollout);
+    return values.has_newer || values.digest != child->secrets_digest;
 }
 
 bool child_has_old_secrets(const struct state *state, const struct child_record *child)

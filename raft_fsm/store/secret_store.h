@@ -61,9 +61,9 @@ enum secrets_match {
  * rollout. A run of a job that has already started is always current. */
 enum secrets_match child_match_secrets(const struct state *state, const struct child_record *child,
                                        uint64_t rollout);
-/* Whether the rollout has a value that was given after the child's last epoch began. */
-bool child_predates_secrets(const struct state *state, const struct child_record *child,
-                            uint64_t rollout);
+/* Whether the child's last epoch, even if it has ended, got other values than the rollout's. */
+bool child_ran_without_secrets(const struct state *state, const struct child_record *child,
+                               uint64_t rollout);
 /* Whether a restart would give it other values. Accepts NULL. */
 bool child_has_old_secrets(const struct state *state, const struct child_record *child);
 /* Whether any child of the workload lacks the committed values. Cost: O(replicas). */

@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/planned_stop.h"
+#include "raft_fsm/store/records.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/workloads.h"
 #include "raft_fsm/views/step_records.h"
@@ -830,6 +831,21 @@ START_TEST(a_trial_whose_node_or_agent_is_lost_is_discarded_if_it_was_never_read
 }
 END_TEST
 
+START_TEST(a_request_is_recorded_even_after_a_trial_has_declined_to_sleep)
+{
+    store_states(STATEFUL);
+    DO(web_with(GOOD, STATEFUL ",'update':{'canary':1}"));
+    FINISH(PAUSED);
+    wait_ms(WORKER_SETTLE_MS);
+    struct child_record *declined = child_copy(worker('b'));
+    declined->rare->woken_for_trial = false; /* as by worker_retire */
+    ck_assert(worker_needs_request(declined, state_steady_ms(state)));
+    child_unref(declined);
+    DO(request('b'));
+    ck_assert(!worker_needs_request(worker('b'), state_steady_ms(state)));
+}
+END_TEST
+
 START_TEST(a_key_that_fails_after_its_release_keeps_its_state)
 {
     store_states(STATEFUL);
@@ -1037,6 +1053,7 @@ Suite *suite_failing_workers(void)
         tests,
         a_trial_whose_node_or_agent_is_lost_is_discarded_if_it_was_never_ready_or_else_reported, 0,
         4);
+    tcase_add_test(tests, a_request_is_recorded_even_after_a_trial_has_declined_to_sleep);
     tcase_add_test(tests, a_key_that_fails_after_its_release_keeps_its_state);
     tcase_add_test(tests,
                    a_key_does_not_prove_a_release_of_another_application_with_the_same_number);

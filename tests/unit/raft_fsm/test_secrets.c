@@ -296,6 +296,27 @@ START_TEST(a_run_that_began_with_another_value_does_not_count)
 }
 END_TEST
 
+START_TEST(a_run_that_began_before_the_release_reached_the_job_does_not_count)
+{
+    deploy_shop_with_jobs(true);
+    DO(apply_manifest("{'application':'shop','children':[{'name':'db','command':['1']},"
+                      "{'name':'migrate','restart':'temporary','after':{'db':'ready'},'command':['"
+                      "1'],'secrets':{'KEY':'b'}},"
+                      "{'name':'web','count':2,'after':{'migrate':'completed'},'command':['1'],'"
+                      "secrets':{'KEY':'b'}}]}"));
+    uint64_t release = current;
+    DO(CHILD("migrate", START));
+    bring_up("migrate"), complete("migrate");
+    current = release;
+    pass("db");
+    ck_assert_uint_eq(runs_of("migrate"), 3);
+    bring_up("migrate"), complete("migrate");
+    settle();
+    expect_state(ROLLOUT(SUCCEEDED));
+    ck_assert_uint_eq(runs_of("migrate"), 3);
+}
+END_TEST
+
 START_TEST(a_job_does_not_run_again_for_a_value_that_its_dependents_do_not_use)
 {
     deploy_shop_with_jobs(false);
@@ -342,6 +363,7 @@ START_TEST(a_release_that_cannot_reach_a_held_child_discards_its_value)
     DO(shop(2, "'b'", ""));
     let_reachable_children_pass();
     expect_state(ROLLOUT(FAILED));
+    ck_assert_ptr_nonnull(strstr(state_rollout(state, current)->head->reason, "are discarded"));
     g_autofree char *committed =
         secret_text(state_secret(state, secret_scope_of("shop", ""), "KEY")->value);
     ck_assert_str_eq(committed, "a");
@@ -626,6 +648,7 @@ Suite *suite_secrets(void)
         a_new_value_reaches_a_workload_only_after_the_job_that_it_awaits_has_completed_with_it, 0,
         2);
     tcase_add_test(tests, a_run_that_began_with_another_value_does_not_count);
+    tcase_add_test(tests, a_run_that_began_before_the_release_reached_the_job_does_not_count);
     tcase_add_test(tests, a_job_does_not_run_again_for_a_value_that_its_dependents_do_not_use);
     tcase_add_test(tests, no_rotation_succeeds_while_a_held_child_may_have_the_old_value);
     tcase_add_test(tests, a_release_that_cannot_reach_a_held_child_discards_its_value);
