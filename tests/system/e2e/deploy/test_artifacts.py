@@ -657,7 +657,8 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
     ]
 
     web = spec_of({"blob": new, "to": "run"})
-    cluster.apply([web], application="shop", adopt=True)
+    adoption = {"application": "shop", "adopt": True, "children": [web]}
+    cluster.api("POST", "/v1/apply?wait&stable_ms=0", adoption)
     other = {"name": "other", "command": ["sleep", "100000"]}
     pruning = cluster.api(
         "POST",

@@ -4,6 +4,7 @@ import hashlib
 
 from tests.system.product.model import (
     COUNTER,
+    DRAFTS,
     FIRST_KEYS,
     NOTES,
     SAVED,
@@ -35,9 +36,14 @@ def first_release(model):
     yield Step(call("in_turn", *(call("apply_service", *each) for each in model.services.items())))
 
 
+def outcomes_of(name):
+    """A release does not wake keys that have local files, so it may find none to try."""
+    return ("succeeded", "not_tried") if name == NOTES else "succeeded"
+
+
 def deploy_service(model, name, **fields):
     model.services[name] = model.services[name]._replace(version=model.unique("v"), **fields)
-    return repeatable(call("apply_service", name, model.services[name]))
+    return repeatable(call("apply_service", name, model.services[name]), outcomes_of(name))
 
 
 @operation(Kind.KEYS)
@@ -61,7 +67,7 @@ def release_a_service(model, dice):
     yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.4)
     if dice.random() < 0.5:
         model.services[name] = earlier
-        yield resumable(call("rollback", name))
+        yield resumable(call("rollback", name), outcomes_of(name))
 
 
 @operation(Kind.KEYS)
@@ -78,6 +84,8 @@ def with_light_sleep(model, dice):
 @operation(Kind.KEYS)
 def broken_release_of_a_service(model, dice):
     name = dice.choice(SERVICES)
+    if name == NOTES:  # see outcomes_of
+        name = DRAFTS
     version = "crashes-at-start" if name == COUNTER else model.unique("crash")
     broken = model.services[name]._replace(version=version, is_hurried=False)
     yield Step(call("apply_service", name, broken), "rolled_back", may_fail=[name])
@@ -123,9 +131,9 @@ def remove_and_restore(model, dice, name):
     yield Step(call("remove", name))
     model.services[name] = service
     if dice.random() < 0.5:
-        yield resumable(call("rollback", name))
+        yield resumable(call("rollback", name), outcomes_of(name))
     else:
-        yield repeatable(call("apply_service", name, service))
+        yield repeatable(call("apply_service", name, service), outcomes_of(name))
 
 
 @operation(Kind.KEYS)

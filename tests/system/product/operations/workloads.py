@@ -196,12 +196,7 @@ def release_with_a_refused_password(model, dice):
     yield Step(call("apply", workloads, secrets={"shop": password}), "rolled_back", runs=runs)
     secrets, shop = {"shop": model.rotate("shop")}, list(shop_of(workloads))
     yield deploy(model, with_new_web(model), secrets=secrets, may_stop=shop, may_fail=["web"])
-
-
-@operation(Kind.RELEASE)
-def same_build_with_a_refused_password(model, dice):
-    """Only the migration uses the password when it starts, so it has to run again."""
-    yield deploy(model, with_new_web(model))
+    # The migration runs again for the same build, because nothing else would try the password.
     password = model.unique("refused.shop.")
     action = call("apply", model.workloads, secrets={"shop": password})
     yield Step(action, "rolled_back", runs=[(model.migration, password)])
@@ -331,6 +326,8 @@ def scale(model, dice):
     for count in dice.randrange(6), dice.randrange(2, 5):
         model.workloads = model.changed("web", count=count)
         yield repeatable(call("scale", "web", count))
+    # Otherwise the rollback of the next release would restore the count of an earlier manifest.
+    yield deploy(model, with_new_web(model))
 
 
 @operation(Kind.SCALE)
