@@ -14,6 +14,7 @@
 #define LINK_SAVES_MAX (2 * LIMIT_NODE_CHILDREN) /* a proxy requests one for each process */
 #define ORPHANED_SAVES_MAX (4 * LINK_SAVES_MAX)
 #define SUBSCRIBE_PAUSE_MS 20 /* so that a burst of subscriptions costs one search */
+#define OUTDATED_MAX_MS 3000  /* how long an outdated link may last for its requests in progress */
 #define FENCES_PER_EPOCH 65536
 
 struct exposed_ports {
@@ -38,7 +39,7 @@ struct proxy_link {
     GHashTable *offers; /* name → struct offer */
     GQueue saves;       /* struct proxy_save */
     uint64_t heard_ms;
-    bool is_outdated; /* it has an offer whose secret has been replaced */
+    uint64_t outdated_ms; /* since when the secret of one of its offers is replaced; 0: none is */
 };
 
 /* What one proxy knows about one child. */
@@ -115,10 +116,14 @@ static void review_child(struct exposed_ports *exposure, const char *name)
     uint32_t port = open_port(exposure, name);
     const Brood__ChildStatus *status = manager_status(exposure->manager, name);
     const Brood__Assignment *assignment = manager_assignment(exposure->manager, name);
-    uint64_t fence = port != 0 ? status->epoch * FENCES_PER_EPOCH + status->incarnation : 0;
+    uint64_t open_fence = port != 0 ? status->epoch * FENCES_PER_EPOCH + status->incarnation : 0;
     EACH_POINTER (struct proxy_link, link, exposure->links) {
         struct offer *offer = g_hash_table_lookup(link->offers, name);
-        if (offer != NULL && has_other_secret(assignment, offer)) link->is_outdated = true;
+        if (offer != NULL && link->outdated_ms == 0 && has_other_secret(assignment, offer)) {
+            link->outdated_ms = clock_boot_ms();
+            exposure->search_ms = 0; /* to withdraw its other offers too */
+        }
+        uint64_t fence = link->outdated_ms == 0 ? open_fence : 0;
         if (offer != NULL && offer->fence == fence) continue;
         if (offer != NULL && offer->fence != 0) {
             route_message_send_name(link->link, ROUTE_MESSAGE(WITHDRAW), name);
@@ -246,6 +251,17 @@ static void answer_ping(struct proxy_link *link, uint64_t number)
     route_message_send(link->link, &pong);
 }
 
+/* A proxy holds new requests while it reconnects and proves that it knows the new secret. Those in
+ * progress must end first, because their saves and the order of stops depend on the link. */
+static bool must_reconnect(const struct proxy_link *link)
+{
+    if (link->outdated_ms == 0) return false;
+    EACH_HASH_VALUE (const struct offer, offer, link->offers)
+        if (offer->fence != 0 || offer->unconfirmed > 0)
+            return clock_boot_ms() > link->outdated_ms + OUTDATED_MAX_MS;
+    return true;
+}
+
 static void update_offer(struct proxy_link *link, const Brood__RouteMessage *message)
 {
     struct offer *offer = g_hash_table_lookup(link->offers, message->name);
@@ -259,6 +275,7 @@ static void update_offer(struct proxy_link *link, const Brood__RouteMessage *mes
     }
     if (offer->fence == 0 && offer->unconfirmed == 0 && !offer->is_busy)
         g_hash_table_remove(link->offers, message->name);
+    if (must_reconnect(link)) proxy_link_end(link);
 }
 
 static void on_received(const struct link_frame *frame, void *data)
@@ -313,8 +330,7 @@ struct proxy_link *proxy_link_open(struct exposed_ports *exposure,
 
 void proxy_link_tick(struct proxy_link *link)
 {
-    /* A proxy holds its requests while it reconnects and proves that it knows the new secret. */
-    if (link->is_outdated || clock_boot_ms() > link->heard_ms + ROUTE_SILENCE_MS)
+    if (must_reconnect(link) || clock_boot_ms() > link->heard_ms + ROUTE_SILENCE_MS)
         proxy_link_end(link);
 }
 
