@@ -42,7 +42,6 @@ void agent_await_proxy(const char *name, void *data)
     struct other_use *use = other_use_of(agent, name);
     if (use != NULL) use->awaited_until_ms = clock_boot_ms() + PROXY_RETURN_MS;
     agent_record_use(agent, name);
-    manager_record_client(agent->manager, name);
     eviction_protect(agent->eviction, name, ROUTE_SILENCE_MS);
 }
 

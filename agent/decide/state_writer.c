@@ -10,13 +10,17 @@
 
 /* Merged changes. */
 struct batch {
-    struct stored_state *change; /* NULL: there are none */
+    struct stored_state *change; /* NULL: the state is unchanged */
     uint64_t position;           /* of the last one; 0: the process has made none of them */
     uint64_t since_ms;           /* when it made the first one */
     bool has_handoff, has_resend;
     bool has_save;  /* outside a hand-off, so the process has gone on from it */
     bool has_reply; /* to a call */
+    bool ends_trial;
 };
+
+/* What the servers may yet discard. */
+enum trial { TRIAL_NONE, TRIAL_OF_STATE, TRIAL_OF_FILES /* and of the state */ };
 
 /* A call with an Idempotency-Key that the process has not answered. */
 struct open_call {
@@ -32,6 +36,7 @@ struct state_writer {
     bool may_be_applied; /* a failed request had some of the pending changes */
     bool has_timed_out;  /* and no response has arrived since */
     bool is_unassigned;  /* the servers have refused this epoch; it may yet be adopted */
+    enum trial trial;
 
     /* The current process. */
     bool is_delivered;
@@ -68,23 +73,33 @@ static void batch_clear(struct batch *batch)
 /* Puts the changes of `earlier` before those of `batch`, and clears `earlier`. */
 static void batch_prepend(struct batch *batch, struct batch *earlier)
 {
-    if (earlier->change == NULL) return;
-    Brood__StoredState later = stored_state_message(batch->change);
-    struct stored_state *merged = stored_state_apply(earlier->change, &later);
-    stored_state_unref(batch->change);
-    batch->change = merged;
+    if (earlier->change != NULL) {
+        Brood__StoredState later = stored_state_message(batch->change);
+        struct stored_state *merged = stored_state_apply(earlier->change, &later);
+        stored_state_unref(batch->change);
+        batch->change = merged;
+    }
     batch->position = MAX(batch->position, earlier->position);
     if (earlier->position != 0) batch->since_ms = earlier->since_ms;
     batch->has_handoff |= earlier->has_handoff;
     batch->has_resend |= earlier->has_resend;
     batch->has_save |= earlier->has_save;
     batch->has_reply |= earlier->has_reply;
+    batch->ends_trial |= earlier->ends_trial;
     batch_clear(earlier);
 }
 
 static bool is_pending(const struct state_writer *writer)
 {
     return writer->committed_position < writer->position;
+}
+
+/* What has been added to the queued batch is pending until that is committed. */
+static void advance_position(struct state_writer *writer, uint64_t now_ms)
+{
+    if (writer->queued.position == 0) writer->queued.since_ms = now_ms;
+    writer->position++;
+    writer->queued.position = writer->position;
 }
 
 /* ------------------------------------------------------------------ the state */
@@ -179,6 +194,28 @@ const char *state_writer_restart_reason(const struct state_writer *writer, bool 
 {
     *is_failure = writer->restart_is_failure;
     return writer->committed != NULL && !writer->is_unassigned ? writer->restart_reason : NULL;
+}
+
+/* ------------------------------------------------------------------ trials */
+
+void state_writer_begin_trial(struct state_writer *writer, bool has_files)
+{
+    writer->trial = has_files ? TRIAL_OF_FILES : TRIAL_OF_STATE;
+}
+
+void state_writer_end_trial(struct state_writer *writer)
+{
+    writer->trial = TRIAL_NONE;
+}
+
+bool state_writer_record_service(struct state_writer *writer, uint64_t now_ms)
+{
+    if (writer->trial == TRIAL_NONE) return false;
+    writer->queued.ends_trial = true;
+    /* A child without data reveals none, so it keeps answering in an outage. */
+    bool has_no_state = writer->committed != NULL && state_writer_text(writer) == NULL;
+    if (writer->trial == TRIAL_OF_FILES || !has_no_state) advance_position(writer, now_ms);
+    return true;
 }
 
 /* ------------------------------------------------------------------ calls */
@@ -318,9 +355,7 @@ static void queue_change(struct state_writer *writer, const struct channel_line 
 
     struct batch *queued = &writer->queued;
     stored_state_update(&queued->change, &change);
-    if (queued->position == 0) queued->since_ms = now_ms;
-    writer->position++;
-    queued->position = writer->position;
+    advance_position(writer, now_ms);
     queued->has_handoff |= source->is_handoff;
     queued->has_save |= !source->is_handoff;
     queued->has_reply |= source->is_call;
@@ -346,7 +381,10 @@ enum write_outcome state_writer_take_line(struct state_writer *writer,
 {
     struct source source = {.is_handoff = role == LINE_HANDOFF};
     if (writer->restart_reason != NULL) return WRITE_DISCARDED;
-    if (role == LINE_OTHER) return outcome_so_far(writer);
+    if (role == LINE_OTHER) {
+        if (strcmp(line->type, "call") == 0) state_writer_record_service(writer, now_ms);
+        return outcome_so_far(writer);
+    }
     if (role == LINE_MALFORMED) return refuse_line(writer, &source, WRITE_INVALID);
 
     bool is_reply = role == LINE_REPLY || role == LINE_LATE_REPLY;
@@ -356,6 +394,7 @@ enum write_outcome state_writer_take_line(struct state_writer *writer,
     source.receipt_id = call.id != 0 ? call.receipt_id : NULL;
     source.is_alarm = is_reply && line->id != 0 && line->id == writer->alarm_id;
     source.is_call = call.id != 0 || (role == LINE_REPLY && !source.is_alarm);
+    if (source.is_call) state_writer_record_service(writer, now_ms);
     if (line->state.size == 0 && !line->has_alarm && !source.is_alarm)
         return outcome_so_far(writer);
 
@@ -388,8 +427,10 @@ uint64_t state_writer_committed(const struct state_writer *writer)
 
 bool state_writer_has_request(const struct state_writer *writer)
 {
-    bool needs_load = writer->committed == NULL && !writer->is_unassigned;
-    return !writer->is_in_flight && (needs_load || writer->queued.change != NULL);
+    if (writer->is_in_flight) return false;
+    const struct batch *queued = &writer->queued;
+    if (queued->change != NULL || queued->position != 0) return true;
+    return !writer->is_unassigned && (writer->committed == NULL || queued->ends_trial);
 }
 
 Brood__StateRequest *state_writer_begin_request(struct state_writer *writer)
@@ -404,6 +445,7 @@ Brood__StateRequest *state_writer_begin_request(struct state_writer *writer)
     if (writer->sent.change != NULL) request->change = message_copy(&change.base);
     if (writer->sent.has_handoff) MESSAGE_SET(request, handoff, true);
     if (writer->sent.has_resend) MESSAGE_SET(request, resend, true);
+    if (writer->sent.ends_trial) MESSAGE_SET(request, has_served, true);
     if (writer->committed == NULL) MESSAGE_SET(request, load, true);
     return request;
 }
@@ -413,7 +455,9 @@ static void drop_changes(struct state_writer *writer, enum write_outcome outcome
     batch_prepend(&writer->queued, &writer->sent);
     if (writer->queued.has_save)
         require_restart(writer, write_outcome_describe(outcome), !writer->queued.has_reply);
+    bool ends_trial = writer->queued.ends_trial; /* a message cannot be taken back */
     batch_clear(&writer->queued);
+    writer->queued.ends_trial = ends_trial;
     writer->committed_position = writer->position;
     writer->has_timed_out = false;
 }
@@ -423,6 +467,7 @@ static void commit_sent(struct state_writer *writer)
     Brood__StoredState change = stored_state_message(writer->sent.change);
     if (writer->committed != NULL) stored_state_update(&writer->committed, &change);
     writer->committed_position = MAX(writer->committed_position, writer->sent.position);
+    if (writer->sent.ends_trial) writer->trial = TRIAL_NONE;
     batch_clear(&writer->sent);
     writer->has_timed_out = false;
 }

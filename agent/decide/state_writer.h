@@ -60,6 +60,17 @@ enum channel_mark state_writer_mark(const struct state_writer *writer);
  * `*is_failure` if that must count as a crash, because the next process may repeat it at once. */
 const char *state_writer_restart_reason(const struct state_writer *writer, bool *is_failure);
 
+/* ---- trials (docs/design/workers.md#trials) */
+
+/* The servers may yet discard what the child stores, so the first use of its channel by someone
+ * else counts as a change. `has_files`: the trial also covers saved files. */
+void state_writer_begin_trial(struct state_writer *writer, bool has_files);
+/* The servers have ended the trial by themselves. */
+void state_writer_end_trial(struct state_writer *writer);
+/* The child has been given a message; state_writer_take_line notes replies and calls by itself.
+ * Returns whether there is now more to write. */
+bool state_writer_record_service(struct state_writer *writer, uint64_t now_ms);
+
 /* ---- calls */
 
 enum admission {

@@ -33,7 +33,6 @@ struct entry {
     GList unsent; /* its link in states->unsent, if `data` is set */
     bool is_in_flight;
     bool has_handled_alarm;
-    bool has_served;
     uint64_t retry_ms; /* when a refused request is repeated; UINT64_MAX: none waits */
     GQueue waits;      /* struct commit_wait, by position */
     struct deadline timer;
@@ -415,12 +414,13 @@ void states_load(struct states *states, const Brood__Assignments *assignments)
         state_writer_load(entry->writer, loaded->stored);
         update_and_report(entry);
     }
-    /* After a recovery, the servers may adopt an epoch that they have refused before. */
     EACH_REPEATED (const Brood__Assignment, assignment, assignments, assignments) {
-        if (!assignment->adopted || assignment->spec == NULL || assignment->spec->name == NULL)
-            continue;
+        if (assignment->spec == NULL || assignment->spec->name == NULL) continue;
         struct entry *entry = find_entry(states, assignment->spec->name, assignment->epoch);
-        if (entry == NULL || entry->is_in_flight) continue;
+        if (entry == NULL) continue;
+        if (!assignment->on_trial) state_writer_end_trial(entry->writer);
+        /* After a recovery, the servers may adopt an epoch that they have refused before. */
+        if (!assignment->adopted || entry->is_in_flight) continue;
         state_writer_resynchronize(entry->writer);
         update_and_report(entry);
     }
@@ -478,13 +478,8 @@ bool states_come_with_replies(const struct states *states, const char *name)
 void states_record_message(struct states *states, const char *name, uint64_t epoch)
 {
     struct entry *entry = find_entry(states, name, epoch);
-    if (entry != NULL) entry->has_served = true;
-}
-
-bool states_has_served(const struct states *states, const char *name, uint64_t epoch)
-{
-    const struct entry *entry = find_entry(states, name, epoch);
-    return entry != NULL && entry->has_served;
+    if (entry != NULL && state_writer_record_service(entry->writer, clock_boot_ms()))
+        update_and_report(entry);
 }
 
 bool states_are_busy(const struct states *states)
@@ -522,6 +517,8 @@ static void on_attached(const struct channel_origin *origin, enum channel_mark m
     const Brood__Assignment *assignment = manager_assignment(manager, origin->name);
     if (assignment != NULL && spec_saves(assignment->spec)->durable_responses)
         entry->is_durable = true;
+    if (assignment != NULL && assignment->on_trial)
+        state_writer_begin_trial(entry->writer, spec_is_saved(assignment->spec));
     entry->incarnation = origin->incarnation;
     entry->state_is_queued = false;
     entry->restart_is_requested = false;
@@ -534,10 +531,6 @@ static void on_line(const struct channel_origin *origin, const struct channel_li
 {
     struct entry *entry = find_entry(data, origin->name, origin->epoch);
     if (entry == NULL) return;
-    bool ends_alarm = entry->alarm != NULL && line->id == channel_call_id(entry->alarm);
-    if ((role == LINE_REPLY && !ends_alarm) ||
-        (role == LINE_OTHER && strcmp(line->type, "call") == 0))
-        entry->has_served = true;
     uint64_t position = state_writer_position(entry->writer);
     entry->line_outcome = state_writer_take_line(entry->writer, line, role, clock_boot_ms());
     if (entry->is_durable && state_writer_position(entry->writer) > position) {
@@ -545,7 +538,8 @@ static void on_line(const struct channel_origin *origin, const struct channel_li
         entry->state_save = entry->save_needed;
     }
     if (role == LINE_SAVE && line->id != 0) begin_save(entry, origin);
-    if (entry->line_outcome == WRITE_COMMITTED) return; /* nothing has changed */
+    if (entry->line_outcome == WRITE_COMMITTED && !state_writer_has_request(entry->writer))
+        return; /* nothing has changed */
     update_and_report(entry);
     /* The timeout may just have dropped the change, before anything could wait for it. */
     if (entry->line_outcome == WRITE_PENDING && !has_pending_changes(entry))

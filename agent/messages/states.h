@@ -29,7 +29,8 @@ struct states *states_open(uv_loop_t *loop, struct channels *channels,
 /* Call it after all waits are cancelled, and before channels_close. Freed by the loop. */
 void states_close(struct states *states);
 
-/* Takes the states that came with assignments. Call it before these are carried out. */
+/* Takes the states that came with assignments, and notes the trials that have ended. Call it before
+ * the assignments are carried out. */
 void states_load(struct states *states, const Brood__Assignments *assignments);
 /* Drops the child's state, unless it belongs to an epoch after `epoch`. */
 void states_forget(struct states *states, const char *name, uint64_t epoch);
@@ -47,8 +48,6 @@ bool states_has_changes(const struct states *states, const char *name);
 bool states_come_with_replies(const struct states *states, const char *name);
 /* Notes that the child has been given a message that needs no reply. */
 void states_record_message(struct states *states, const char *name, uint64_t epoch);
-/* Whether, in this epoch, it has been given such a message, or has answered or made a call. */
-bool states_has_served(const struct states *states, const char *name, uint64_t epoch);
 /* Whether any change is uncommitted, or any wait has yet to be called back. Cost: O(children). */
 bool states_are_busy(const struct states *states);
 

@@ -7,6 +7,7 @@
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_writes.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/exposed.h"
@@ -161,6 +162,7 @@ static void add_route(Brood__Assignment *assignment, const struct child_record *
                       const char *route_key)
 {
     if (assignment->spec->expose == NULL || assignment->adopted || route_key == NULL) return;
+    if (trial_withholds_route(child)) return;
     assignment->workload = g_strdup(child_workload_name(child));
     assignment->route_secret =
         route_secret_new(route_key, child->spec->application, assignment->workload);
@@ -217,6 +219,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     assignment->files = child_files_assignment(child);
     add_stop(assignment, child);
     if (stored_state_text(child->stored) != NULL) MESSAGE_SET(assignment, has_state, true);
+    if (child->rare->trial != NULL) MESSAGE_SET(assignment, on_trial, true);
     assignment->signal = g_strdup(child->assigned->signal);
     assignment->has_signal_index = child->assigned->signal != NULL;
     assignment->signal_index = child->assigned->signal_index;

@@ -320,7 +320,7 @@ static struct child_record *without_node(struct state *state, const struct child
     handoff_apply_end(state, next, status);
     data_apply_end(next, status);
     copy_end_assignment(state, next, status);
-    trial_apply_end(state, next, status);
+    trial_apply_end(next, status);
     if (why == UNASSIGN_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_clear_assignment(next);
@@ -338,7 +338,7 @@ static void unassign_removed(struct state *state, const struct child_record *chi
         handoff_apply_end(state, next, status);
         data_apply_end(next, status);
         if (child->assigned->saves_release != 0) copy_end_assignment(state, next, status);
-        trial_apply_end(state, next, status);
+        trial_apply_end(next, status);
         child_store(state, next, NULL);
         child = next;
     }

@@ -318,10 +318,9 @@ void owner_record_save(struct state *state, const struct files_owner *owner,
         struct child_record *next = child_copy(owner->child);
         if (files != NULL) saved_files_set(&next->files, files);
         if (settles) child_forget_unsaved_files(next);
-        trial_review(state, next);
         /* No decision depends on the versions, so a save neither wakes watchers nor fails a request
          * with If-Match. */
-        if (settles) child_store(state, next, "state");
+        if (settles || trial_review(state, owner->child, next)) child_store(state, next, "state");
         else state_load_child(state, next);
         return;
     }

@@ -54,8 +54,8 @@ void child_store(struct state *state, struct child_record *next, const char *typ
     bool stays = next->node != NULL && !child_stop_has_begun(next);
     if (stays || !child_wants_to_run(next)) string_set(&next->rare->booked_node, NULL);
     if (next->is_worker) worker_update_record(state, next);
-    trial_review(state, next);
     const struct child_record *stored = state_child(state, next->name);
+    if (trial_review(state, stored, next) && type == NULL) type = "state";
     g_autoptr(child_scope) old = stored != NULL ? child_ref(stored) : NULL;
     stop_plan_record_child(state, old, next);
     serving_record_child(state, old, next);

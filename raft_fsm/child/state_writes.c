@@ -26,11 +26,9 @@ Brood__StateResponse *state_response_new(const struct child_record *child)
     return response;
 }
 
-static bool holds_assignment(const struct state *state, const struct child_record *child,
-                             const char *node, uint64_t epoch)
+static bool owns_state(const struct state *state, const struct child_record *child)
 {
-    return child != NULL && g_strcmp0(child->node, node) == 0 && child->epoch == epoch &&
-           !child->assigned->state_replaced &&
+    return !child->assigned->state_replaced &&
            (!child->removing || removed_data_has_state(state, child));
 }
 
@@ -92,8 +90,6 @@ static void store(struct state *state, const struct child_record *child,
     bool is_first = stored_state_text(child->stored) == NULL && stored_state_text(stored) != NULL;
     struct child_record *next = child_copy(child);
     child_set_stored(next, stored_state_ref(stored));
-    if (request->change->from_reply) trial_keep(next);
-    trial_review(state, next);
     if (child->removing) removed_data_update_state(state, next);
     if (request->handoff && child_owes_handoff(child)) {
         handoff_record_export(state, next);
@@ -101,6 +97,8 @@ static void store(struct state *state, const struct child_record *child,
     } else if (is_first) {
         next->wanted_index = state->index; /* Assignment.has_state has changed */
         child_store(state, next, "state_stored");
+    } else if (trial_review(state, child, next)) {
+        child_store(state, next, "state");
     } else {
         /* No decision depends on the state, so a write neither wakes watchers nor fails a request
          * with If-Match. */
@@ -131,7 +129,16 @@ Brood__StateResponse *state_request_apply(struct state *state, const Brood__Repo
                                           const Brood__StateRequest *request)
 {
     const struct child_record *child = state_child(state, request->name);
-    bool is_holder = holds_assignment(state, child, report->node, request->epoch);
+    bool is_assigned = child != NULL && g_strcmp0(child->node, report->node) == 0 &&
+                       child->epoch == request->epoch;
+    if (is_assigned && request->has_served && child->rare->trial != NULL) {
+        struct child_record *next = child_copy(child);
+        trial_keep(next);
+        child_store(state, next, NULL);
+        child = state_child(state, request->name);
+    }
+    bool uses_state = request->change != NULL || request->load;
+    bool is_holder = is_assigned && (!uses_state || owns_state(state, child));
     Brood__StateResponse__Refusal refusal = is_holder ? REFUSAL(NONE) : REFUSAL(NOT_ASSIGNED);
     if (is_holder && request->change != NULL)
         refusal = apply_change(state, child, request, report->disk_is_low);

@@ -1,5 +1,6 @@
 #include "raft_fsm/child/trial_data.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
@@ -8,6 +9,8 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/worker_health.h"
+
+#define CLIENTS(kind) BROOD__TRIAL__CLIENTS__##kind
 
 /* Whether the trial, which may be NULL, was of values of secrets that have been discarded. */
 static bool has_lost_secrets(const struct state *state, const Brood__Trial *trial)
@@ -42,6 +45,13 @@ bool trial_is_reversible(const struct key_record *key, const struct spec *from,
     return !key_has_unsaved_files(key) && !saved_files_newest(key->files).lost;
 }
 
+static Brood__Trial__Clients clients_of(const struct child_record *child)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    if (spec->n_ports == 0) return spec->channel ? CLIENTS(CALLERS) : CLIENTS(ANYONE);
+    return child->is_worker && !spec_has_fixed_port(spec) ? CLIENTS(VISITORS) : CLIENTS(ANYONE);
+}
+
 void trial_begin(const struct state *state, struct child_record *next)
 {
     Brood__ChildRare *rare = next->rare;
@@ -54,6 +64,7 @@ void trial_begin(const struct state *state, struct child_record *next)
     rare->trial->index = state->index;
     rare->trial->spec = spec;
     rare->trial->is_unrequested = rare->woken_for_trial;
+    rare->trial->clients = clients_of(next);
     uint64_t rollout = child_secrets_rollout(state, next);
     if (rollout != 0 && secrets_pending(state, rollout) != 0)
         MESSAGE_SET(rare->trial, secrets_rollout, rollout);
@@ -70,20 +81,18 @@ void trial_keep(struct child_record *next)
     g_clear_pointer(&next->rare->trial, message_free);
 }
 
-void trial_apply_end(struct state *state, struct child_record *next,
-                     const Brood__ChildStatus *status)
+bool trial_withholds_route(const struct child_record *child)
+{
+    return child->rare->trial != NULL && child->rare->trial->clients == CLIENTS(VISITORS);
+}
+
+void trial_apply_end(struct child_record *next, const Brood__ChildStatus *status)
 {
     const Brood__Trial *trial = next->rare->trial;
     if (trial == NULL || (status != NULL && child_has_never_run(next, status))) return;
-    Brood__ChildStatus__Served served = status != NULL ? status->served : SERVED(UNKNOWN);
-    if (served == SERVED(UNKNOWN) && trial->is_unrequested) {
-        if (!trial->was_ready) return;
-        child_record_incident(state, next,
-                              "its node or agent was lost during the trial of a release, so what "
-                              "that process stored is kept");
-    }
-    if (served != SERVED(NO) && !(served == SERVED(MAYBE) && trial->is_unrequested))
-        trial_keep(next);
+    Brood__ChildStatus__Served served = status != NULL ? status->served : SERVED(MAYBE);
+    bool is_reachable = trial->clients == CLIENTS(ANYONE) && !trial->is_unrequested;
+    if (served == SERVED(YES) || (served == SERVED(MAYBE) && is_reachable)) trial_keep(next);
 }
 
 /* The discarded version stays in the list, so that an operator can still inspect it. */
@@ -109,18 +118,17 @@ static void discard(struct state *state, struct child_record *next)
     trial_keep(next);
 }
 
-void trial_review(struct state *state, struct child_record *next)
+static void decide(struct state *state, const struct child_record *old, struct child_record *next)
 {
     Brood__Trial *trial = next->rare->trial;
-    if (trial == NULL) return;
-    if (next->state == BROOD__CHILD_STATE__RUNNING) MESSAGE_SET(trial, was_ready, true);
-    const struct child_record *old = state_child(state, next->name) ?: next;
     uint64_t now_ms = state->steady_ms;
     bool has_worked = worker_is_sound(old, now_ms) &&
                       (next->want_down || worker_has_served_for(old, WORKER_SETTLE_MS, now_ms));
     bool is_decided = !is_undecided(state, next, trial->spec);
+    bool needs_route = trial_withholds_route(next) && !trial->is_unrequested &&
+                       next->state == BROOD__CHILD_STATE__RUNNING;
     /* The history that a recovery has lost may have had callers. */
-    if (trial->index < state->era.index || (is_decided && has_worked)) {
+    if (trial->index < state->era.index || (is_decided && has_worked) || needs_route) {
         trial_keep(next);
     } else if (next->node != NULL) { /* the process may outlast a change of its spec */
         if (next->assigned_generation == next->generation)
@@ -133,16 +141,29 @@ void trial_review(struct state *state, struct child_record *next)
     }
 }
 
+bool trial_review(struct state *state, const struct child_record *old, struct child_record *next)
+{
+    if (next->rare->trial != NULL) decide(state, old ?: next, next);
+    bool has_ended = old != NULL && old->rare->trial != NULL && next->rare->trial == NULL;
+    if (!has_ended || next->node == NULL) return false;
+    next->wanted_index = state->index;
+    return true;
+}
+
 void trials_review(struct state *state, const struct rollout *rollout)
 {
+    bool is_final = rollout->successor == 0;
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (change->to == NULL || (change->unchanged && !rollout_is_rollback(rollout))) continue;
         g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
         g_autoptr(GPtrArray) children = workload_children(state, change->name);
+        /* A successor may not touch a child that differs only in secrets, and could start next. */
         EACH_POINTER (const struct child_record, child, children)
-            if (child->rare->trial != NULL) g_ptr_array_add(names, g_strdup(child->name));
+            if (is_final ? child->rare->trial != NULL
+                         : child->node == NULL && has_lost_secrets(state, child->rare->trial))
+                g_ptr_array_add(names, g_strdup(child->name));
         EACH_KEY (key, walk_last_keys(state, change->name, KEYS_ON_TRIAL))
-            g_ptr_array_add(names, g_strdup(key->name));
+            if (is_final) g_ptr_array_add(names, g_strdup(key->name));
         EACH_POINTER (const char, name, names) {
             const struct child_record *child = sleeper_load(state, name);
             if (child != NULL) child_store(state, child_copy(child), NULL);

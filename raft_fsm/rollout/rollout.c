@@ -540,7 +540,7 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
         if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
     }
     rollout_enter(state, rollout, end, reason);
-    if (rollout->successor == 0) trials_review(state, rollout);
+    trials_review(state, rollout);
     if (end == ROLLOUT(SUCCEEDED)) worker_steps_clear_failures(state, rollout);
     remove_emptied_workloads(state, rollout);
     releases_record_end(state, rollout);

@@ -234,14 +234,13 @@ const Brood__ChildStatus *manager_status(const struct manager *manager, const ch
 void manager_record_client(struct manager *manager, const char *name)
 {
     struct child *child = g_tree_lookup(manager->children, name);
-    /* A new agent assumes a client for every child that it finds, which proves nothing. */
-    if (child != NULL && child->served != SERVED(UNKNOWN)) child->served = SERVED(YES);
+    if (child != NULL) child->served = SERVED(YES);
 }
 
 Brood__ChildStatus__Served manager_served(const struct manager *manager, const char *name)
 {
     const struct child *child = g_tree_lookup(manager->children, name);
-    if (child == NULL || child->assignment == NULL) return SERVED(YES);
+    if (child == NULL || child->assignment == NULL) return SERVED(MAYBE);
     return child_served(child, manager->now_ms);
 }
 

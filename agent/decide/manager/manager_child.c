@@ -295,7 +295,7 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     status->incarnation = incarnation;
     child->live_epoch = assignment->epoch;
     child->live_incarnation = incarnation;
-    child->served = incarnation == 0 ? SERVED(NO) : SERVED(YES);
+    child->served = incarnation == 0 ? SERVED(NO) : SERVED(MAYBE);
     child->unrecorded = false;
     child->delay_began_ms = 0;
     child->stop_by_ms = NO_DEADLINE;
@@ -427,9 +427,8 @@ void child_record_limit(struct child *child)
 static bool was_reachable(const struct child *child, uint64_t now_ms)
 {
     const Brood__ChildSpec *spec = child->assignment->spec;
-    if (!child->executed || (spec->channel && spec->n_ports == 0)) return false;
-    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
-        if (port->value != 0) return true; /* its clients do not wait for discovery */
+    if (!child->executed) return false;
+    if (spec_has_fixed_port(spec)) return true; /* its clients do not wait for discovery */
     if (child->was_running && (spec->n_ports > 0 || child_checks_readiness(child))) return true;
     if (child->assignment->key != NULL && !child->was_running) return false;
     /* It may work without a declared port, or although its readiness check is wrong. */
@@ -752,7 +751,7 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     child->state = state_of_record(status);
     child->failure = status->failure;
     child->conflict = status->conflict != NULL;
-    child->served = SERVED(UNKNOWN); /* the previous agent has not recorded its callers */
+    child->served = SERVED(MAYBE); /* the previous agent has not recorded its clients */
     child->had_been_up = same_boot;
     child->had_ended = record->has_retry_ms;
     if (status->reason != NULL && (status->ended || status->restart_at != 0))

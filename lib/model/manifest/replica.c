@@ -148,8 +148,7 @@ char *surge_original_name(const char *surge)
 
 const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
 {
-    for (size_t i = 0; i < spec->n_ports; i++)
-        if (spec->ports[i]->value != 0) return "both instances would use the same fixed port";
+    if (spec_has_fixed_port(spec)) return "both instances would use the same fixed port";
     if (spec_has_local_state(spec) || spec_has_shared_state(spec))
         return "both instances would write to the same state directory";
     if (spec_is_bound(spec)) return "the child is bound to its data on one node";

@@ -1,6 +1,7 @@
 /* Workers that fail, and the trial of a release on a sleeper. The tests play leader and agent: a
  * worker crashes if its key is in `broken` or its program is BAD. */
 #include "lib/base/message.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
@@ -734,17 +735,22 @@ END_TEST
 
 #define STATEFUL ON_DEMAND ",'channel':true"
 
-static void save(char key, const char *text)
+static void write_state(char key, const char *members)
 {
     Brood__Command *command = report(state, name_of(key), STATE(RUNNING), false);
     message_free(command->report->report->children[0]);
     command->report->report->n_children = 0;
-    g_autofree char *request =
-        g_strdup_printf("{'name':'%s','epoch':%" G_GUINT64_FORMAT ",'change':{'text':'%s'}}",
-                        name_of(key), worker(key)->epoch, text);
+    g_autofree char *request = g_strdup_printf("{'name':'%s','epoch':%" G_GUINT64_FORMAT ",%s}",
+                                               name_of(key), worker(key)->epoch, members);
     MESSAGE_APPEND(command->report->report, states,
                    message_of(&brood__state_request__descriptor, request));
     DO(command);
+}
+
+static void save(char key, const char *text)
+{
+    g_autofree char *members = g_strdup_printf("'change':{'text':'%s'}", text);
+    write_state(key, members);
 }
 
 static void end_epoch(char key, Brood__ChildState end, Brood__ChildStatus__Served served)
@@ -772,20 +778,46 @@ static void store_states(const char *fields)
     }
 }
 
+#define DYNAMIC_PORT ",'ports':{'http':0}"
+#define FIXED_PORT ",'ports':{'admin':8000}"
+
 /* The sleeper b is the canary, and has stored the state 2. Then, in the order of the letters:
  *     r  it is requested    s  it sleeps        f  it fails         l  its node is lost
- *     p  promotion          b  rollback         n  a new release    e  its stop ends */
+ *     p  promotion          b  rollback         n  a new release    e  its stop ends
+ *     a  it answers a call  w  its agent writes the whole state again */
 static const struct {
     const char *script;
     Brood__ChildStatus__Served served;
     const char *state;
+    const char *ports;
 } trials[] = {
-    {"f", SERVED(NO), "1"},      {"f", SERVED(YES), "2"},    {"f", SERVED(MAYBE), "1"},
-    {"rf", SERVED(NO), "1"},     {"rf", SERVED(MAYBE), "2"}, {"be", SERVED(NO), "1"},
-    {"be", SERVED(YES), "2"},    {"s", SERVED(NO), "2"},     {"sb", SERVED(NO), "1"},
-    {"sb", SERVED(YES), "2"},    {"spb", SERVED(NO), "2"},   {"pbe", SERVED(NO), "2"},
-    {"ne", SERVED(NO), "1"},     {"sn", SERVED(NO), "1"},    {"lb", SERVED(NO), "2"},
-    {"f", SERVED(UNKNOWN), "2"},
+    {"f", SERVED(NO), "1", ""},
+    {"f", SERVED(YES), "2", ""},
+    {"f", SERVED(MAYBE), "1", ""},
+    {"af", SERVED(NO), "2", ""},
+    {"wf", SERVED(NO), "1", ""},
+    {"rf", SERVED(NO), "1", ""},
+    {"rf", SERVED(MAYBE), "1", ""},
+    {"be", SERVED(NO), "1", ""},
+    {"bae", SERVED(NO), "2", ""},
+    {"s", SERVED(NO), "2", ""},
+    {"sb", SERVED(NO), "1", ""},
+    {"asb", SERVED(NO), "2", ""},
+    {"spb", SERVED(NO), "2", ""},
+    {"pbe", SERVED(NO), "2", ""},
+    {"ne", SERVED(NO), "1", ""},
+    {"sn", SERVED(NO), "1", ""},
+    {"lb", SERVED(NO), "1", ""},
+    {"rlb", SERVED(NO), "1", ""},
+    {"alb", SERVED(NO), "2", ""},
+    {"f", SERVED(MAYBE), "1", DYNAMIC_PORT},
+    {"lb", SERVED(NO), "1", DYNAMIC_PORT},
+    {"rf", SERVED(NO), "2", DYNAMIC_PORT},
+    {"rlb", SERVED(NO), "2", DYNAMIC_PORT},
+    {"lb", SERVED(NO), "1", FIXED_PORT},
+    {"rf", SERVED(NO), "1", FIXED_PORT},
+    {"rf", SERVED(MAYBE), "2", FIXED_PORT},
+    {"rlb", SERVED(NO), "2", FIXED_PORT},
 };
 
 /* In the second round, the release changes only the value of a secret. */
@@ -793,14 +825,19 @@ START_TEST(a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays)
 {
     bool is_of_secret = _i >= (int)G_N_ELEMENTS(trials);
     _i %= (int)G_N_ELEMENTS(trials);
-    store_states(is_of_secret ? STATEFUL ",'secrets':{'KEY':'old'}" : STATEFUL);
-    if (is_of_secret) DO(web_with(1, STATEFUL ",'secrets':{'KEY':'new'},'update':{'canary':1}"));
-    else DO(web_with(GOOD, STATEFUL ",'update':{'canary':1}"));
+    g_autofree char *old = g_strconcat(STATEFUL, trials[_i].ports,
+                                       is_of_secret ? ",'secrets':{'KEY':'old'}" : "", NULL);
+    g_autofree char *new = g_strconcat(STATEFUL ",'update':{'canary':1}", trials[_i].ports,
+                                       is_of_secret ? ",'secrets':{'KEY':'new'}" : "", NULL);
+    store_states(old);
+    DO(web_with(is_of_secret ? 1 : GOOD, new));
     FINISH(PAUSED);
     save('b', "2");
     wait_ms(WORKER_SETTLE_MS);
     for (const char *action = trials[_i].script; *action != '\0'; action++) {
         if (*action == 'r') DO(request('b'));
+        if (*action == 'a') write_state('b', "'has_served':true");
+        if (*action == 'w') write_state('b', "'resend':true,'change':{'from_reply':true}");
         if (*action == 's') report_idle('b');
         if (*action == 's' || *action == 'e') end_epoch('b', STATE(STOPPED), trials[_i].served);
         if (*action == 'f') end_epoch('b', STATE(FAILED), trials[_i].served);
@@ -813,21 +850,32 @@ START_TEST(a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays)
 }
 END_TEST
 
-START_TEST(a_trial_whose_node_or_agent_is_lost_is_discarded_if_it_was_never_ready_or_else_reported)
+START_TEST(a_worker_on_trial_gets_its_route_when_it_is_both_ready_and_requested)
 {
-    bool was_ready = _i % 2 == 1;
-    store_states(STATEFUL);
-    DO(web_with(GOOD, STATEFUL));
+    bool is_requested_first = _i == 0;
+    store_states(STATEFUL DYNAMIC_PORT);
+    DO(web_with(GOOD, STATEFUL DYNAMIC_PORT));
     advance('b');
-    if (was_ready) advance('b');
+    if (is_requested_first) DO(request('b'));
+    else advance('b');
+    ck_assert(trial_withholds_route(worker('b')));
+    if (is_requested_first) advance('b');
+    else DO(request('b'));
+    ck_assert(!trial_withholds_route(worker('b')));
+    ck_assert_uint_eq(worker('b')->wanted_index, state_index(state));
+}
+END_TEST
+
+START_TEST(a_requested_worker_that_loses_its_node_before_it_is_ready_gets_its_state_back)
+{
+    store_states(STATEFUL DYNAMIC_PORT);
+    DO(web_with(GOOD, STATEFUL DYNAMIC_PORT));
+    advance('b');
+    DO(request('b'));
     save('b', "2");
-    if (_i >= 2) end_epoch('b', STATE(FAILED), SERVED(UNKNOWN));
-    else DO(CHANGE_NODE(LOST));
-    g_autoptr(child_scope) key = state_child_or_sleeper(state, name_of('b'));
-    ck_assert_int_eq(key->rare->incident != NULL && strstr(key->rare->incident, "is kept") != NULL,
-                     was_ready);
+    DO(CHANGE_NODE(LOST));
     DO(rollback_request("web", 0));
-    expect_state('b', was_ready ? "2" : "1");
+    expect_state('b', "1");
 }
 END_TEST
 
@@ -1049,10 +1097,10 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, a_rollback_that_breaks_every_key_fails);
     tcase_add_loop_test(tests, a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays,
                         0, 2 * G_N_ELEMENTS(trials));
-    tcase_add_loop_test(
-        tests,
-        a_trial_whose_node_or_agent_is_lost_is_discarded_if_it_was_never_ready_or_else_reported, 0,
-        4);
+    tcase_add_loop_test(tests, a_worker_on_trial_gets_its_route_when_it_is_both_ready_and_requested,
+                        0, 2);
+    tcase_add_test(tests,
+                   a_requested_worker_that_loses_its_node_before_it_is_ready_gets_its_state_back);
     tcase_add_test(tests, a_request_is_recorded_even_after_a_trial_has_declined_to_sleep);
     tcase_add_test(tests, a_key_that_fails_after_its_release_keeps_its_state);
     tcase_add_test(tests,

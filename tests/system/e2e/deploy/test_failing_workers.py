@@ -1,5 +1,6 @@
 """Workers that fail: they sleep, are tried again, and judge only releases that broke them."""
 
+import contextlib
 import json
 from concurrent.futures import ThreadPoolExecutor
 
@@ -7,6 +8,7 @@ import pytest
 
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
+from tests.system.e2e.cli.test_proxy_http import request, start_proxy, visit
 from tests.system.e2e.deploy.test_on_demand import COUNTER, call, deploy, path, wait_asleep
 
 pytestmark = pytest.mark.cluster(servers=1, agents=1)
@@ -152,32 +154,103 @@ def test_a_failed_trial_leaves_states_and_files_as_they_were(cluster, tmp_path):
         assert call(cluster, key) == [3, "xxx"]
 
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=1)
-@pytest.mark.parametrize("agent_crashes", (True, False), ids=("crash", "request"))
-def test_neither_a_crash_of_the_agent_nor_a_mere_request_keeps_a_trial(
-    cluster, tmp_path, agent_crashes
+# Spoils its state when it starts, and then answers calls without storing anything.
+SPOILER = """
+import json, os
+os.write(3, b'{"type":"save","state":-100}\\n')
+for line in filter(str.strip, open(3)):
+    message = json.loads(line)
+    if message["type"] == "message":
+        os.write(3, json.dumps({"type": "reply", "id": message["id"], "body": 0}).encode() + b"\\n")
+"""
+
+
+@pytest.mark.cluster(kind=ManagedCluster, agents=2)
+@pytest.mark.parametrize("has_served", (False, True), ids=("requested", "called"))
+@pytest.mark.parametrize("loss", ("agent", "node"))
+def test_only_service_keeps_a_trial_whose_agent_or_node_is_lost(
+    cluster, tmp_path, loss, has_served
 ):
     assert apply_ledger(cluster, tmp_path, "1", count="on_demand").returncode == 0
     assert call(cluster, "a") == [1, "x"]
     assert cluster.run("stop", "room/a").returncode == 0
 
     entry = json.loads((tmp_path / "room.json").read_text())
-    entry["command"] = [
-        "/bin/sh",
-        "-c",
-        """echo '{"type":"save","state":-100}' >&3; exec sleep 600""",
-    ]
+    entry["command"] = ["/usr/bin/python3", "-Sc", SPOILER]
     entry["update"] = {"stable_ms": 600000, "deadline_ms": 1200000}
-    if agent_crashes:
-        entry["ready"] = {"type": "command", "command": ["/bin/false"], "timeout_ms": 600000}
     cluster.api("POST", "/v1/apply", {"children": [entry]}, status=(200, 202))
     wait_until("it has saved", lambda: cluster.api("GET", path("a") + "/state") == -100)
-    if agent_crashes:
-        cluster.kill("agent-n1")
+    cluster.api("PUT", path("a"))
+    if has_served:
+        assert call(cluster, "a") == 0
+    node = cluster.child("room/a")["node"]
+    if loss == "agent":
+        cluster.kill(f"agent-{node}")
     else:
-        cluster.api("PUT", path("a"))
-    assert cluster.run("rollback", "room", timeout=120 * cluster.slow).returncode == 0
-    assert call(cluster, "a") == [2, "xx"]
+        cluster.kill_node(node)
+    rollback = cluster.run("rollback", "room", timeout=120 * cluster.slow)
+    assert rollback.returncode == 0, rollback.stderr
+    assert call(cluster, "a")[0] == (-99 if has_served else 2)
+
+
+# A POST adds a page. The version "botches" first deletes all pages.
+WIKI = """
+import glob, http.server, os
+os.chdir(os.environ["BROOD_DATA_DIR"])
+if os.environ["V"] == "botches":
+    for page in glob.glob("page*"):
+        os.remove(page)
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        open("page-" + self.path[1:], "w").close()
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(" ".join(sorted(glob.glob("page*"))).encode())
+address = "", int(os.environ["BROOD_PORT_HTTP"])
+http.server.socketserver.TCPServer(address, Handler).serve_forever()
+"""
+
+
+@pytest.mark.cluster(kind=ManagedCluster, agents=2)
+@pytest.mark.parametrize("is_visited", (False, True), ids=("unvisited", "visited"))
+def test_only_a_visitor_keeps_the_files_of_a_trial_whose_node_is_lost(cluster, is_visited):
+    def release(version, **update):
+        entry = {
+            "name": "wiki",
+            "count": "on_demand",
+            "command": ["/usr/bin/python3", "-Sc", WIKI],
+            "env": {"V": version},
+            "ports": {"http": 0},
+            "expose": "http",
+            "saves": {"durable_responses": True, "interval_ms": 1000},
+            "update": update,
+        }
+        cluster.api("POST", "/v1/apply", {"children": [entry]}, status=(200, 202))
+
+    def add_page(page):
+        head = request(line=f"POST /{page} HTTP/1.0", host="a.wiki.localhost")
+        with contextlib.closing(visit(head)) as client:
+            return client.read_response()
+
+    def newest_version():
+        return cluster.child("wiki/a")["files"]["versions"][0]["number"]
+
+    release("1")
+    start_proxy(cluster)
+    cluster.api("PUT", "/v1/services/wiki/workers/a")
+    assert add_page(1) == (200, b"page-1")
+    assert cluster.run("stop", "wiki/a").returncode == 0
+
+    intact = newest_version()
+    release("botches", stable_ms=600000, deadline_ms=1200000)
+    wait_until("it is ready", lambda: cluster.child("wiki/a")["state"] == "running")
+    wait_until("the damage is saved", lambda: newest_version() > intact)
+    if is_visited:
+        assert add_page(2) == (200, b"page-2")
+    cluster.kill_node(cluster.child("wiki/a")["node"])
+    rollback = cluster.run("rollback", "wiki", timeout=120 * cluster.slow)
+    assert rollback.returncode == 0, rollback.stderr
+    assert add_page(3) == (200, b"page-2 page-3" if is_visited else b"page-1 page-3")
 
 
 @pytest.mark.cluster(kind=ManagedCluster, agents=1)

@@ -34,8 +34,9 @@ static enum write_outcome take(enum line_role role, const char *members)
 
 static void finish_request(Brood__StateRequest *request, bool is_applied, bool is_answered)
 {
-    ck_assert(stored_state_check(request->change, NULL));
-    if (is_applied) stored_state_update(&stored, request->change);
+    ck_assert(request->change != NULL ? stored_state_check(request->change, NULL)
+                                      : request->has_served);
+    if (is_applied && request->change != NULL) stored_state_update(&stored, request->change);
     Brood__StateResponse response = BROOD__STATE_RESPONSE__INIT;
     if (is_applied && is_answered) state_writer_end_request(writer, &response);
     else state_writer_fail_request(writer, !is_answered);
@@ -169,6 +170,49 @@ START_TEST(a_save_outlasts_a_full_disk_and_a_restore_that_has_lost_the_child)
 }
 END_TEST
 
+/* Commits the next request, and returns whether it has ended the trial. */
+static bool commit_ends_trial(void)
+{
+    Brood__StateRequest *request = state_writer_begin_request(writer);
+    bool has_served = request->has_served;
+    finish_request(request, true, true);
+    return has_served;
+}
+
+START_TEST(the_first_reply_of_a_trial_waits_until_the_servers_know_of_it)
+{
+    bool has_files = _i == 1;
+    last_id = 2;
+    state_writer_begin_trial(writer, has_files);
+    take(LINE_SAVE, has_files ? "\"alarm_at\":5" : "\"state\":7,\"alarm_at\":5");
+    ck_assert(!commit_ends_trial());
+    state_writer_begin_alarm(writer, last_id);
+    take(LINE_REPLY, "\"body\":null");
+    ck_assert(!commit_ends_trial());
+
+    last_id = 4;
+    ck_assert_int_eq(take(LINE_REPLY, "\"body\":7"), WRITE_PENDING);
+    finish_request(state_writer_begin_request(writer), false, true);
+    ck_assert_int_eq(state_writer_time_out(writer), WRITE_UNKNOWN);
+    ck_assert_int_eq(state_writer_mark(writer), MARK_CLEAN);
+    ck_assert(commit_ends_trial());
+    ck_assert_int_eq(take(LINE_REPLY, "\"body\":7"), WRITE_COMMITTED);
+    ck_assert(!state_writer_has_request(writer));
+}
+END_TEST
+
+START_TEST(a_trial_without_data_replies_at_once_and_ends_even_if_its_write_is_dropped)
+{
+    last_id = 2;
+    state_writer_begin_trial(writer, false);
+    ck_assert_int_eq(take(LINE_REPLY, "\"body\":0"), WRITE_COMMITTED);
+    ck_assert_int_eq(take(LINE_REPLY, "\"state\":1"), WRITE_PENDING);
+    ck_assert_int_eq(state_writer_time_out(writer), WRITE_NO_QUORUM);
+    ck_assert(commit_ends_trial());
+    ck_assert_ptr_null(stored);
+}
+END_TEST
+
 Suite *suite_state_writer(void)
 {
     Suite *suite = suite_create("state_writer");
@@ -179,6 +223,9 @@ Suite *suite_state_writer(void)
     tcase_add_test(tests, the_reply_to_an_alarm_clears_only_that_alarm);
     tcase_add_test(tests, a_process_cannot_overwrite_a_state_that_it_has_not_been_sent);
     tcase_add_test(tests, a_save_outlasts_a_full_disk_and_a_restore_that_has_lost_the_child);
+    tcase_add_loop_test(tests, the_first_reply_of_a_trial_waits_until_the_servers_know_of_it, 0, 2);
+    tcase_add_test(tests,
+                   a_trial_without_data_replies_at_once_and_ends_even_if_its_write_is_dropped);
     suite_add_tcase(suite, tests);
     return suite;
 }
