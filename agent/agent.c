@@ -288,7 +288,6 @@ static void record_use(const char *name, void *data)
 {
     struct agent *agent = data;
     agent_record_use(agent, name);
-    manager_record_client(agent->manager, name);
     eviction_record_request(agent->eviction, name);
 }
 

@@ -42,7 +42,9 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
             data_watch_has_files(agent->data_watch, status);
     }
     if (saves.complete) states_on_final_save(agent->states, status->name, status->epoch);
-    if (status->ended) MESSAGE_SET(&reported, served, manager_served(agent->manager, status->name));
+    if (status->ended)
+        MESSAGE_SET(&reported, may_have_served,
+                    manager_may_have_served(agent->manager, status->name));
     reported.replaced_file = (char *)process_watch_replaced_file(agent->process_watch, status);
     const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
     g_autoptr(GPtrArray) texts = g_ptr_array_new_with_free_func(g_free);

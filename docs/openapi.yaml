@@ -4960,7 +4960,7 @@ components:
         stop_cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown", null], "nullable": true, "description": "With DOWN: the process hands off its state first. With UP: the cause of the offered stop."}
         offer_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With UP: identifies a stop that the agent carries out unless the child declines it."}
         stays_awake: {"type": "boolean", "nullable": true, "description": "A rollout watches this worker, so the agent does not put it to sleep."}
-        on_trial: {"type": "boolean", "nullable": true, "description": "What the child stores may yet be discarded, so the servers must learn of its first reply before the caller does."}
+        on_trial: {"type": "boolean", "nullable": true, "description": "What the child stores may yet be discarded, so the servers must learn of its first reply before the caller does. A worker is not offered to the proxies meanwhile."}
         conflict_state:
           type: "object"
           description: "To be passed to the process once, before any further call."
@@ -5254,7 +5254,7 @@ components:
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook"], "x-default": "none"}
         ended: {"type": "boolean", "x-default": false, "description": "All processes of this epoch are gone. The agent will not restart it, so this finishes the assignment."}
         limit_reached: {"type": "boolean", "x-default": false, "description": "With `ended`: the local restart budget is exhausted; the child may be tried on another node."}
-        served: {"type": "string", "enum": ["yes", "maybe", "no"], "x-default": "yes", "description": "With `ended`: whether any process of this epoch has served anyone, other than through its channel."}
+        may_have_served: {"type": "boolean", "x-default": true, "description": "With `ended`: false if no process of this epoch came far enough to have clients outside its channel."}
         unkillable: {"type": "boolean", "x-default": false}
         limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "The mechanism that enforces each limit while it runs: \"memory:cgroup1\", \"cpu:cgroup2\", \"pids:none\"."}
         replaced_file: {"type": "string", "description": "A program or library that one of its processes still runs, although the file has been replaced."}

@@ -8,6 +8,7 @@
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include "lib/model/spec/spec_diff.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
@@ -346,12 +347,15 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     message.ports = pointers;
     message.n_local_ports = child->port_count - message.n_ports;
     message.local_ports = pointers + message.n_ports;
+    bool is_hidden = trial_hides_ports(child);
+    if (is_hidden) message.n_ports = message.n_local_ports = 0;
     SET_NONZERO(&message, epoch, child->epoch);
     SET_NONZERO(&message, fence, child_fencing_token(child));
     SET_NONZERO(&message, pid, child->pid);
     MESSAGE_SET(&message, state, child->state);
     /* A child leaves discovery when its stop is requested, before its agent knows of that. */
-    MESSAGE_SET(&message, ready, child->ready && child->state == BROOD__CHILD_STATE__RUNNING);
+    MESSAGE_SET(&message, ready,
+                child->ready && child->state == BROOD__CHILD_STATE__RUNNING && !is_hidden);
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;

@@ -180,11 +180,18 @@ void state_writer_set_delivered(struct state_writer *writer)
     writer->is_delivered = true;
 }
 
+bool state_writer_owes_service(const struct state_writer *writer)
+{
+    return (writer->sent.ends_trial || writer->queued.ends_trial) && !writer->is_unassigned;
+}
+
 /* A hand-off does not count, because the next agent requests it again. */
 enum channel_mark state_writer_mark(const struct state_writer *writer)
 {
     if (writer->restart_reason != NULL) return MARK_DIRTY;
     if (!writer->is_delivered) return MARK_NEW;
+    /* The next agent would not know that the process remembers a message. */
+    if (state_writer_owes_service(writer)) return MARK_DIRTY;
     return writer->sent.has_save || writer->queued.has_save ? MARK_DIRTY : MARK_CLEAN;
 }
 

@@ -70,6 +70,8 @@ void state_writer_end_trial(struct state_writer *writer);
 /* The child has been given a message; state_writer_take_line notes replies and calls by itself.
  * Returns whether there is now more to write. */
 bool state_writer_record_service(struct state_writer *writer, uint64_t now_ms);
+/* Whether the servers have yet to learn of such a use. */
+bool state_writer_owes_service(const struct state_writer *writer);
 
 /* ---- calls */
 

@@ -485,7 +485,9 @@ void states_record_message(struct states *states, const char *name, uint64_t epo
 bool states_are_busy(const struct states *states)
 {
     EACH_HASH_VALUE (const struct entry, entry, states->entries)
-        if (has_pending_changes(entry) || awaits_files_save(entry)) return true;
+        if (has_pending_changes(entry) || awaits_files_save(entry) ||
+            state_writer_owes_service(entry->writer))
+            return true;
     return states->finished.length > 0;
 }
 

@@ -7,7 +7,6 @@
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_writes.h"
-#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/exposed.h"
@@ -162,7 +161,6 @@ static void add_route(Brood__Assignment *assignment, const struct child_record *
                       const char *route_key)
 {
     if (assignment->spec->expose == NULL || assignment->adopted || route_key == NULL) return;
-    if (trial_withholds_route(child)) return;
     assignment->workload = g_strdup(child_workload_name(child));
     assignment->route_secret =
         route_secret_new(route_key, child->spec->application, assignment->workload);

@@ -11,8 +11,6 @@
 #include "lib/model/schema/status.pb-c.h"
 #include <glib.h>
 
-#define SERVED(answer) BROOD__CHILD_STATUS__SERVED__##answer
-
 /* Immutable and reference-counted. Every function accepts NULL, which means that nothing is stored.
  * The message StoredState describes the fields. */
 struct stored_state {

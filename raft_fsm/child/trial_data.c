@@ -10,8 +10,6 @@
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/worker_health.h"
 
-#define CLIENTS(kind) BROOD__TRIAL__CLIENTS__##kind
-
 /* Whether the trial, which may be NULL, was of values of secrets that have been discarded. */
 static bool has_lost_secrets(const struct state *state, const Brood__Trial *trial)
 {
@@ -45,13 +43,6 @@ bool trial_is_reversible(const struct key_record *key, const struct spec *from,
     return !key_has_unsaved_files(key) && !saved_files_newest(key->files).lost;
 }
 
-static Brood__Trial__Clients clients_of(const struct child_record *child)
-{
-    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    if (spec->n_ports == 0) return spec->channel ? CLIENTS(CALLERS) : CLIENTS(ANYONE);
-    return child->is_worker && !spec_has_fixed_port(spec) ? CLIENTS(VISITORS) : CLIENTS(ANYONE);
-}
-
 void trial_begin(const struct state *state, struct child_record *next)
 {
     Brood__ChildRare *rare = next->rare;
@@ -64,7 +55,11 @@ void trial_begin(const struct state *state, struct child_record *next)
     rare->trial->index = state->index;
     rare->trial->spec = spec;
     rare->trial->is_unrequested = rare->woken_for_trial;
-    rare->trial->clients = clients_of(next);
+    message_autofree Brood__ChildSpec *unpacked = spec_unpack(next->spec);
+    rare->trial->hides_ports = next->is_worker && unpacked->n_ports > 0;
+    bool has_other_entry = unpacked->n_ports > 0 || !unpacked->channel;
+    rare->trial->is_reachable =
+        rare->trial->hides_ports ? spec_has_fixed_port(unpacked) : has_other_entry;
     uint64_t rollout = child_secrets_rollout(state, next);
     if (rollout != 0 && secrets_pending(state, rollout) != 0)
         MESSAGE_SET(rare->trial, secrets_rollout, rollout);
@@ -81,18 +76,17 @@ void trial_keep(struct child_record *next)
     g_clear_pointer(&next->rare->trial, message_free);
 }
 
-bool trial_withholds_route(const struct child_record *child)
+bool trial_hides_ports(const struct child_record *child)
 {
-    return child->rare->trial != NULL && child->rare->trial->clients == CLIENTS(VISITORS);
+    return child->rare->trial != NULL && child->rare->trial->hides_ports;
 }
 
 void trial_apply_end(struct child_record *next, const Brood__ChildStatus *status)
 {
     const Brood__Trial *trial = next->rare->trial;
-    if (trial == NULL || (status != NULL && child_has_never_run(next, status))) return;
-    Brood__ChildStatus__Served served = status != NULL ? status->served : SERVED(MAYBE);
-    bool is_reachable = trial->clients == CLIENTS(ANYONE) && !trial->is_unrequested;
-    if (served == SERVED(YES) || (served == SERVED(MAYBE) && is_reachable)) trial_keep(next);
+    if (trial == NULL || trial->is_unrequested || !trial->is_reachable) return;
+    if (status == NULL || (status->may_have_served && !child_has_never_run(next, status)))
+        trial_keep(next);
 }
 
 /* The discarded version stays in the list, so that an operator can still inspect it. */
@@ -125,10 +119,10 @@ static void decide(struct state *state, const struct child_record *old, struct c
     bool has_worked = worker_is_sound(old, now_ms) &&
                       (next->want_down || worker_has_served_for(old, WORKER_SETTLE_MS, now_ms));
     bool is_decided = !is_undecided(state, next, trial->spec);
-    bool needs_route = trial_withholds_route(next) && !trial->is_unrequested &&
-                       next->state == BROOD__CHILD_STATE__RUNNING;
+    bool needs_ports =
+        trial->hides_ports && !trial->is_unrequested && next->state == BROOD__CHILD_STATE__RUNNING;
     /* The history that a recovery has lost may have had callers. */
-    if (trial->index < state->era.index || (is_decided && has_worked) || needs_route) {
+    if (trial->index < state->era.index || (is_decided && has_worked) || needs_ports) {
         trial_keep(next);
     } else if (next->node != NULL) { /* the process may outlast a change of its spec */
         if (next->assigned_generation == next->generation)

@@ -8,6 +8,7 @@
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/applications_internal.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
@@ -68,7 +69,8 @@ static bool is_in_place(const struct state *state, const struct change *change, 
             return false;
         bool should_run =
             child->desired == BROOD__DESIRED__DESIRED_RUNNING && !spec_is_job(child->spec);
-        if (must_be_up && should_run && !child_is_up(child)) return false;
+        bool is_sound = child_is_up(child) && !child_has_just_crashed(child, state->steady_ms);
+        if (must_be_up && should_run && !is_sound) return false;
     }
     return true;
 }

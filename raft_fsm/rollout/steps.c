@@ -6,6 +6,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/worker_trial.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/worker_health.h"
@@ -121,7 +122,10 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     step->action = STEP_ACTION(NONE);
     step->disrupts = disrupts(derivation, revision_spec(change->from)) ||
                      (rollout_is_rollback(rollout) && !rollout->head->automatic);
-    return child->prefetch != NULL || needs_watching(derivation, child);
+    /* One that is only up between two crashes must pass before another one is stopped. */
+    if (rollout_is_rollback(rollout) && !rollout->head->automatic && !derivation->is_proven)
+        step->failures = child_has_just_crashed(child, derivation->state->steady_ms);
+    return child->prefetch != NULL || step->failures > 0 || needs_watching(derivation, child);
 }
 
 static const struct step *take_former(struct derivation *derivation, const char *name)
@@ -150,7 +154,7 @@ static void append_new(struct derivation *derivation, struct step *step, const s
     bool returns = rollout_is_rollback(derivation->change->rollout);
     step->counts = older != NULL && older->counts && !returns;
     /* A rollback first replaces the children that have crashed. */
-    if (older != NULL && (former != NULL || returns)) step->failures = older->failures;
+    if (older != NULL && (former != NULL || returns)) step->failures += older->failures;
     if (former != NULL && former->surge == SURGE_SERVING && step->action != STEP_ACTION(DELETE)) {
         g_autofree char *name = surge_name(former->name);
         if (child_is_up(state_child(derivation->state, name))) step->surge = SURGE_SERVING;

@@ -381,7 +381,9 @@ static void check_successor(const struct state *state, const Brood__Command *com
     if (stop->limit == NO_LIMIT || child->removing ||
         (stop->may_be_move && (is_forced || !own->draining || child->spec->bound)))
         return;
-    uint64_t needed = stop->may_be_move ? 0 : child->spec->rare->memory_bytes;
+    /* A release may give its spec to a replica that a restart has just stopped. */
+    bool keeps_spec = stop->may_be_move || stop->step->action == STEP_ACTION(RESTART);
+    uint64_t needed = keeps_spec ? 0 : child->spec->rare->memory_bytes;
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (at.node->state == BROOD__NODE_STATE__NODE_READY &&
             needed <= at.node->registration->memory_bytes &&

@@ -231,17 +231,11 @@ const Brood__ChildStatus *manager_status(const struct manager *manager, const ch
     return child != NULL && child->state != CHILD_DISOWNED ? child->status : NULL;
 }
 
-void manager_record_client(struct manager *manager, const char *name)
-{
-    struct child *child = g_tree_lookup(manager->children, name);
-    if (child != NULL) child->served = SERVED(YES);
-}
-
-Brood__ChildStatus__Served manager_served(const struct manager *manager, const char *name)
+bool manager_may_have_served(const struct manager *manager, const char *name)
 {
     const struct child *child = g_tree_lookup(manager->children, name);
-    if (child == NULL || child->assignment == NULL) return SERVED(MAYBE);
-    return child_served(child, manager->now_ms);
+    return child == NULL || child->assignment == NULL ||
+           child_may_have_served(child, manager->now_ms);
 }
 
 struct manager_watched manager_watched(const struct manager *manager, const char *name)

@@ -161,10 +161,8 @@ const Brood__ChildStatus *manager_status(const struct manager *manager, const ch
 /* Whether the child's gate is open: its process is ready and has
  * not passed the delay of a planned stop. Only then may it be given calls and messages. */
 bool manager_admits_calls(const struct manager *manager, const char *name);
-/* Notes that the child, which need not exist, has a client other than through its channel. */
-void manager_record_client(struct manager *manager, const char *name);
-/* Whether any process of the child's epoch has served anyone, apart from the use of its channel. */
-Brood__ChildStatus__Served manager_served(const struct manager *manager, const char *name);
+/* Whether any process of the child's epoch can have had clients outside its channel. */
+bool manager_may_have_served(const struct manager *manager, const char *name);
 /* Since when the worker has been unused; UINT64_MAX if it is in use or may not sleep now. */
 uint64_t manager_unused_since_ms(const struct manager *manager, const char *name, uint64_t now_ms);
 /* Whether an idle stop of the worker has begun, and has not been cancelled. */

@@ -295,7 +295,7 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     status->incarnation = incarnation;
     child->live_epoch = assignment->epoch;
     child->live_incarnation = incarnation;
-    child->served = incarnation == 0 ? SERVED(NO) : SERVED(MAYBE);
+    child->may_have_served = incarnation > 0;
     child->unrecorded = false;
     child->delay_began_ms = 0;
     child->stop_by_ms = NO_DEADLINE;
@@ -436,17 +436,16 @@ static bool was_reachable(const struct child *child, uint64_t now_ms)
     return child->state == CHILD_COMPLETED || ended_ms >= child->started_ms + START_UP_MS;
 }
 
-Brood__ChildStatus__Served child_served(const struct child *child, uint64_t now_ms)
+bool child_may_have_served(const struct child *child, uint64_t now_ms)
 {
-    bool is_doubtful = child->served == SERVED(NO) && child->status->incarnation > 0 &&
-                       was_reachable(child, now_ms);
-    return is_doubtful ? SERVED(MAYBE) : child->served;
+    return child->may_have_served ||
+           (child->status->incarnation > 0 && was_reachable(child, now_ms));
 }
 
 void child_begin(struct child *child, uint64_t now_ms)
 {
     g_assert(child->assignment != NULL && child->state == CHILD_STARTING);
-    child->served = child_served(child, now_ms);
+    child->may_have_served = child_may_have_served(child, now_ms);
     Brood__ChildStatus *status = child->status;
     status->has_incarnation = TRUE;
     status->incarnation += 1;
@@ -751,7 +750,7 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     child->state = state_of_record(status);
     child->failure = status->failure;
     child->conflict = status->conflict != NULL;
-    child->served = SERVED(MAYBE); /* the previous agent has not recorded its clients */
+    child->may_have_served = true; /* the previous agent has not recorded that */
     child->had_been_up = same_boot;
     child->had_ended = record->has_retry_ms;
     if (status->reason != NULL && (status->ended || status->restart_at != 0))

@@ -753,10 +753,10 @@ static void save(char key, const char *text)
     write_state(key, members);
 }
 
-static void end_epoch(char key, Brood__ChildState end, Brood__ChildStatus__Served served)
+static void end_epoch(char key, Brood__ChildState end, bool may_have_served)
 {
     Brood__Command *command = report(state, name_of(key), end, true);
-    MESSAGE_SET(command->report->report->children[0], served, served);
+    MESSAGE_SET(command->report->report->children[0], may_have_served, may_have_served);
     DO(command);
 }
 
@@ -787,37 +787,35 @@ static void store_states(const char *fields)
  *     a  it answers a call  w  its agent writes the whole state again */
 static const struct {
     const char *script;
-    Brood__ChildStatus__Served served;
+    bool may_have_served;
     const char *state;
     const char *ports;
 } trials[] = {
-    {"f", SERVED(NO), "1", ""},
-    {"f", SERVED(YES), "2", ""},
-    {"f", SERVED(MAYBE), "1", ""},
-    {"af", SERVED(NO), "2", ""},
-    {"wf", SERVED(NO), "1", ""},
-    {"rf", SERVED(NO), "1", ""},
-    {"rf", SERVED(MAYBE), "1", ""},
-    {"be", SERVED(NO), "1", ""},
-    {"bae", SERVED(NO), "2", ""},
-    {"s", SERVED(NO), "2", ""},
-    {"sb", SERVED(NO), "1", ""},
-    {"asb", SERVED(NO), "2", ""},
-    {"spb", SERVED(NO), "2", ""},
-    {"pbe", SERVED(NO), "2", ""},
-    {"ne", SERVED(NO), "1", ""},
-    {"sn", SERVED(NO), "1", ""},
-    {"lb", SERVED(NO), "1", ""},
-    {"rlb", SERVED(NO), "1", ""},
-    {"alb", SERVED(NO), "2", ""},
-    {"f", SERVED(MAYBE), "1", DYNAMIC_PORT},
-    {"lb", SERVED(NO), "1", DYNAMIC_PORT},
-    {"rf", SERVED(NO), "2", DYNAMIC_PORT},
-    {"rlb", SERVED(NO), "2", DYNAMIC_PORT},
-    {"lb", SERVED(NO), "1", FIXED_PORT},
-    {"rf", SERVED(NO), "1", FIXED_PORT},
-    {"rf", SERVED(MAYBE), "2", FIXED_PORT},
-    {"rlb", SERVED(NO), "2", FIXED_PORT},
+    {"f", false, "1", ""},
+    {"f", true, "1", ""},
+    {"af", false, "2", ""},
+    {"wf", false, "1", ""},
+    {"rf", false, "1", ""},
+    {"rf", true, "1", ""},
+    {"be", false, "1", ""},
+    {"bae", false, "2", ""},
+    {"s", false, "2", ""},
+    {"sb", false, "1", ""},
+    {"asb", false, "2", ""},
+    {"spb", false, "2", ""},
+    {"pbe", false, "2", ""},
+    {"ne", false, "1", ""},
+    {"sn", false, "1", ""},
+    {"lb", false, "1", ""},
+    {"rlb", false, "1", ""},
+    {"alb", false, "2", ""},
+    {"f", true, "1", DYNAMIC_PORT},
+    {"lb", false, "1", DYNAMIC_PORT},
+    {"rf", false, "2", DYNAMIC_PORT},
+    {"rlb", false, "2", DYNAMIC_PORT},
+    {"lb", false, "1", FIXED_PORT},
+    {"rf", false, "2", FIXED_PORT},
+    {"rlb", false, "2", FIXED_PORT},
 };
 
 /* In the second round, the release changes only the value of a secret. */
@@ -839,8 +837,9 @@ START_TEST(a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays)
         if (*action == 'a') write_state('b', "'has_served':true");
         if (*action == 'w') write_state('b', "'resend':true,'change':{'from_reply':true}");
         if (*action == 's') report_idle('b');
-        if (*action == 's' || *action == 'e') end_epoch('b', STATE(STOPPED), trials[_i].served);
-        if (*action == 'f') end_epoch('b', STATE(FAILED), trials[_i].served);
+        if (*action == 's' || *action == 'e')
+            end_epoch('b', STATE(STOPPED), trials[_i].may_have_served);
+        if (*action == 'f') end_epoch('b', STATE(FAILED), trials[_i].may_have_served);
         if (*action == 'l') DO(CHANGE_NODE(LOST));
         if (*action == 'p') DO(rollout_request(current, REQUEST(PROMOTE)));
         if (*action == 'b') DO(rollback_request("web", 0));
@@ -850,7 +849,7 @@ START_TEST(a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays)
 }
 END_TEST
 
-START_TEST(a_worker_on_trial_gets_its_route_when_it_is_both_ready_and_requested)
+START_TEST(a_worker_on_trial_shows_its_ports_when_it_is_both_ready_and_requested)
 {
     bool is_requested_first = _i == 0;
     store_states(STATEFUL DYNAMIC_PORT);
@@ -858,24 +857,25 @@ START_TEST(a_worker_on_trial_gets_its_route_when_it_is_both_ready_and_requested)
     advance('b');
     if (is_requested_first) DO(request('b'));
     else advance('b');
-    ck_assert(trial_withholds_route(worker('b')));
+    ck_assert(trial_hides_ports(worker('b')));
     if (is_requested_first) advance('b');
     else DO(request('b'));
-    ck_assert(!trial_withholds_route(worker('b')));
+    ck_assert(!trial_hides_ports(worker('b')));
     ck_assert_uint_eq(worker('b')->wanted_index, state_index(state));
 }
 END_TEST
 
-START_TEST(a_requested_worker_that_loses_its_node_before_it_is_ready_gets_its_state_back)
+START_TEST(a_requested_worker_that_is_lost_before_it_is_ready_has_served_only_at_a_fixed_port)
 {
-    store_states(STATEFUL DYNAMIC_PORT);
-    DO(web_with(GOOD, STATEFUL DYNAMIC_PORT));
+    const char *fields = _i == 0 ? STATEFUL DYNAMIC_PORT : STATEFUL FIXED_PORT;
+    store_states(fields);
+    DO(web_with(GOOD, fields));
     advance('b');
     DO(request('b'));
     save('b', "2");
     DO(CHANGE_NODE(LOST));
     DO(rollback_request("web", 0));
-    expect_state('b', "1");
+    expect_state('b', _i == 0 ? "1" : "2");
 }
 END_TEST
 
@@ -901,7 +901,7 @@ START_TEST(a_key_that_fails_after_its_release_keeps_its_state)
     FINISH(SUCCEEDED);
     wake('a');
     save('a', "2");
-    end_epoch('a', STATE(FAILED), SERVED(NO));
+    end_epoch('a', STATE(FAILED), false);
     expect_state('a', "1");
 }
 END_TEST
@@ -1097,10 +1097,11 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, a_rollback_that_breaks_every_key_fails);
     tcase_add_loop_test(tests, a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays,
                         0, 2 * G_N_ELEMENTS(trials));
-    tcase_add_loop_test(tests, a_worker_on_trial_gets_its_route_when_it_is_both_ready_and_requested,
-                        0, 2);
-    tcase_add_test(tests,
-                   a_requested_worker_that_loses_its_node_before_it_is_ready_gets_its_state_back);
+    tcase_add_loop_test(
+        tests, a_worker_on_trial_shows_its_ports_when_it_is_both_ready_and_requested, 0, 2);
+    tcase_add_loop_test(
+        tests, a_requested_worker_that_is_lost_before_it_is_ready_has_served_only_at_a_fixed_port,
+        0, 2);
     tcase_add_test(tests, a_request_is_recorded_even_after_a_trial_has_declined_to_sleep);
     tcase_add_test(tests, a_key_that_fails_after_its_release_keeps_its_state);
     tcase_add_test(tests,

@@ -535,7 +535,7 @@ START_TEST(a_child_that_is_removed_during_its_trial_leaves_the_earlier_files)
     DO(rollout_request(current, REQUEST(ROLLBACK)));
     pass("web-0");
     Brood__Command *end = report(state, "web-1", BROOD__CHILD_STATE__STOPPED, true);
-    MESSAGE_SET(end->report->report->children[0], served, SERVED(NO));
+    MESSAGE_SET(end->report->report->children[0], may_have_served, false);
     DO(end);
     settle();
     deploy(web_with(1, "'files':'saved','count':2"));

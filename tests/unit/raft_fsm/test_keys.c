@@ -445,7 +445,12 @@ START_TEST(a_removal_during_a_trial_leaves_the_earlier_state_unless_the_process_
     if (!state_child(state, name)->removing) pass("api");
     if (returns_early) DO(web_in("shop", shape));
     Brood__Command *end = report(state, name, BROOD__CHILD_STATE__STOPPED, true);
-    MESSAGE_SET(end->report->report->children[0], served, has_served ? SERVED(YES) : SERVED(NO));
+    g_autofree char *service =
+        g_strdup_printf("{'name':'%s','epoch':%" G_GUINT64_FORMAT ",'has_served':true}", name,
+                        state_child(state, name)->epoch);
+    if (has_served)
+        MESSAGE_APPEND(end->report->report, states,
+                       message_of(&brood__state_request__descriptor, service));
     DO(end);
     settle();
     if (!returns_early) deploy(web_in("shop", shape));

@@ -145,6 +145,21 @@ START_TEST(a_failed_rollback_does_not_stop_running_replicas)
 }
 END_TEST
 
+/* In the second round, the broken replica happens to be up. */
+START_TEST(a_repeated_rollback_does_not_stop_running_replicas)
+{
+    DO(release(2, ""));
+    pass("web-0"), bring_up("web-1"), crash("web-1"), bring_up("web-1"), crash("web-1");
+    EXPECT("failed: 2/skipped 1/failed 1/skipped");
+    if (_i == 1) DO(report(state, "web-1", BROOD__CHILD_STATE__RUNNING, false));
+    DO(rollback_request("shop", 0));
+    ck_assert(!state_child(state, "web-0")->want_down);
+    bring_up("web-1"), crash("web-1");
+    ck_assert_int_eq(state_rollout(state, current)->head->state, ROLLOUT(FAILED));
+    ck_assert(child_serves(state_child(state, "web-0")));
+}
+END_TEST
+
 /* Superseded while it is active, or aborted before. */
 START_TEST(a_rollback_skips_an_unfinished_release)
 {
@@ -596,6 +611,7 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, the_child_that_crashed_returns_first_although_it_is_up_again);
     tcase_add_test(tests, a_restart_begins_the_stable_time_again);
     tcase_add_test(tests, a_failed_rollback_does_not_stop_running_replicas);
+    tcase_add_loop_test(tests, a_repeated_rollback_does_not_stop_running_replicas, 0, 2);
     tcase_add_loop_test(tests, a_rollback_skips_an_unfinished_release, 0, 2);
     tcase_add_test(tests, an_equal_manifest_joins_a_rollout_and_a_child_write_supersedes_it);
     tcase_add_test(tests, the_former_manifest_ends_a_rollout_that_has_not_changed_a_child_yet);

@@ -245,8 +245,11 @@ def test_only_a_visitor_keeps_the_files_of_a_trial_whose_node_is_lost(cluster, i
     release("botches", stable_ms=600000, deadline_ms=1200000)
     wait_until("it is ready", lambda: cluster.child("wiki/a")["state"] == "running")
     wait_until("the damage is saved", lambda: newest_version() > intact)
+    name = cluster.api("GET", "/v1/names/wiki%2Fa")
+    assert not name["ready"] and not name["ports"]
     if is_visited:
         assert add_page(2) == (200, b"page-2")
+        assert cluster.api("GET", "/v1/names/wiki%2Fa")["ready"]
     cluster.kill_node(cluster.child("wiki/a")["node"])
     rollback = cluster.run("rollback", "wiki", timeout=120 * cluster.slow)
     assert rollback.returncode == 0, rollback.stderr

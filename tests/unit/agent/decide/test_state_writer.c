@@ -194,8 +194,9 @@ START_TEST(the_first_reply_of_a_trial_waits_until_the_servers_know_of_it)
     ck_assert_int_eq(take(LINE_REPLY, "\"body\":7"), WRITE_PENDING);
     finish_request(state_writer_begin_request(writer), false, true);
     ck_assert_int_eq(state_writer_time_out(writer), WRITE_UNKNOWN);
-    ck_assert_int_eq(state_writer_mark(writer), MARK_CLEAN);
+    ck_assert_int_eq(state_writer_mark(writer), MARK_DIRTY);
     ck_assert(commit_ends_trial());
+    ck_assert_int_eq(state_writer_mark(writer), MARK_CLEAN);
     ck_assert_int_eq(take(LINE_REPLY, "\"body\":7"), WRITE_COMMITTED);
     ck_assert(!state_writer_has_request(writer));
 }
