@@ -98,7 +98,7 @@ void copy_job_erase(void *job);
 void copy_job_check(void *job);
 void copy_job_capture(void *job);
 void copy_job_upload(void *job);
-/* Makes the copy survive a loss of power, and stores its record. */
+/* Makes what the copy has now survive a loss of power. With `is_final`, its record says so. */
 void copy_job_flush(void *job);
 /* Only the first half of that. A failure is logged. */
 void copy_job_flush_directory(const struct copy_job *job);

@@ -286,7 +286,7 @@ static bool must_flush(const struct copy *copy)
 static void begin_flush(struct copy *copy)
 {
     copy_set_due(copy, COPY_NOT_DUE);
-    begin_job(copy);
+    begin_job(copy)->is_final = copy_is_over(copy);
     run_step(copy, COPY_FLUSHING, copy->saves->lanes[copy->lane].checks, copy_job_flush);
 }
 
@@ -322,12 +322,15 @@ static void fail(struct copy *copy, const char *message, bool is_temporary)
     bool retries_waiters = !is_temporary && copy->waiters != NULL;
     bool is_awaited = copy->start != NULL || copy->removal != COPY_KEEP ||
                       (is_over && !was_final) || retries_waiters;
-    copy_set_due(copy, is_awaited ? clock_boot_ms() : retry_ms);
+    copy->retry_ms = is_awaited ? clock_boot_ms() : retry_ms;
+    copy_set_due(copy, copy->retry_ms);
     if (!copy->failures.is_reported) {
         copy->waiters = take_all_waiters(copy);
         return;
     }
-    if (was_final && must_flush(copy)) begin_flush(copy);
+    /* After a loss of power, a copy that failed to be saved is preferred to the last version. It
+     * must therefore not lack what was restored from that. */
+    if (was_final ? must_flush(copy) : has_news && !is_over) begin_flush(copy);
     if (!retries_waiters) copy->served = take_all_waiters(copy);
     save_waiters_finish(g_steal_pointer(&copy->served), text);
     announce(copy, has_news);
@@ -343,8 +346,13 @@ static void end_save(struct copy *copy)
 
 static void end_flush(struct copy *copy)
 {
+    bool was_final = copy->job->is_final;
     end_job(copy);
     bool is_awaited = copy->start != NULL || copy->waiters != NULL || copy->removal != COPY_KEEP;
+    if (!was_final) {
+        copy_set_due(copy, is_awaited || copy_is_over(copy) ? clock_boot_ms() : copy->retry_ms);
+        return;
+    }
     uint64_t retry_ms = copy_count_failure(&copy->failures, false, clock_boot_ms());
     if (copy->is_fenced) retry_ms = COPY_NOT_DUE;
     copy_set_due(copy, is_awaited ? clock_boot_ms() : retry_ms);

@@ -194,8 +194,9 @@ void copy_job_flush(void *data)
 {
     struct copy_job *job = data;
     copy_job_flush_directory(job);
+    job->outcome = OUTCOME_DONE;
+    if (!job->is_final) return;
     copy_job_store_index(job);
     job->record->state = COPY_STATE(FLUSHED);
     store_record(job, true);
-    job->outcome = OUTCOME_DONE;
 }

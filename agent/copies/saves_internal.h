@@ -40,6 +40,7 @@ struct copy {
     struct freeze *freeze; /* from COPY_FREEZING to COPY_CAPTURING */
     uint64_t frozen_us;    /* when that was requested */
     uint64_t due_ms;       /* in COPY_IDLE; see copy_set_due */
+    uint64_t retry_ms;     /* in COPY_FLUSHING: when the failed save is repeated */
     GList queue_link;      /* in COPY_QUEUED */
     GList cache_link;      /* in saves->cached while `data` is set */
 

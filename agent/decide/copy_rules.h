@@ -126,7 +126,7 @@ enum copy_phase {
     COPY_CAPTURING,
     COPY_THAWING,
     COPY_UPLOADING,
-    COPY_FLUSHING, /* after a final save has failed */
+    COPY_FLUSHING, /* after a save has failed */
     COPY_REMOVING,
     COPY_PHASES,
 };

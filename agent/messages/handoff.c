@@ -320,16 +320,24 @@ void handoffs_deliver_conflict(struct handoffs *handoffs, const struct manager_e
 
 /* ---------------------------------------------------------------- the timer */
 
+/* A process that is asked first and given its stored state next would hand off an empty one. */
+static void begin_request(struct handoff_request *request)
+{
+    const struct handoffs *handoffs = request->handoffs;
+    if (!channel_is_open(handoffs->channels, request->name, request->epoch, request->incarnation))
+        feed_no_response(request, CHANNEL_ENDED);
+    else if (states_owes_state(handoffs->states, request->name))
+        feed_failure(request, "the child has not received its stored state yet", true);
+    else send_request(request);
+}
+
 static void advance(struct handoff_request *request, uint64_t now_ms)
 {
     request->due_ms = UINT64_MAX;
     if (request->over || request->call != NULL) return;
     if (request->state != NULL) advance_delivery(request, now_ms);
     else if (!request->is_unsent) feed_no_response(request, request->begun);
-    else if (channel_is_open(request->handoffs->channels, request->name, request->epoch,
-                             request->incarnation))
-        send_request(request);
-    else feed_no_response(request, CHANNEL_ENDED);
+    else begin_request(request);
 }
 
 static void on_timer(void *data)

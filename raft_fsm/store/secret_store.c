@@ -358,9 +358,13 @@ uint64_t child_secrets_rollout(const struct state *state, const struct child_rec
     if (spec->rare->secrets == NULL) return 0;
     const struct step *step = state_step_in(state, LAYER_RELEASE, child->name);
     const struct change *change = state_change_in(state, LAYER_RELEASE, child_workload_name(child));
-    if (change == NULL || !spec_equal(spec, revision_spec(change->to))) return 0;
+    if (change == NULL) return 0;
     const Brood__Rollout *head = change->rollout->head;
-    if (!spec_equal(spec, revision_spec(change->from))) return head->create_index;
+    /* A restart keeps the child's spec, even if that is left from an aborted release. */
+    if (!change->only_rotates && (step == NULL || step->action != STEP_ACTION(RESTART))) {
+        if (!spec_equal(spec, revision_spec(change->to))) return 0;
+        if (!spec_equal(spec, revision_spec(change->from))) return head->create_index;
+    }
     bool is_reached;
     if (step == NULL) /* without this, the rollout would never catch up with the keys that wake */
         is_reached =

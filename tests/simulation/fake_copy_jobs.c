@@ -498,7 +498,8 @@ void copy_job_flush(void *data)
 {
     struct copy_job *job = data;
     directory_of(job)->flushed = directory_of(job)->contents;
+    job->outcome = OUTCOME_DONE;
+    if (!job->is_final) return;
     job->record->state = COPY_STATE(FLUSHED);
     store_record(job);
-    job->outcome = OUTCOME_DONE;
 }

@@ -316,6 +316,7 @@ static void count_stop(const struct stop *stop)
                                            [ROLLOUT_KIND(ROLLBACK)] = COVERED_STOP_FOR_ROLLBACK,
                                            [ROLLOUT_KIND(SCALE)] = COVERED_STOP_FOR_COUNT,
                                            [ROLLOUT_KIND(RESTART)] = COVERED_STOP_FOR_RESTART,
+                                           [ROLLOUT_KIND(RELOAD)] = COVERED_STOP_FOR_RESTART,
                                            [ROLLOUT_KIND(SECRETS)] = COVERED_STOP_FOR_SECRETS};
     coverage_count(stop->limit == NO_LIMIT ? COVERED_STOP_WITHOUT_BUDGET
                    : stop->step == NULL    ? COVERED_STOP_FOR_MOVE
@@ -547,8 +548,10 @@ static void check_step(const struct state *state, const struct step *step)
     if (revision_count(step->change->to) == COUNT_ON_DEMAND &&
         (child == NULL || child->desired == BROOD__DESIRED__DESIRED_STOPPED))
         return; /* it was deleted, or sleeps */
+    if (child == NULL && rollout_layer(step->change->rollout) == LAYER_OPERATION)
+        return; /* a release has removed it */
     if (passes && step->action != STEP_ACTION(DELETE) &&
-        (!has_process(state, child) || ready_for(child) < stable * 95 / 100))
+        (child == NULL || !has_process(state, child) || ready_for(child) < stable * 95 / 100))
         world_fail("%s has passed before it was ready for stable_ms", step->name);
     if (passes && step->action == STEP_ACTION(RELOAD) && child != NULL) check_reloaded(step, child);
 }

@@ -198,6 +198,21 @@ START_TEST(only_the_success_of_a_release_commits_its_value)
 }
 END_TEST
 
+START_TEST(a_new_value_reaches_a_replica_with_a_spec_from_an_aborted_release)
+{
+#define API(key)                                                                                   \
+    apply_manifest("{'application':'shop','update':{},'children':["                                \
+                   "{'name':'api','command':['1'],'secrets':{'KEY':" key "}}]}")
+    deploy(API("'a'"));
+    perform("2-c"), perform("."), perform("abort");
+    DO(API("'b'"));
+#undef API
+    settle();
+    expect_state(ROLLOUT(SUCCEEDED));
+    ck_assert(!workload_has_old_secrets(state, "web"));
+}
+END_TEST
+
 START_TEST(a_repeated_apply_joins_the_release_that_has_its_value)
 {
     DO(shop(1 + _i, "'b'", "'canary':1"));
@@ -635,6 +650,7 @@ Suite *suite_secrets(void)
     tcase_add_loop_test(tests, the_same_request_finishes_an_aborted_rotation, 0, 3);
     tcase_add_loop_test(tests, only_the_success_of_a_release_commits_its_value, 0,
                         G_N_ELEMENTS(releases));
+    tcase_add_test(tests, a_new_value_reaches_a_replica_with_a_spec_from_an_aborted_release);
     tcase_add_loop_test(tests, a_repeated_apply_joins_the_release_that_has_its_value, 0, 2);
     tcase_add_loop_test(tests, a_child_keeps_its_release_until_a_new_value_reaches_it, 0, 2);
     tcase_add_loop_test(
