@@ -59,7 +59,9 @@
 /* The receipts of one name's idempotent calls, which each write copies. */
 #define LIMIT_RECEIPTS 1000
 #define LIMIT_RECEIPTS_BYTES (128u * 1024)
-#define LIMIT_RECEIPT_MS 600000 /* how long a sleeping worker keeps them */
+/* How long a sleeping worker keeps them. Only ten minutes are promised, because a server that
+ * starts with a wrong clock may advance the steady time by twenty. */
+#define LIMIT_RECEIPT_MS 1800000
 #define LIMIT_LIST_DEFAULT 100
 #define LIMIT_LIST_MAX 1000
 #define LIMIT_TRIED_NODES 3        /* nodes that try a child that cannot be started */

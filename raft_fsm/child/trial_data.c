@@ -4,7 +4,6 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"

@@ -89,9 +89,10 @@ void worker_wake(struct state *state, const char *service, const char *key,
     bool must_wait = lacks_place && worker_queue_must_wait(state, service, cause);
     const struct workload *workload = state_workload(state, service);
     const struct step *step = state_step_in(state, LAYER_RELEASE, name);
-    const struct revision *revision = step != NULL && step->state != STEP(WAITING)
-                                          ? workload->wanted
-                                          : canary_accepted(state, workload);
+    bool is_reached =
+        step != NULL && (step->state != STEP(WAITING) || step->action == STEP_ACTION(NONE));
+    const struct revision *revision =
+        is_reached ? workload->wanted : canary_accepted(state, workload);
     bool joins = step == NULL && !is_awake(state, name) &&
                  !spec_equal(revision->spec, workload->wanted->spec);
     if (worker_exists(state, name)) worker_start(state, name, revision);
