@@ -150,7 +150,8 @@ static bool may_change_supervisor(struct auth_context *auth, const char *name)
 {
     if (!access_supervisor(auth->token, DEPLOY, name, auth->fault)) return false;
     if (token_allows(auth->token, DEPLOY, &(struct subject){.application = name})) return true;
-    if (!access_supervised(auth->state, auth->token, DEPLOY, name, auth->fault)) return false;
+    EACH_CHILD (member, walk_supervised(auth->state, name))
+        if (!access_child(auth->token, DEPLOY, member, auth->fault)) return false;
     EACH_WORKLOAD (workload, walk_workloads_of(auth->state, name, NULL))
         if (!access_name(auth->state, auth->token, DEPLOY, workload->name, auth->fault))
             return false;

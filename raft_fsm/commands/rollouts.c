@@ -34,19 +34,6 @@ static bool has_no_effect(const Brood__Rollout *head, const Brood__RolloutReques
     }
 }
 
-static bool check_active(const Brood__Rollout *head, Brood__RolloutRequest__Kind kind,
-                         struct fault *fault)
-{
-    if (kind == REQUEST(RESUME) && head->awaits_promotion)
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "the canaries of %s have passed: promote the rollout, or roll it back",
-                         head->id);
-    if (kind == REQUEST(PROMOTE) && !head->awaits_promotion)
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "cannot promote %s: it is not waiting for promotion", head->id);
-    return true;
-}
-
 /* Fills in `*rollback` and the plan of the result. */
 static bool check_rollback(const struct state *state, const Brood__RolloutRequest *command,
                            struct apply_result *result, struct rollback *rollback)
@@ -93,8 +80,15 @@ bool check_rollout_request(const struct state *state, const Brood__RolloutReques
     if (!rollout_is_active(rollout))
         return fault_set(fault, FAULT_CONFLICT, "", "%s has ended: its state is %s", head->id,
                          json_enum_name(&brood__rollout__state__descriptor, (int)head->state));
-    result->changed = check_active(head, command->kind, fault);
-    return result->changed;
+    if (command->kind == REQUEST(RESUME) && head->awaits_promotion)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "the canaries of %s have passed: promote the rollout, or roll it back",
+                         head->id);
+    if (command->kind == REQUEST(PROMOTE) && !head->awaits_promotion)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "cannot promote %s: it is not waiting for promotion", head->id);
+    result->changed = true;
+    return true;
 }
 
 /* Retries the failed steps, and the steps that were skipped because of them. */

@@ -394,13 +394,6 @@ static void step_begin(struct state *state, struct step *step)
     }
 }
 
-/* The step's child, if it is still running although its node has the new artifacts; or NULL. */
-static const struct child_record *fetched_child(const struct state *state, const struct step *step)
-{
-    const struct child_record *child = state_child(state, step->name);
-    return child != NULL && child->prefetch != NULL && child->prefetch->done ? child : NULL;
-}
-
 static void stop_fetched_child(struct state *state, const struct step *step,
                                const struct node_record *destination)
 {
@@ -536,7 +529,9 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
         remove_surge_replica(state, step);
         /* The node reports the fetch again, and prefetch_apply_status decides who may stop the
          * child. */
-        if (fetched_child(state, step) != NULL) prefetch_retry(state, fetched_child(state, step));
+        const struct child_record *child = state_child(state, step->name);
+        if (child != NULL && child->prefetch != NULL && child->prefetch->done)
+            prefetch_retry(state, child);
         if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
     }
     rollout_enter(state, rollout, end, reason);

@@ -103,14 +103,6 @@ bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, cons
     return token_lacks(token, right, "the application", application, fault);
 }
 
-bool access_supervised(const struct state *state, const Brood__Token *token,
-                       Brood__Rule__Right right, const char *application, struct fault *fault)
-{
-    EACH_CHILD (child, walk_supervised(state, application))
-        if (!access_child(token, right, child, fault)) return false;
-    return true;
-}
-
 bool access_group(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                   const char *group, struct fault *fault)
 {

@@ -26,9 +26,6 @@ bool access_rollout(const struct state *state, const Brood__Token *token, Brood_
 /* Checks one of them. */
 bool access_change(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                    const struct change *change, struct fault *fault);
-/* Checks each child of the supervisor. */
-bool access_supervised(const struct state *state, const Brood__Token *token,
-                       Brood__Rule__Right right, const char *application, struct fault *fault);
 /* Checks a registered name, which need not exist. */
 bool access_registered(const Brood__Token *token, Brood__Rule__Right right, const char *name,
                        struct fault *fault);
