@@ -430,7 +430,7 @@ static bool was_reachable(const struct child *child, uint64_t now_ms)
     if (!child->executed) return false;
     if (spec_has_fixed_port(spec)) return true; /* its clients do not wait for discovery */
     if (child->was_running && (spec->n_ports > 0 || child_checks_readiness(child))) return true;
-    if (child->assignment->key != NULL && !child->was_running) return false;
+    if (spec->channel || (child->assignment->key != NULL && !child->was_running)) return false;
     /* It may work without a declared port, or although its readiness check is wrong. */
     uint64_t ended_ms = child->ended_ms != 0 ? child->ended_ms : now_ms;
     return child->state == CHILD_COMPLETED || ended_ms >= child->started_ms + START_UP_MS;
