@@ -70,8 +70,8 @@ static uint32_t open_port(const struct exposed_ports *exposure, const char *name
     const Brood__ChildStatus *status = manager_status(exposure->manager, name);
     if (assignment->route_secret == NULL || assignment->workload == NULL) return 0;
     if (status_is_marked_unready(status)) return 0;
-    /* The proxy then requests the worker from the servers, which ends the trial. */
-    if (assignment->on_trial && assignment->key != NULL) return 0;
+    /* The servers end a trial once they know that the child is ready, and a worker requested. */
+    if (assignment->on_trial) return 0;
     EACH_REPEATED (const Brood__PortEntry, port, status, ports)
         if (g_strcmp0(port->key, assignment->spec->expose) == 0) return port->value;
     return 0;

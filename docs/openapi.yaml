@@ -4960,7 +4960,7 @@ components:
         stop_cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown", null], "nullable": true, "description": "With DOWN: the process hands off its state first. With UP: the cause of the offered stop."}
         offer_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With UP: identifies a stop that the agent carries out unless the child declines it."}
         stays_awake: {"type": "boolean", "nullable": true, "description": "A rollout watches this worker, so the agent does not put it to sleep."}
-        on_trial: {"type": "boolean", "nullable": true, "description": "What the child stores may yet be discarded, so the servers must learn of its first reply before the caller does. A worker is not offered to the proxies meanwhile."}
+        on_trial: {"type": "boolean", "nullable": true, "description": "What the child stores may yet be discarded, so the servers must learn of its first reply before the caller does. It is not offered to the proxies meanwhile."}
         conflict_state:
           type: "object"
           description: "To be passed to the process once, before any further call."

@@ -55,10 +55,9 @@ void trial_begin(const struct state *state, struct child_record *next)
     rare->trial->spec = spec;
     rare->trial->is_unrequested = rare->woken_for_trial;
     message_autofree Brood__ChildSpec *unpacked = spec_unpack(next->spec);
-    rare->trial->hides_ports = next->is_worker && unpacked->n_ports > 0;
-    bool has_other_entry = unpacked->n_ports > 0 || !unpacked->channel;
-    rare->trial->is_reachable =
-        rare->trial->hides_ports ? spec_has_fixed_port(unpacked) : has_other_entry;
+    rare->trial->has_ports = unpacked->n_ports > 0;
+    bool has_own_work = !unpacked->channel && !(next->is_worker && rare->trial->has_ports);
+    rare->trial->is_reachable = has_own_work || spec_has_fixed_port(unpacked);
     uint64_t rollout = child_secrets_rollout(state, next);
     if (rollout != 0 && secrets_pending(state, rollout) != 0)
         MESSAGE_SET(rare->trial, secrets_rollout, rollout);
@@ -77,7 +76,7 @@ void trial_keep(struct child_record *next)
 
 bool trial_hides_ports(const struct child_record *child)
 {
-    return child->rare->trial != NULL && child->rare->trial->hides_ports;
+    return child->is_worker && child->rare->trial != NULL && child->rare->trial->has_ports;
 }
 
 void trial_apply_end(struct child_record *next, const Brood__ChildStatus *status)
@@ -119,7 +118,7 @@ static void decide(struct state *state, const struct child_record *old, struct c
                       (next->want_down || worker_has_served_for(old, WORKER_SETTLE_MS, now_ms));
     bool is_decided = !is_undecided(state, next, trial->spec);
     bool needs_ports =
-        trial->hides_ports && !trial->is_unrequested && next->state == BROOD__CHILD_STATE__RUNNING;
+        trial->has_ports && !trial->is_unrequested && next->state == BROOD__CHILD_STATE__RUNNING;
     /* The history that a recovery has lost may have had callers. */
     if (trial->index < state->era.index || (is_decided && has_worked) || needs_ports) {
         trial_keep(next);

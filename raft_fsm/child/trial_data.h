@@ -15,7 +15,7 @@ bool trial_is_reversible(const struct key_record *key, const struct spec *from,
                          const struct spec *to);
 /* The child has just been assigned. */
 void trial_begin(const struct state *state, struct child_record *next);
-/* Whether no client may be given the child's address yet. */
+/* Whether the child is a worker whose address no client may be given yet. */
 bool trial_hides_ports(const struct child_record *child);
 /* Its assignment is about to end. `status` is the last one, or NULL if the node is gone. */
 void trial_apply_end(struct child_record *next, const Brood__ChildStatus *status);

@@ -288,7 +288,8 @@ def test_a_rollback_discards_only_what_a_child_has_stored_before_it_served(clust
     assert count()[1] == written + "x"
 
 
-def test_a_child_with_ports_has_not_served_as_long_as_it_is_not_ready(cluster, tmp_path):
+@pytest.mark.parametrize("agent_crashes", (False, True))
+def test_a_child_with_ports_has_not_served_before_it_is_ready(cluster, tmp_path, agent_crashes):
     ready = {"type": "command", "command": ["/bin/true"]}
     fields = {"ports": {"http": 0}, "ready": ready, "update": {"stable_ms": 0, "max_failures": 1}}
     assert apply_ledger(cluster, tmp_path, "1", **fields).returncode == 0
@@ -296,5 +297,10 @@ def test_a_child_with_ports_has_not_served_as_long_as_it_is_not_ready(cluster, t
 
     fields["command"] = ["/usr/bin/python3", "-Sc", SPOILER]
     fields["ready"] = {"type": "command", "command": ["/bin/false"], "timeout_ms": 3000}
-    assert apply_ledger(cluster, tmp_path, "2", **fields).returncode == 10
+    with ThreadPoolExecutor() as pool:
+        release = pool.submit(apply_ledger, cluster, tmp_path, "2", **fields)
+        wait_until("it has saved", lambda: cluster.api("GET", "/v1/children/room/state") == -100)
+        if agent_crashes:
+            cluster.kill("agent-n1")
+        assert release.result().returncode == 10
     assert cluster.api("POST", "/v1/names/room/call?timeout_ms=30000", b"1") == [2, "xx"]
