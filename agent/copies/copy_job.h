@@ -101,7 +101,7 @@ void copy_job_upload(void *job);
 /* Makes what the copy has now survive a loss of power. With `is_final`, its record says so. */
 void copy_job_flush(void *job);
 /* Only the first half of that. A failure is logged. */
-void copy_job_flush_directory(const struct copy_job *job);
+void copy_job_flush_directory(const struct copy_job *job, bool is_in_use);
 
 /* key_directories.c. Keys with local files have no records, so only their directories show them. */
 struct key_listing {

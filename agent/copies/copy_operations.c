@@ -308,7 +308,7 @@ static void fail(struct copy *copy, const char *message, bool is_temporary)
     if (!was_cancelled) saves->counts.save_failures++;
     uint64_t retry_ms = copy_count_failure(&copy->failures, is_temporary, clock_boot_ms());
     if (copy->failures.is_reported) retry_ms = MAX(retry_ms, rested_ms);
-    bool has_news = false;
+    bool has_news = false, is_first = copy->record != NULL && copy->record->copy->error == NULL;
     bool gave_way = was_cancelled && saves->stage != SAVES_CUT_OFF; /* to a start */
     if (copy->record != NULL && copy->failures.is_reported && !copy->is_fenced && !gave_way)
         has_news = set_error(copy, text);
@@ -330,7 +330,7 @@ static void fail(struct copy *copy, const char *message, bool is_temporary)
     }
     /* After a loss of power, a copy that failed to be saved is preferred to the last version. It
      * must therefore not lack what was restored from that. */
-    if (was_final ? must_flush(copy) : has_news && !is_over) begin_flush(copy);
+    if (was_final ? must_flush(copy) : has_news && is_first && !is_over) begin_flush(copy);
     if (!retries_waiters) copy->served = take_all_waiters(copy);
     save_waiters_finish(g_steal_pointer(&copy->served), text);
     announce(copy, has_news);

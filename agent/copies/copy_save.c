@@ -168,12 +168,13 @@ void copy_job_upload(void *data)
     file_capture_free(g_steal_pointer(&job->capture));
 }
 
-/* The directory may have files that the agent cannot open. */
-static bool flush_directory(const struct copy_job *job, GError **error)
+/* The directory may have files that the agent cannot open. While it is in use, it is not walked,
+ * because the program could redirect the agent to a file elsewhere. */
+static bool flush_directory(const struct copy_job *job, bool is_in_use, GError **error)
 {
     g_autofree char *path = copy_job_directory(job);
     g_autofree char *parent = g_path_get_dirname(path);
-    if (tree_sync(path, NULL)) return new_file_sync_folder(parent, error);
+    if (!is_in_use && tree_sync(path, NULL)) return new_file_sync_folder(parent, error);
     int directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return fail_errno(error, "open", parent);
     bool is_flushed = syncfs(directory) == 0;
@@ -183,17 +184,17 @@ static bool flush_directory(const struct copy_job *job, GError **error)
 }
 
 /* Even a copy that cannot be flushed is the best one there is. */
-void copy_job_flush_directory(const struct copy_job *job)
+void copy_job_flush_directory(const struct copy_job *job, bool is_in_use)
 {
     g_autoptr(GError) error = NULL;
-    if (!flush_directory(job, &error))
+    if (!flush_directory(job, is_in_use, &error))
         g_warning("cannot flush files name=%s error=%s", job->name, error->message);
 }
 
 void copy_job_flush(void *data)
 {
     struct copy_job *job = data;
-    copy_job_flush_directory(job);
+    copy_job_flush_directory(job, !job->is_final);
     job->outcome = OUTCOME_DONE;
     if (!job->is_final) return;
     copy_job_store_index(job);

@@ -263,7 +263,7 @@ static bool record_use(struct copy_job *job, const struct copy_start *start, enu
         MESSAGE_SET(record->copy, key_number, assignment->dynamic_user->key_number);
     /* A program with local files relies on what it has synced, which a restore has not. */
     bool was_saved = job->record != NULL && (!job->record->is_local || plan == COPY_REPLACE);
-    if (start->is_local && was_saved) copy_job_flush_directory(job);
+    if (start->is_local && was_saved) copy_job_flush_directory(job, false);
     return copy_job_replace_record(job, record, error);
 }
 

@@ -8,10 +8,10 @@
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/applications_internal.h"
-#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
+#include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_index.h"
 #include <string.h>
 
@@ -69,8 +69,8 @@ static bool is_in_place(const struct state *state, const struct change *change, 
             return false;
         bool should_run =
             child->desired == BROOD__DESIRED__DESIRED_RUNNING && !spec_is_job(child->spec);
-        bool is_sound = child_is_up(child) && !child_has_just_crashed(child, state->steady_ms);
-        if (must_be_up && should_run && !is_sound) return false;
+        if (must_be_up && should_run && !child_is_up(child)) return false;
+        if (must_be_up && child_is_suspect(state, child)) return false;
     }
     return true;
 }

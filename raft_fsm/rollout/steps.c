@@ -6,7 +6,6 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/worker_trial.h"
-#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/worker_health.h"
@@ -123,8 +122,8 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     step->disrupts = disrupts(derivation, revision_spec(change->from)) ||
                      (rollout_is_rollback(rollout) && !rollout->head->automatic);
     /* One that is only up between two crashes must pass before another one is stopped. */
-    if (rollout_is_rollback(rollout) && !rollout->head->automatic && !derivation->is_proven)
-        step->failures = child_has_just_crashed(child, derivation->state->steady_ms);
+    if (rollout_is_rollback(rollout) && !rollout->head->automatic)
+        step->failures = child_is_suspect(derivation->state, child);
     return child->prefetch != NULL || step->failures > 0 || needs_watching(derivation, child);
 }
 

@@ -90,7 +90,7 @@ void worker_wake(struct state *state, const char *service, const char *key,
     const struct workload *workload = state_workload(state, service);
     const struct step *step = state_step_in(state, LAYER_RELEASE, name);
     bool is_reached =
-        step != NULL && (step->state != STEP(WAITING) || step->action == STEP_ACTION(NONE));
+        step != NULL && (step->state != STEP(WAITING) || step->action != STEP_ACTION(UPDATE));
     const struct revision *revision =
         is_reached ? workload->wanted : canary_accepted(state, workload);
     bool joins = step == NULL && !is_awake(state, name) &&

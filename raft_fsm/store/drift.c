@@ -51,12 +51,6 @@ bool child_is_on_probation(const struct child_record *child, uint64_t now_ms)
            (child->state != CHILD(RUNNING) || now_ms < child->since_ms + child->rare->probation_ms);
 }
 
-bool child_has_just_crashed(const struct child_record *child, uint64_t now_ms)
-{
-    return child_is_up(child) && !child->is_worker && child->rare->streak > 0 &&
-           now_ms < child->rare->failed_ms + RECENT_MS && !spec_is_job(child->spec);
-}
-
 const char *child_recent_incident(const struct child_record *child, uint64_t now_ms)
 {
     return now_ms < child->rare->incident_ms + RECENT_MS ? child->rare->incident : NULL;

@@ -28,8 +28,6 @@ enum drift {
 enum drift child_drift(const struct child_record *child);
 /* Whether it keeps failing, and has not yet run for long enough to count as healthy again. */
 bool child_is_on_probation(const struct child_record *child, uint64_t now_ms);
-/* Whether it is up again after a recent crash. False for jobs and workers. */
-bool child_has_just_crashed(const struct child_record *child, uint64_t now_ms);
 /* The text of its incident, borrowed, if that is recent; otherwise NULL. */
 const char *child_recent_incident(const struct child_record *child, uint64_t now_ms);
 

@@ -27,6 +27,13 @@ static bool keeps_crashing(const struct state *state, const struct child_record 
            child_is_on_probation(child, state->steady_ms);
 }
 
+bool child_is_suspect(const struct state *state, const struct child_record *child)
+{
+    if (child->rare->streak == 0 || child->is_worker || spec_is_job(child->spec)) return false;
+    const struct workload *workload = state_workload_of(state, child);
+    return child_is_up(child) && workload != NULL && !workload_ran_well(state, workload);
+}
+
 /* Jobs and workers also fail because of their input, which says nothing about their spec. */
 static bool has_early_crash_loop(const struct state *state, const struct child_record *child)
 {

@@ -20,6 +20,8 @@ bool child_ran_well(const struct state *state, const struct child_record *child)
  * its release is unfinished or it is failing without having run well, and `last_good` can take its
  * place. Borrowed from the workload. Cost: O(children). */
 const struct revision *workload_serving(const struct state *state, const struct workload *workload);
+/* Whether the child is up again after a crash, and its workload has yet to run well. */
+bool child_is_suspect(const struct state *state, const struct child_record *child);
 /* Whether a kept release has worked. The application's current release is evaluated by its
  * workloads, at a cost of O(their children); for the others, this returns the stored flag. */
 bool release_has_worked(const struct state *state, const struct release *release);
