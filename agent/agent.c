@@ -252,7 +252,7 @@ static void on_lease(const struct lease *lease, void *data)
 static bool warden_has_read(void *data)
 {
     const struct agent *agent = data;
-    return warden_link_is_read(agent->link);
+    return agent->link != NULL && warden_link_is_read(agent->link);
 }
 
 static void on_ended_known(const Brood__ChildStatus *status, void *data)
@@ -627,8 +627,9 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     open_timers(agent);
     manager_effects_open(&agent->effects);
     agent->manager = manager_new();
-    manager_set_queries(agent->manager,
-                        &(struct manager_queries){agent_query_calls, agent_query_use, agent});
+    manager_set_queries(
+        agent->manager,
+        &(struct manager_queries){agent_query_calls, agent_query_use, warden_has_read, agent});
     agent->reports = reports_new();
     agent->starts = starts_new(agent, agent_finish_turn);
     agent->data_watch =

@@ -133,6 +133,7 @@ struct worker_use {
 struct manager_queries {
     struct child_calls (*calls)(const char *name, void *data);
     struct worker_use (*use)(const char *name, void *data);
+    bool (*warden_has_read)(void *data); /* all that it was sent; may be NULL */
     void *data;
 };
 /* Copies `queries`. Without them, no child has calls or is used. */

@@ -71,6 +71,7 @@ struct child {
     Brood__RestartWindow *window;        /* its restarts in this epoch, or NULL */
     bool was_running;                    /* its process has reached CHILD_RUNNING */
     bool may_have_served;                /* by an earlier process of this epoch */
+    bool awaits_signal;                  /* of its reload, which the warden has yet to send */
     bool watched;                        /* it had checks at the last transition */
     uint64_t passed_ms;                  /* when it passed its readiness check; 0: not yet */
     Brood__ChildStatus__Failure failing; /* the check that its process has failed; NONE */

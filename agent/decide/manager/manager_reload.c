@@ -17,6 +17,7 @@
 /* No probe would reveal that such a program is finishing its requests before it reloads. The longer
  * wait costs nothing if it sends RELOADING=1. */
 #define SETTLE_NOTIFY_MS 10000
+#define SIGNAL_POLL_MS 20
 
 static uint64_t settle_ms(const Brood__ChildSpec *spec)
 {
@@ -30,7 +31,8 @@ uint64_t manager_reload_deadline_ms(const struct child *child)
     const Brood__ReloadProgress *reload = child->reload;
     if (reload == NULL) return NO_DEADLINE;
     if (reload->stage == STAGE(SETTLING))
-        return reload->since_ms + settle_ms(child->assignment->spec);
+        return reload->since_ms +
+               (child->awaits_signal ? SIGNAL_POLL_MS : settle_ms(child->assignment->spec));
     if (reload->stage == STAGE(PASSED)) return reload->since_ms + child_stable_ms(child);
     return NO_DEADLINE;
 }
@@ -90,7 +92,9 @@ static void leave_commands(struct manager *manager, struct child *child)
         finish(child, reload->error);
         return;
     }
+    child->awaits_signal = false;
     if (reload->error == NULL && signal != NULL) {
+        child->awaits_signal = manager->queries.warden_has_read != NULL;
         manager_add_effect(manager, child, EFFECT_SIGNAL)->signal = signal_from_name(signal);
         /* A READY=1 from before the signal says nothing about its effect. */
         if (reload->confirmed) reload->announced = false;
@@ -102,6 +106,15 @@ static void begin_checks(const struct manager *manager, struct child *child)
 {
     bool is_probed = check_has_probe(child->assignment->spec);
     enter(manager, child, is_probed ? STAGE(CHECKING) : STAGE(PASSED));
+}
+
+/* The warden sends the signal, and may be stalled. The time to settle begins only after that.
+ * Returns whether it has begun. */
+static bool poll_signal(const struct manager *manager, struct child *child)
+{
+    child->awaits_signal = !manager->queries.warden_has_read(manager->queries.data);
+    enter(manager, child, STAGE(SETTLING));
+    return !child->awaits_signal;
 }
 
 /* Moves on by one stage. Returns false if it has to wait. A request that arrives during a reload
@@ -121,7 +134,8 @@ static bool advance(struct manager *manager, struct child *child)
         if (is_over) leave_commands(manager, child);
         break;
     case STAGE(SETTLING):
-        if (is_over) begin_checks(manager, child);
+        if (is_over && child->awaits_signal) is_over = poll_signal(manager, child);
+        else if (is_over) begin_checks(manager, child);
         break;
     case STAGE(ANNOUNCED):
         is_over = child->reload->confirmed;

@@ -1,6 +1,7 @@
 """A reload lasts until the child is ready again, and fails if it never is."""
 
 import pathlib
+import signal
 import sys
 
 import pytest
@@ -65,6 +66,20 @@ class Puppets:
         (self.home / "orders").chmod(0o644)
         (self.home / "orders").rename(self.home / name)
         wait_until(f"{name} sends {words}", lambda: not (self.home / name).exists())
+
+
+def test_a_reload_does_not_succeed_before_the_warden_has_sent_its_signal(cluster):
+    web = Puppets(cluster, reload={"signal": "SIGHUP", "settle_ms": 0})
+    web.deploy()
+    cluster.kill("warden-n1", signal.SIGSTOP)
+    response = cluster.api("POST", "/v1/workloads", {"verb": "reload", "names": ["web"]})
+    path = "/v1/rollouts/" + response["rollout"]
+    try:
+        assert_stays("it waits", lambda: cluster.api("GET", path)["state"] == "running", 1)
+    finally:
+        cluster.kill("warden-n1", signal.SIGCONT)
+    assert web.outcome(response) == "succeeded"
+    wait_until("the signal arrives", web.signalled)
 
 
 def test_a_rolling_reload_waits_for_each_replica_across_an_agent_restart(cluster):

@@ -24,7 +24,8 @@ static void set_up(void)
     s = scenario_new();
     calls = (struct child_calls){0};
     use = (struct worker_use){0};
-    manager_set_queries(s->manager, &(struct manager_queries){query_calls, query_use, NULL});
+    manager_set_queries(s->manager,
+                        &(struct manager_queries){.calls = query_calls, .use = query_use});
 }
 
 static void tear_down(void)
