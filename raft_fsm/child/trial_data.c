@@ -154,8 +154,9 @@ void trials_review(struct state *state, const struct rollout *rollout)
             if (is_final ? child->rare->trial != NULL
                          : child->node == NULL && has_lost_secrets(state, child->rare->trial))
                 g_ptr_array_add(names, g_strdup(child->name));
-        EACH_KEY (key, walk_last_keys(state, change->name, KEYS_ON_TRIAL))
-            if (is_final) g_ptr_array_add(names, g_strdup(key->name));
+        if (is_final)
+            EACH_KEY (key, walk_last_keys(state, change->name, KEYS_ON_TRIAL))
+                g_ptr_array_add(names, g_strdup(key->name));
         EACH_POINTER (const char, name, names) {
             const struct child_record *child = sleeper_load(state, name);
             if (child != NULL) child_store(state, child_copy(child), NULL);
