@@ -56,8 +56,8 @@ include lib/pack/local.mk
 include raft_fsm/local.mk
 include lib/client/local.mk
 include lib/httpd/local.mk
-include cli/discovery/local.mk
-include cli/proxy/local.mk
+include discovery/local.mk
+include proxy/local.mk
 include agent/warden/local.mk
 include agent/unpack/local.mk
 include agent/local.mk

@@ -122,9 +122,6 @@ PKG_CHECK_MODULES([GNUTLS], [gnutls >= 3.7])
 PKG_CHECK_MODULES([NETTLE], [hogweed >= 3.7])
 PKG_CHECK_MODULES([LDNS], [ldns >= 1.8])
 PKG_CHECK_MODULES([MHD], [libmicrohttpd >= 0.9.75])
-# http-parser has no pkg-config file. This function first appeared in release 2.9.
-AC_CHECK_LIB([http_parser], [http_parser_set_max_header_size], [AC_SUBST([HTTP_PARSER_LIBS], [-lhttp_parser])],
-    [AC_MSG_ERROR([http-parser 2.9 was not found])])
 # Debian's wslay has no pkg-config file either.
 AC_CHECK_LIB([wslay], [wslay_event_context_server_init], [AC_SUBST([WSLAY_LIBS], [-lwslay])],
     [AC_MSG_ERROR([wslay was not found])])

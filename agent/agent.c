@@ -218,6 +218,12 @@ static char *describe_wrong_cluster(const struct agent *agent)
         refusal, agent->options->data_dir);
 }
 
+static void on_granted(const Brood__LeaseGrant *grant, void *data)
+{
+    const struct agent *agent = data;
+    exposure_record_grant(agent->exposure, grant);
+}
+
 static void on_certificate_due(void *data)
 {
     struct agent *agent = data;
@@ -436,6 +442,7 @@ static bool open_session(struct agent *agent, GError **error)
         .describe = agent_describe,
         .registered = agent_on_registered,
         .lease = on_lease,
+        .granted = on_granted,
         .assignments = agent_on_assignments,
         .ended_known = on_ended_known,
         .announced = agent_stop_all,
@@ -485,6 +492,15 @@ static void save_files(const char *name, uint64_t epoch, saves_done *done, void 
     saves_commit_now(agent, name, epoch, done, done_data);
 }
 
+/* In an open cluster, anyone who reaches the node controls it anyway. With `may_run_twice`, a
+ * process outside the child's cgroup may listen, as for a container. */
+static bool leaves_port_open(const Brood__ChildSpec *spec, void *data)
+{
+    const struct agent *agent = data;
+    if (agent->options->tls == NULL || spec->expose->publish) return false;
+    return spec->may_run_twice || !port_filter_is_active(agent->port_filter);
+}
+
 static void open_channels(struct agent *agent)
 {
     struct states_hooks hooks = {.data = agent,
@@ -497,20 +513,31 @@ static void open_channels(struct agent *agent)
     agent->eviction = eviction_open(&agent->loop, agent->manager, agent->states,
                                     &(struct eviction_hooks){agent, unused_since_ms, begin_sleep});
     agent->exposure =
-        exposure_open(&agent->loop, agent->options->name, agent->manager,
-                      &(struct exposure_hooks){agent, record_use, agent_await_proxy, save_files});
+        exposure_open(&(struct exposure_options){.loop = &agent->loop,
+                                                 .manager = agent->manager,
+                                                 .requires_tickets = agent->options->tls != NULL,
+                                                 .data = agent,
+                                                 .used = record_use,
+                                                 .may_have_streams = agent_await_proxy,
+                                                 .leaves_port_open = leaves_port_open,
+                                                 .save_files = save_files});
+    agent->port_filter = port_filter_new();
     agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->manager,
                                     feed_event, agent);
 }
 
 static void open_checks(struct agent *agent)
 {
-    struct child_checks_hooks hooks = {.data = agent, .watched = watched_child, .feed = feed_event};
+    struct child_checks_hooks hooks = {.data = agent,
+                                       .watched = watched_child,
+                                       .feed = feed_event,
+                                       .leaves_port_open = leaves_port_open};
     g_autofree char *address = agent_address(agent);
     agent->checks = child_checks_open(&agent->loop, agent->launch, &hooks);
     agent->freezes = freezes_new();
     child_checks_set_address(agent->checks, address);
     launch_set_address(agent->launch, address);
+    exposure_set_address(agent->exposure, address);
 }
 
 static void open_cleanups(struct agent *agent)
@@ -701,6 +728,7 @@ void agent_close(struct agent *agent)
     saves_close(agent->saves); /* after all that requests saves */
     channels_close(agent->channels);
     exposure_close(agent->exposure);
+    port_filter_free(agent->port_filter);
     eviction_close(agent->eviction);
     deadline_close(&agent->timer);
     deadline_close(&agent->leave_limit);

@@ -19,8 +19,8 @@
 #include <time.h>
 
 #define CONNECTIONS_MAX 1024u
-/* Requests for logs and files. The other connections remain for the links of servers and proxies.
- */
+/* Requests for logs and files. The other connections remain for servers, and for proxies that
+ * are connecting. */
 #define READERS_MAX 640u
 #define READERS_PER_EXEC 4u        /* a command needs as many descriptors as this many readers */
 #define REPORT_US_PER_TICK 500000u /* of CPU time */
@@ -45,13 +45,13 @@ struct agent_http {
     bool closing;
 };
 
-/* The request in progress on a connection: `log`, `link`, `proxy`, `exec`, `save`, or else
- * PATH_DATA. */
+/* The request in progress on a connection: `log`, `link`, `exec`, `save`, a proxy's that
+ * is over, or else PATH_DATA. */
 struct pending {
     struct log_request *log;
     bool is_known; /* the child of `log` exists on this node */
     struct server_link *link;
-    struct proxy_link *proxy;
+    bool is_taken_over;
     struct exec_session *exec;
     struct pending **save; /* the data of the save's callback, which may outlast the request */
     char *reader;          /* the client in whose quota it counts; NULL for a link */
@@ -132,7 +132,7 @@ static struct pending *pending_open(struct agent_http *http, struct MHD_Connecti
                                     struct pending values)
 {
     struct pending *pending = g_memdup2(&values, sizeof values);
-    if (pending->link == NULL && pending->proxy == NULL) {
+    if (pending->link == NULL && !pending->is_taken_over) {
         pending->reader = g_strdup(client_name(connection));
         quota_acquire(http->readers, pending->reader, weight_of(pending));
     }
@@ -179,17 +179,37 @@ static enum MHD_Result begin_logs(struct agent_http *http, struct MHD_Connection
 }
 
 static enum MHD_Result begin_link(struct agent_http *http, struct MHD_Connection *connection,
-                                  bool is_proxy, void **slot)
+                                  void **slot)
 {
-    if (g_strcmp0(MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Upgrade"),
-                  LINK_PROTOCOL) != 0)
+    if (g_strcmp0(header(connection, "Upgrade"), LINK_PROTOCOL) != 0)
         return respond_problem(connection, FAULT_INVALID, "",
                                "the Upgrade header must be " LINK_PROTOCOL);
-    struct pending pending = {.link = NULL};
-    if (is_proxy) pending.proxy = proxy_link_open(http->hooks.exposure, connection, wake, http);
-    else pending.link = server_link_open(&http->links, connection);
-    if (pending.proxy == NULL && pending.link == NULL) return MHD_NO;
-    *slot = pending_open(http, connection, pending);
+    struct server_link *link = server_link_open(&http->links, connection);
+    if (link == NULL) return MHD_NO;
+    *slot = pending_open(http, connection, (struct pending){.link = link});
+    return MHD_YES;
+}
+
+/* A proxy's connections leave the daemon, so they do not count against its limit. */
+static enum MHD_Result admit_proxy(struct agent_http *http, struct MHD_Connection *connection,
+                                   void **slot)
+{
+    const struct stream_upgrade upgrade = {.protocol = header(connection, "Upgrade")};
+    const char *ticket = header(connection, ROUTE_TICKET_HEADER) ?: "";
+    bool is_tunnel = g_strcmp0(upgrade.protocol, ROUTE_TUNNEL_PROTOCOL) == 0;
+    struct fault fault;
+    if (!exposure_admits(http->hooks.exposure, ticket, &fault))
+        return respond_fault(connection, &fault);
+    if (!is_tunnel && g_strcmp0(upgrade.protocol, ROUTE_LINK_PROTOCOL) != 0)
+        return respond_problem(connection, FAULT_INVALID, "",
+                               "the Upgrade header must be " ROUTE_LINK_PROTOCOL
+                               " or " ROUTE_TUNNEL_PROTOCOL);
+    *slot = pending_open(http, connection, (struct pending){.is_taken_over = true});
+    struct stream_socket socket;
+    bool is_taken = stream_take_over(connection, &upgrade, &socket);
+    wake(http);
+    if (is_taken && is_tunnel) exposure_add_tunnel(http->hooks.exposure, &socket, ticket);
+    else if (is_taken) exposure_add_link(http->hooks.exposure, &socket, ticket);
     return MHD_YES;
 }
 
@@ -352,8 +372,7 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
                          "permission denied: the %s header indicates a request from a web page",
                          foreign);
     struct tls_connection *tls = connections_find(connection)->tls;
-    if (tls == NULL || strcmp(path, "/livez") == 0 || strcmp(path, ROUTE_LINK_PATH) == 0)
-        return true;
+    if (tls == NULL || strcmp(path, "/livez") == 0 || strcmp(path, ROUTE_PATH) == 0) return true;
     struct tls_identity sender;
     g_autoptr(GError) error = NULL;
     if (!tls_connection_identify(tls, &sender, &error))
@@ -380,8 +399,8 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     if (pending != NULL) return continue_logs(pending, connection);
     struct fault fault;
     if (!check_sender(http, connection, path, &fault)) return respond_fault(connection, &fault);
-    if (strcmp(path, LINK_PATH) == 0) return begin_link(http, connection, false, slot);
-    if (strcmp(path, ROUTE_LINK_PATH) == 0) return begin_link(http, connection, true, slot);
+    if (strcmp(path, LINK_PATH) == 0) return begin_link(http, connection, slot);
+    if (strcmp(path, ROUTE_PATH) == 0) return admit_proxy(http, connection, slot);
     if (*body_size > 0) {
         *body_size = 0; /* no route accepts a body */
         return MHD_YES;
@@ -414,7 +433,6 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     g_hash_table_remove(http->requests, pending);
     if (pending->log != NULL) log_request_close(pending->log);
     else if (pending->link != NULL) server_link_free(pending->link);
-    else if (pending->proxy != NULL) proxy_link_free(pending->proxy);
     if (pending->reader != NULL) quota_return(http->readers, pending->reader, weight_of(pending));
     if (pending->exec != NULL) exec_session_free(pending->exec);
     if (pending->save != NULL) *pending->save = NULL;
@@ -435,10 +453,8 @@ static void on_tick(void *data)
     struct agent_http *http = data;
     quota_reset(http->report_time);
     g_autoptr(GList) requests = g_hash_table_get_keys(http->requests);
-    EACH_LINKED (const struct pending, pending, requests) {
+    EACH_LINKED (const struct pending, pending, requests)
         if (pending->log != NULL) log_request_tick(pending->log);
-        else if (pending->proxy != NULL) proxy_link_tick(pending->proxy);
-    }
 }
 
 /* ---------------------------------------------------------------- opening and closing */
@@ -554,7 +570,6 @@ void agent_http_close(struct agent_http *http)
         const struct pending *pending = link->data; /* a suspended one cannot be closed */
         if (pending->log != NULL) log_request_end(pending->log);
         else if (pending->link != NULL) server_link_end(pending->link);
-        else if (pending->proxy != NULL) proxy_link_end(pending->proxy);
         else if (pending->exec != NULL) exec_session_end(pending->exec);
         else if (pending->suspended != NULL) MHD_resume_connection(pending->suspended);
     }

@@ -5,12 +5,10 @@
  *     GET /v1/children/{name}/logs?stream=stdout|stderr|both&tail=100&follow&epoch=N&until=N
  *     GET /v1/children/{name}/exec?instance=ID&..., a WebSocket: see exec_session.h
  *     GET /v1/messages, which upgrades the connection: see server_link.h
- *     GET /v1/routes, likewise for a proxy, which needs no certificate: see exposure.h
- *     GET /v1/usage?name=CHILD&history=0|1
- *     GET /v1/data?instance=ID, and DELETE /v1/data?instance=ID&name=CHILD
- *     POST /v1/save?instance=ID&name=CHILD&epoch=N, which responds once its files are saved
- *     GET /metrics?workers
- *     GET /livez
+ *     GET /v1/routes, likewise for a proxy, which has a ticket instead of a certificate: see
+ * exposure.h GET /v1/usage?name=CHILD&history=0|1 GET /v1/data?instance=ID, and DELETE
+ * /v1/data?instance=ID&name=CHILD POST /v1/save?instance=ID&name=CHILD&epoch=N, which responds once
+ * its files are saved GET /metrics?workers GET /livez
  *
  * `until` leaves out later epochs. With it or `epoch`, what is followed ends when that epoch is
  * over.
@@ -23,7 +21,7 @@
 #include "agent/child_directories.h"
 #include "agent/eviction.h"
 #include "agent/exec/exec_session.h"
-#include "agent/exposure.h"
+#include "agent/exposure/exposure.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
 #include "agent/saves.h"

@@ -15,6 +15,7 @@
 #include "agent/data_watch.h"
 #include "agent/decide/manager/manager.h"
 #include "agent/decide/reports.h"
+#include "agent/exposure/port_filter.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/handoff.h"
 #include "agent/messages/outbound.h"
@@ -68,6 +69,7 @@ struct agent {
     struct channels *channels;
     struct states *states;
     struct exposed_ports *exposure;
+    struct port_filter *port_filter;
     struct eviction *eviction;
     struct handoffs *handoffs;
     struct agent_http *http;
@@ -79,6 +81,7 @@ struct agent {
     struct deadline leave_limit; /* for the children to stop */
     struct deadline exit_soon;
     GHashTable *worker_uses;             /* name → struct other_use (idle.c) */
+    uint64_t proxies_return_ms;          /* until then, those of the previous agent are awaited */
     GHashTable *silences;                /* the last result of listeners_silence_ms, or NULL */
     uint64_t silences_ms;                /* when that was obtained */
     struct deadline save_again;          /* while there are unsaved records */
@@ -146,6 +149,8 @@ void agent_record_use(struct agent *agent, const char *name);
 /* A proxy without a link may have streams or held responses, and needs time to report them again.
  */
 void agent_await_proxy(const char *name, void *agent);
+/* The same for a child of the previous agent, whose requests a stop must wait for too. */
+void agent_await_proxies_of_predecessor(struct agent *agent, const char *name);
 /* agent_http_hooks.keep_awake. */
 bool agent_keep_awake(const char *name, uint64_t epoch, void *agent);
 /* The manager_queries. */

@@ -109,6 +109,7 @@ static void carry_out_forget(struct agent *agent, const char *name, uint64_t epo
     states_forget(agent->states, name, epoch);
     eviction_forget(agent->eviction, name);
     launch_return_ports(agent->launch, name);
+    port_filter_remove(agent->port_filter, name);
     g_hash_table_remove(agent->worker_uses, name);
     api_files_forget(agent->api_files, name);
     data_watch_forget(agent->data_watch, name);
@@ -238,8 +239,11 @@ bool agent_recall(struct agent *agent, GError **error)
     if (!store_each(agent->store, recall_one, agent, error)) return false;
     EACH_LOCAL_CHILD (view, agent->manager) {
         agent_record_use(agent, view->name); /* the previous agent may just have granted a lease */
-        if (view->spec != NULL && view->spec->expose != NULL) agent_await_proxy(view->name, agent);
-        if (view->status != NULL) launch_recall_ports(agent->launch, view->status);
+        if (view->spec != NULL && view->spec->expose != NULL)
+            agent_await_proxies_of_predecessor(agent, view->name);
+        if (view->status == NULL) continue;
+        launch_recall_ports(agent->launch, view->status);
+        if (view->spec != NULL) port_filter_add(agent->port_filter, view->spec, view->status);
     }
     g_message("records loaded children=%zu same_boot=%d", manager_count(agent->manager),
               store_identity(agent->store)->same_boot);

@@ -45,6 +45,12 @@ void agent_await_proxy(const char *name, void *data)
     eviction_protect(agent->eviction, name, ROUTE_SILENCE_MS);
 }
 
+void agent_await_proxies_of_predecessor(struct agent *agent, const char *name)
+{
+    agent->proxies_return_ms = clock_boot_ms() + PROXY_RETURN_MS;
+    agent_await_proxy(name, agent);
+}
+
 bool agent_keep_awake(const char *name, uint64_t epoch, void *data)
 {
     struct agent *agent = data;
@@ -80,7 +86,7 @@ struct worker_use agent_query_use(const char *name, void *data)
     struct worker_use use = {.channel_ms = channel_used_ms(agent->channels, name)};
     use.is_in_use =
         channel_is_in_use(agent->channels, name) || states_has_changes(agent->states, name) ||
-        exposure_is_in_use(agent->exposure, name) || exec_sessions_use(agent->execs, name);
+        exposure_use(agent->exposure, name).is_in_use || exec_sessions_use(agent->execs, name);
     struct other_use *other = other_use_of(agent, name);
     if (other == NULL) return use;
     if (clock_boot_ms() < other->awaited_until_ms) use.is_in_use = true;
@@ -92,10 +98,15 @@ struct worker_use agent_query_use(const char *name, void *data)
 struct child_calls agent_query_calls(const char *name, void *data)
 {
     struct agent *agent = data;
-    /* This also tells the proxies if the gate has closed or opened. */
-    bool has_requests = exposure_has_requests(agent->exposure, name);
+    /* A gate also closes with time, and the proxies must be told of that. */
+    exposure_review(agent->exposure, name);
+    struct proxied_use proxied = exposure_use(agent->exposure, name);
+    if (clock_boot_ms() < agent->proxies_return_ms &&
+        manager_assignment(agent->manager, name)->workload != NULL)
+        proxied.has_requests = proxied.holds_gate = true;
     return (struct child_calls){
-        .are_in_progress = has_requests || channel_has_calls(agent->channels, name),
+        .are_in_progress = proxied.has_requests || channel_has_calls(agent->channels, name),
+        .hold_gate = proxied.holds_gate,
         .await_state = states_owes_state(agent->states, name),
         .store_state = states_come_with_replies(agent->states, name),
     };

@@ -6,7 +6,10 @@ agent_libagent_a_SOURCES = \
 	agent/agent_internal.h \
 	agent/child_directories.c agent/child_directories.h \
 	agent/data_watch.c agent/data_watch.h \
-	agent/exposure.c agent/exposure.h \
+	agent/exposure/exposure.c agent/exposure/exposure.h \
+	agent/exposure/listener_store.c agent/exposure/listener_store.h \
+	agent/exposure/port_filter.c agent/exposure/port_filter.h \
+	agent/exposure/relay_host.c agent/exposure/relay_host.h \
 	agent/child_records.c \
 	agent/child_reports.c \
 	agent/effects.c \

@@ -162,6 +162,8 @@ static bool send_start(struct agent *agent, const char *name, const struct accou
     current.has_state = states_has_state(agent->states, assignment);
     if (!launch_prepare(agent->launch, &current, status, account, &launch_request, failure))
         return false;
+    exposure_flush(agent->exposure);
+    port_filter_add(agent->port_filter, assignment->spec, status);
     bool started = grant_api_access(agent, assignment, &launch_request.message, failure);
     if (started) started = send_request(agent, &launch_request, assignment->spec, failure);
     launch_request_clear(&launch_request);

@@ -30,6 +30,7 @@ static void on_hello(const struct warden_hello *message, void *data)
     const char *cgroup = agent->weak ? NULL : agent->cgroup;
     child_checks_set_cgroup(agent->checks, cgroup);
     exec_sessions_set_cgroup(agent->execs, cgroup);
+    port_filter_start(agent->port_filter, cgroup);
     usage_start(agent->usage, cgroup);
     process_watch_start(agent->process_watch, cgroup);
     /* A new warden has no lease. Give it the one that was saved when the previous warden died. */

@@ -161,6 +161,8 @@ COMMAND(agent_reload_command)
 COMMAND(agent_status_command)
 COMMAND(agent_process_command)
 COMMAND(proxy_command)
+COMMAND(proxy_enable_command)
+COMMAND(relay_process_command)
 COMMAND(manual_command)
 COMMAND(complete_command)
 

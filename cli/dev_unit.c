@@ -66,6 +66,9 @@ static void add_server(GPtrArray *arguments, const struct dev_settings *settings
     add(arguments, "--election-ms",
         g_strdup(settings->election_ms != NULL ? settings->election_ms : "200"));
     add(arguments, "--heartbeat-ms", g_strdup("20"));
+    if (settings->has_proxy)
+        add(arguments, "--proxy-url",
+            g_strdup_printf("http://localhost:%u", dev_http_port(settings, DEV_PROXY, 1)));
     add(arguments, "--pid-file", g_strdup_printf("%s/server-%u.pid", settings->directory, number));
 }
 

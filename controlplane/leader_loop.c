@@ -141,14 +141,14 @@ static Brood__ObjectStoreSettings *object_settings_new(const struct leader_loop 
 static void create_cluster(struct leader_loop *loop)
 {
     g_autofree char *id = random_id_new(NULL);
-    g_autofree char *route_key = random_id_new(NULL);
+    g_autofree char *uid_key = random_id_new(NULL);
     message_autofree Brood__ObjectStoreSettings *objects = object_settings_new(loop);
-    if (id == NULL || route_key == NULL || objects == NULL) return; /* until the next tick */
+    if (id == NULL || uid_key == NULL || objects == NULL) return; /* until the next tick */
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_copy(&loop->new_cluster->base);
     command->put_cluster->cluster_id = g_steal_pointer(&id);
-    command->put_cluster->route_key = g_steal_pointer(&route_key);
+    command->put_cluster->uid_key = g_steal_pointer(&uid_key);
     command->put_cluster->object_store = g_steal_pointer(&objects);
     propose(loop, command, &loop->in_flight);
 }

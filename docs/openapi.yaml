@@ -1542,27 +1542,27 @@ paths:
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/proxy/routes:
-    get:
-      operationId: getProxyRoutes
+    post:
+      operationId: queryProxyRoutes
       tags: ["services"]
-      summary: "List the exposed workloads and the nodes"
-      description: "For `brood proxy`. Lists the workloads that the token may `call`. A blocking query does not return when a process starts or stops."
+      summary: "Find the exposed processes"
+      description: "For `brood proxy`. Returns the workloads that the token may `call`, the present nodes of the workers that the request names, and tickets for the agents. Nothing is written to the log."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/min_index"}
-        - {"$ref": "#/components/parameters/index"}
-        - {"$ref": "#/components/parameters/wait_ms"}
-        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/RouteQuery"}
+            example: {"tickets": ["node1"]}
       responses:
         "200":
-          description: "Sorted by name"
+          description: "What has changed"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Routes"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
-        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/applications:
     get:
@@ -4989,7 +4989,7 @@ components:
         create_index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index at which the child's workload or key was created. A removed one of the same name had another index."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "With `key`: the parameters that were given for it. The spec has the defaults."}
         workload: {"type": "string", "nullable": true, "description": "With `expose` in the spec: the service or child under whose name the proxy reaches the process."}
-        route_secret: {"type": "string", "nullable": true, "description": "With `workload`: its secret, as in `GET /v1/proxy/routes`."}
+        url: {"type": "string", "nullable": true, "description": "With `workload`: the value of `BROOD_URL`."}
         spec_digest: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies the spec. The agent returns it when it registers."}
         keeps_spec: {"type": "boolean", "nullable": true, "description": "A recovery has lost the spec of this epoch. `spec` has only the name, and the agent keeps the spec that it has."}
         adopted: {"type": "boolean", "nullable": true, "description": "The servers have learned of this epoch from the agent, and need its status."}
@@ -5184,7 +5184,7 @@ components:
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables that get their values from the application's secrets: a list of names, or a map. In the map, a string also sets the value, as do `{from_env: VARIABLE}` and `{from_file: PATH}` in a file for `brood apply`. `{name: OTHER}` selects a secret whose name differs from the variable's.", "example": {"DB_PASSWORD": "correct horse"}}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
-        expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
+        expose: {"x-one-of": [{"type": "boolean"}, {"type": "string"}, {"$ref": "#/components/schemas/Expose"}], "description": "Lets the proxy send requests to one port. `true` is short for `{}`, and a label for `{port: LABEL}`. The child gets `PORT` and `BROOD_URL`. The workload's name must contain neither `.` nor `--`."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own application, or `APPLICATION/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
@@ -5365,7 +5365,7 @@ components:
     Cluster:
       type: "object"
       description: "The response to GET /v1/cluster."
-      required: ["cluster_id", "name", "era", "era_id", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "key_rotation", "certificate_version", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "snapshot_dir", "snapshot_every_ms", "snapshot_keep", "backup_at", "api_names", "files_store", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
+      required: ["cluster_id", "name", "era", "era_id", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "key_rotation", "certificate_version", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "snapshot_dir", "snapshot_every_ms", "snapshot_keep", "backup_at", "api_names", "proxy_url", "files_store", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
         name: {"type": "string", "nullable": true, "description": "The name that its operator has given the cluster, or null."}
@@ -5423,6 +5423,7 @@ components:
         snapshot_keep: {"type": "integer", "format": "int64", "description": "The number of automatic backups to keep."}
         backup_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the newest complete automatic backup was taken; null if there has been none."}
         api_names: {"type": "array", "items": {"type": "string"}, "description": "The other names by which clients reach the API."}
+        proxy_url: {"type": "string", "description": "How visitors reach the proxy."}
         files_store: {"$ref": "#/components/schemas/StoredFilesStore"}
         maintenance:
           type: "object"
@@ -5494,6 +5495,7 @@ components:
         snapshot_every_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 604800000, "description": "The interval between automatic backups."}
         snapshot_keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "description": "The number of automatic backups to keep."}
         api_names: {"type": "array", "maxItems": 8, "items": {"type": "string", "maxLength": 200}, "description": "Replaces the other names by which clients reach the API: `HOST`, `HOST:PORT` or `*.DOMAIN`. Servers accept them in the `Host` header. A cluster with its own CA also adds them to the servers' certificates and to new join tokens."}
+        proxy_url: {"type": "string", "description": "How visitors reach the proxy, as `SCHEME://DOMAIN[:PORT]`. It determines the proxy's domain, and the `BROOD_URL` of processes that start afterwards.", "example": "https://apps.example.com"}
         files_store: {"$ref": "#/components/schemas/FilesStore"}
     ClusterProblem:
       type: "object"
@@ -5596,6 +5598,46 @@ components:
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Event"}}
         next_cursor: {"type": "string", "nullable": true}
+    Expose:
+      type: "object"
+      nullable: true
+      additionalProperties: false
+      properties:
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`. The default is the only port, or else `http`, which is declared if there are no ports. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`."}
+        hosts: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "Further host names. In `*.DOMAIN`, the first label is the key."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "nullable": true, "description": "How long a request may wait for a process, or make no progress. The default is the proxy's `--timeout`."}
+        publish: {"type": "boolean", "x-default": false, "description": "Also opens the port at the node's address and publishes it for discovery, which bypasses any login."}
+    ExposedList:
+      type: "object"
+      nullable: true
+      description: "The part of the routes that every proxy knows."
+      required: ["domain", "workloads", "nodes"]
+      properties:
+        domain: {"type": "string", "description": "The domain of the cluster's `proxy_url`."}
+        workloads:
+          type: "array"
+          items:
+            type: "object"
+            description: "A service, or a child without a count, that has `expose`."
+            required: ["name", "on_demand", "stopped", "hosts", "timeout_ms", "replicas"]
+            properties:
+              name: {"type": "string"}
+              on_demand: {"type": "boolean"}
+              stopped: {"type": "boolean", "description": "It has been stopped, so no process will start."}
+              hosts: {"type": "array", "items": {"type": "string"}, "description": "Its own host names."}
+              timeout_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "As in its spec."}
+              replicas: {"type": "array", "items": {"$ref": "#/components/schemas/StoredRoutePlace"}, "description": "Its children that have a node, except workers."}
+          description: "Those that the token may `call`."
+        nodes:
+          type: "array"
+          items:
+            type: "object"
+            required: ["name", "http", "http_key"]
+            properties:
+              name: {"type": "string"}
+              http: {"type": "string", "description": "The agent's HTTP address, as `HOST:PORT`."}
+              http_key: {"type": "string", "nullable": true, "description": "Identifies the TLS key of that address."}
+          description: "All nodes that have not left and have not been revoked."
     FenceCheck:
       type: "object"
       required: ["fence"]
@@ -5768,7 +5810,7 @@ components:
         pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a given value must match."}
     LeaseGrant:
       type: "object"
-      required: ["duration_ms", "parameters", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate"]
+      required: ["duration_ms", "parameters", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate", "ticket_key", "ticket_time_ms"]
       properties:
         duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent."}
         parameters: {"$ref": "#/components/schemas/LeaseParameters"}
@@ -5780,6 +5822,8 @@ components:
         term: {"type": "integer", "format": "int64", "description": "The leader's Raft term."}
         stamp_ms: {"type": "integer", "format": "int64", "description": "The leader's clock at the grant."}
         renew_certificate: {"type": "boolean", "nullable": true, "description": "The agent should now request a new certificate."}
+        ticket_key: {"type": "string", "nullable": true, "description": "Verifies the tickets of proxies for this node."}
+        ticket_time_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The time that such a ticket would have if it were issued now."}
     LeaseParameters:
       type: "object"
       nullable: true
@@ -5957,7 +6001,7 @@ components:
     ListedService:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -5983,6 +6027,7 @@ components:
         single: {"type": "boolean", "description": "The workload has no `count`, so its only instance has the same name."}
         deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
+        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, the word `key` stands for a key."}
     ListedSpec:
       type: "object"
       description: "A summary of the spec, or the whole spec if the request has `specs`."
@@ -6005,7 +6050,7 @@ components:
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables that get their values from the application's secrets: a list of names, or a map. In the map, a string also sets the value, as do `{from_env: VARIABLE}` and `{from_file: PATH}` in a file for `brood apply`. `{name: OTHER}` selects a secret whose name differs from the variable's."}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
-        expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
+        expose: {"$ref": "#/components/schemas/StoredExpose"}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own application, or `APPLICATION/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
@@ -6651,30 +6696,51 @@ components:
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Route"}}
         next_cursor: {"type": "string", "nullable": true}
-    RouteNode:
+    RoutePlace:
       type: "object"
-      required: ["name", "address", "http", "http_key"]
+      description: "Where a child runs. Without `node` and `epoch`, it runs nowhere."
+      required: ["name"]
+      additionalProperties: false
       properties:
         name: {"type": "string"}
-        address: {"type": "string", "nullable": true, "description": "Where the ports of its children are reached."}
-        http: {"type": "string", "nullable": true, "description": "The agent's HTTP address, as `HOST:PORT`."}
-        http_key: {"type": "string", "nullable": true, "description": "Identifies the TLS key of that address."}
-    RouteWorkload:
+        node: {"type": "string", "nullable": true}
+        epoch: {"type": "integer", "format": "int64", "nullable": true}
+    RouteQuery:
       type: "object"
-      description: "A service, or a child without a count, that has `expose`."
-      required: ["name", "on_demand", "stopped", "secret"]
+      additionalProperties: true
       properties:
-        name: {"type": "string"}
-        on_demand: {"type": "boolean"}
-        stopped: {"type": "boolean", "description": "It has been stopped, so no process will start."}
-        secret: {"type": "string", "description": "The proxy and the agents that run this workload authenticate each other with it."}
+        index: {"type": "integer", "format": "int64", "description": "Of the previous response. Without it, the response has `list`."}
+        workers: {"type": "array", "maxItems": 1000, "items": {"$ref": "#/components/schemas/RoutePlace"}, "description": "The workers that the proxy uses or waits for, with the epochs that it knows."}
+        tickets: {"type": "array", "maxItems": 4000, "items": {"type": "string"}, "description": "The nodes for which it wants a new ticket."}
+        failures:
+          type: "array"
+          maxItems: 100
+          items:
+            type: "object"
+            description: "A path from a proxy that does not work at present."
+            required: ["node", "error"]
+            additionalProperties: false
+            properties:
+              node: {"type": "string"}
+              error: {"type": "string"}
+          description: "Each becomes a `proxy_blocked` problem for as long as it is repeated."
     Routes:
       type: "object"
-      description: "What a proxy needs to find the exposed processes."
-      required: ["workloads", "nodes"]
+      required: ["index", "list", "workers", "tickets", "scope"]
       properties:
-        workloads: {"type": "array", "items": {"$ref": "#/components/schemas/RouteWorkload"}}
-        nodes: {"type": "array", "items": {"$ref": "#/components/schemas/RouteNode"}, "description": "All nodes that have not left."}
+        index: {"type": "integer", "format": "int64"}
+        list: {"$ref": "#/components/schemas/ExposedList"}
+        workers: {"type": "array", "items": {"$ref": "#/components/schemas/StoredRoutePlace"}, "description": "Those workers of the request whose epoch is different."}
+        tickets:
+          type: "array"
+          items:
+            type: "object"
+            description: "Admits a proxy to the agent of one node, for at least 30 seconds."
+            required: ["node", "ticket"]
+            properties:
+              node: {"type": "string"}
+              ticket: {"type": "string"}
+        scope: {"type": "string", "nullable": true, "description": "With `tickets`: the workloads for which they are valid, separated by commas, or `*`."}
     Rule:
       type: "object"
       required: ["right", "scope"]
@@ -6907,7 +6973,7 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -6933,6 +6999,7 @@ components:
         single: {"type": "boolean", "description": "The workload has no `count`, so its only instance has the same name."}
         deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
+        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, the word `key` stands for a key."}
     ServiceList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -6984,6 +7051,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         result: {"$ref": "#/components/schemas/Rollout"}
         plan: {"$ref": "#/components/schemas/PlanSteps"}
+        place: {"$ref": "#/components/schemas/RoutePlace"}
     StoredApiAccess:
       type: "object"
       nullable: true
@@ -7047,7 +7115,7 @@ components:
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables that get their values from the application's secrets: a list of names, or a map. In the map, a string also sets the value, as do `{from_env: VARIABLE}` and `{from_file: PATH}` in a file for `brood apply`. `{name: OTHER}` selects a secret whose name differs from the variable's."}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
-        expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
+        expose: {"$ref": "#/components/schemas/StoredExpose"}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own application, or `APPLICATION/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
@@ -7083,6 +7151,15 @@ components:
         api: {"$ref": "#/components/schemas/StoredApiAccess"}
         hooks: {"$ref": "#/components/schemas/StoredHooks"}
         reload: {"$ref": "#/components/schemas/StoredReloadSpec"}
+    StoredExpose:
+      type: "object"
+      nullable: true
+      required: ["port", "hosts", "timeout_ms", "publish"]
+      properties:
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`. The default is the only port, or else `http`, which is declared if there are no ports. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`."}
+        hosts: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "Further host names. In `*.DOMAIN`, the first label is the key."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "nullable": true, "description": "How long a request may wait for a process, or make no progress. The default is the proxy's `--timeout`."}
+        publish: {"type": "boolean", "description": "Also opens the port at the node's address and publishes it for discovery, which bypasses any login."}
     StoredFilesStore:
       type: "object"
       description: "Where the versions of saved files are stored."
@@ -7269,6 +7346,14 @@ components:
       properties:
         max: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 10000, "description": "The restarts allowed per period."}
         within_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "description": "The period."}
+    StoredRoutePlace:
+      type: "object"
+      description: "Where a child runs. Without `node` and `epoch`, it runs nowhere."
+      required: ["name", "node", "epoch"]
+      properties:
+        name: {"type": "string"}
+        node: {"type": "string", "nullable": true}
+        epoch: {"type": "integer", "format": "int64", "nullable": true}
     StoredRule:
       type: "object"
       required: ["right", "scope", "users"]

@@ -6,6 +6,7 @@
 
 #define RETRY_MS 10000             /* also the timeout, and the delay of a node's first probe */
 #define SPACING_MS UINT64_C(30000) /* handshakes are expensive, so healthy nodes take turns */
+#define PROXY_FAILURE_MS 6000      /* a proxy repeats its failures every two seconds */
 
 struct agent_facts {
     GMutex mutex;
@@ -66,6 +67,23 @@ void agent_facts_record_refusal(struct agent_facts *facts, const char *node, con
     LOCK_SCOPE(&facts->mutex);
     struct agent_fact *fact = find_or_add(facts, node);
     copy_text(fact->refusal, sizeof fact->refusal, reason);
+}
+
+void agent_facts_record_proxy_failure(struct agent_facts *facts, const char *node, const char *text)
+{
+    LOCK_SCOPE(&facts->mutex);
+    struct agent_fact *fact = find_or_add(facts, node);
+    copy_text(fact->proxy_failure, sizeof fact->proxy_failure, text);
+    for (char *at = fact->proxy_failure; *at != '\0'; at++)
+        if (!g_ascii_isprint(*at)) *at = '?';
+    fact->proxy_failure_ms = clock_boot_ms();
+}
+
+const char *agent_fact_proxy_failure(const struct agent_fact *fact)
+{
+    bool is_recent =
+        fact->proxy_failure_ms != 0 && clock_boot_ms() < fact->proxy_failure_ms + PROXY_FAILURE_MS;
+    return is_recent ? fact->proxy_failure : NULL;
 }
 
 const char *agent_fact_refusal(const struct agent_fact *fact, const struct node_record *node)

@@ -22,6 +22,8 @@ struct agent_fact {
     uint64_t probe_due_ms;
     uint64_t session; /* in which it has reported `processes` */
     struct process_facts processes;
+    char proxy_failure[TLS_ERROR_SIZE];
+    uint64_t proxy_failure_ms; /* when that was last reported, by clock_boot_ms; 0: never */
 };
 struct agent_facts *agent_facts_new(void);
 void agent_facts_free(struct agent_facts *facts);
@@ -31,6 +33,11 @@ void agent_facts_record(struct agent_facts *facts, const char *node,
                         const struct tls_identity *shown, const Brood__LeaseRequest *request);
 /* A request was refused whose sender has proven to hold a key or a certificate of `node`. */
 void agent_facts_record_refusal(struct agent_facts *facts, const char *node, const char *reason);
+/* A proxy cannot reach processes on `node`. `text` is untrusted. */
+void agent_facts_record_proxy_failure(struct agent_facts *facts, const char *node,
+                                      const char *text);
+/* That text, borrowed from `fact`, unless the proxies have stopped repeating it; otherwise NULL. */
+const char *agent_fact_proxy_failure(const struct agent_fact *fact);
 /* The refusal that explains why the node is absent, borrowed from `fact`; NULL if there is none. */
 const char *agent_fact_refusal(const struct agent_fact *fact, const struct node_record *node);
 /* Whether the grant for that request should ask the node to renew its certificate; if so, counts

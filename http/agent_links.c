@@ -1,10 +1,6 @@
 #include "http/agent_links.h"
 #include "lib/base/handles.h"
-#include "lib/base/threads/resolver.h"
-#include "lib/tls/pinned.h"
-#include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 #define CONNECT_MS 3000 /* after the address is resolved */
 #define IDLE_MS 30000
@@ -25,12 +21,10 @@ struct link_identity {
 struct agent_link {
     struct link_identity identity;
     struct agent_links *links; /* NULL: closed */
-    struct link *link;         /* NULL while the address is being resolved */
-    gnutls_session_t session;
+    struct link *link;
     bool upgraded, used;
     GHashTable *messages; /* id → struct agent_message; all are sent if `upgraded`, else none */
-    uint64_t resolve_by_ms;
-    uv_timer_t timer;
+    uv_timer_t timer;     /* closes it when it is idle */
 };
 
 static guint hash_identity(const void *identity)
@@ -66,7 +60,6 @@ static void end_link(struct agent_link *link, enum frame_kind result, const char
         finish(message, &(struct link_frame){.kind = result}, error);
     }
     g_hash_table_unref(link->messages);
-    g_clear_pointer(&link->session, gnutls_deinit);
     tls_credentials_unref(link->identity.credentials);
     g_free(link->identity.address);
     g_free(link->identity.key);
@@ -92,8 +85,8 @@ static void on_received(const struct link_frame *frame, void *data)
 static void on_timer(uv_timer_t *timer)
 {
     struct agent_link *link = timer->data;
-    if (link->upgraded && (link->used || g_hash_table_size(link->messages) > 0)) link->used = false;
-    else on_broken("the connection timed out", link);
+    if (link->used || g_hash_table_size(link->messages) > 0) link->used = false;
+    else on_broken("the connection is idle", link);
 }
 
 /* ------------------------------------------------------------------ connecting */
@@ -105,35 +98,6 @@ static void on_upgraded(void *data)
     link->upgraded = true;
     for (GList *item = messages; item != NULL; item = item->next)
         call_link_send(link->link, &((struct agent_message *)item->data)->frame);
-}
-
-/* Returns NULL, or why it failed. */
-static const char *connect_to(struct agent_link *link, const struct sockaddr_storage *address)
-{
-    int fd = socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) return g_strerror(errno);
-    const struct tls_credentials *own = link->identity.credentials;
-    if (own != NULL)
-        link->session = tls_pinned_session_new(fd, link->identity.key, own->loaded, own->priority);
-    struct link_target target = {link->identity.address, LINK_PATH};
-    link->link = call_link_open(link->links->loop, fd, link->session, &target,
-                                &(struct link_hooks){link, on_upgraded, on_received, on_broken});
-    if (link->link == NULL) return "cannot watch a socket";
-    bool begun =
-        connect(fd, (const struct sockaddr *)address, sizeof *address) == 0 || errno == EINPROGRESS;
-    return begun ? NULL : g_strerror(errno);
-}
-
-static void resolve(uv_timer_t *timer)
-{
-    struct agent_link *link = timer->data;
-    struct sockaddr_storage address;
-    int code = resolver_pick(link->identity.address, &address);
-    if (code == EAI_INPROGRESS && uv_now(timer->loop) < link->resolve_by_ms) return;
-    uv_timer_start(timer, on_timer, CONNECT_MS, IDLE_MS);
-    const char *error = "its HTTP address cannot be resolved";
-    if (code == 0) error = connect_to(link, &address);
-    if (error != NULL) on_broken(error, link);
 }
 
 static struct agent_link *link_to(struct agent_links *links, const char *address, const char *key)
@@ -149,9 +113,11 @@ static struct agent_link *link_to(struct agent_links *links, const char *address
     link->messages = g_hash_table_new(g_int64_hash, g_int64_equal);
     uv_timer_init(links->loop, &link->timer);
     link->timer.data = link;
-    link->resolve_by_ms = uv_now(links->loop) + RESOLVER_WAIT_MS;
-    /* Even the first try is deferred, so that a failure is reported from the loop. */
-    uv_timer_start(&link->timer, resolve, 0, RESOLVER_POLL_MS);
+    uv_timer_start(&link->timer, on_timer, IDLE_MS, IDLE_MS);
+    static const struct stream_upgrade upgrade = {.path = LINK_PATH, .protocol = LINK_PROTOCOL};
+    const struct stream_agent agent = {address, key, link->identity.credentials, CONNECT_MS};
+    const struct link_hooks hooks = {link, on_upgraded, on_received, on_broken};
+    link->link = call_link_dial_agent(links->loop, &agent, &upgrade, &hooks);
     g_hash_table_add(links->all, link);
     return link;
 }

@@ -6,26 +6,19 @@
 #include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/base/handles.h"
-#include "lib/base/threads/resolver.h"
 #include "lib/client/call.h"
 #include "lib/httpd/connections.h"
 #include "lib/httpd/exec_stream.h"
 #include "lib/model/json/json_tree.h"
-#include "lib/tls/pinned.h"
 
-#include <errno.h>
 #include <string.h>
 
 #define AGENT_MS 15000 /* to connect, and to get its response */
 
 struct relay {
     struct request *request;
-    char *child, *node, *path;
-    char *address, *key; /* of the agent */
-    uint64_t resolve_by_ms;
-    uv_timer_t timer; /* runs until the agent has responded */
-    struct tls_credentials *credentials;
-    gnutls_session_t tls;
+    char *child, *node;
+    uv_timer_t timer;                   /* runs until the agent has responded */
     struct exec_stream *agent, *client; /* each is NULL before it is opened and after its end */
     bool has_sent_status;
 };
@@ -71,13 +64,8 @@ static void cancel_relay(struct request *request)
 static void relay_free(void *data)
 {
     struct relay *relay = data;
-    g_clear_pointer(&relay->tls, gnutls_deinit);
-    tls_credentials_unref(relay->credentials);
     g_free(relay->child);
     g_free(relay->node);
-    g_free(relay->path);
-    g_free(relay->address);
-    g_free(relay->key);
     HANDLES_CLOSE(g_free, relay, &relay->timer);
 }
 
@@ -174,24 +162,18 @@ static void on_agent_responded(unsigned status, const char *body, void *data)
     else fail(relay, FAULT_UNKNOWN_OUTCOME, "this server has no descriptor for the session");
 }
 
-/* Returns NULL, or why it failed. */
-static const char *connect_to_agent(struct relay *relay, const struct sockaddr_storage *address)
+static void dial_agent(struct relay *relay, const struct node_record *node, const char *path)
 {
-    int fd = socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) return g_strerror(errno);
-    const struct tls_credentials *own = relay->credentials;
-    if (own != NULL)
-        relay->tls = tls_pinned_session_new(fd, relay->key, own->loaded, own->priority);
+    struct http_thread *thread = relay->request->thread;
+    g_autoptr(tls_credentials) credentials = tls_watch_current(thread->server->options.tls);
+    const struct stream_agent agent = {.address = node->registration->http,
+                                       .key = node->registration->http_key,
+                                       .credentials = credentials};
     const char *client = connections_find(relay->request->connection)->client;
     g_autofree char *header = g_strconcat(HTTP_CLIENT_HEADER ": ", client, "\r\n", NULL);
-    struct exec_transport transport = {.fd = fd, .tls = relay->tls};
     struct exec_stream_hooks hooks = {relay, on_agent_responded, on_agent_message, on_agent_drained,
                                       on_agent_ended};
-    relay->agent = exec_stream_connect(relay->timer.loop, &transport, relay->address, relay->path,
-                                       header, &hooks);
-    if (relay->agent == NULL) return "cannot watch a socket";
-    int result = connect(fd, (const struct sockaddr *)address, sizeof *address);
-    return result == 0 || errno == EINPROGRESS ? NULL : g_strerror(errno);
+    relay->agent = exec_stream_dial_agent(&thread->loop, &agent, path, header, &hooks);
 }
 
 static void on_timeout(uv_timer_t *timer)
@@ -199,36 +181,16 @@ static void on_timeout(uv_timer_t *timer)
     fail(timer->data, FAULT_UNKNOWN_OUTCOME, "no response; the command may have been started");
 }
 
-static void resolve(uv_timer_t *timer)
-{
-    struct relay *relay = timer->data;
-    struct sockaddr_storage address;
-    int code = resolver_pick(relay->address, &address);
-    if (code == EAI_INPROGRESS && uv_now(timer->loop) < relay->resolve_by_ms) return;
-    uv_timer_start(timer, on_timeout, AGENT_MS, 0);
-    const char *error = "its HTTP address cannot be resolved";
-    if (code == 0) error = connect_to_agent(relay, &address);
-    if (error != NULL) fail(relay, FAULT_UNAVAILABLE, error);
-}
-
 void exec_relay_begin(struct request *request, const struct node_record *node, const char *child,
                       const char *path)
 {
-    struct http_thread *thread = request->thread;
     struct relay *relay = g_new(struct relay, 1);
-    *relay = (struct relay){
-        .request = request,
-        .child = g_strdup(child),
-        .node = g_strdup(node->name),
-        .path = g_strdup(path),
-        .address = g_strdup(node->registration->http),
-        .key = g_strdup(node->registration->http_key),
-        .resolve_by_ms = http_thread_now_ms(thread) + RESOLVER_WAIT_MS,
-        .credentials = tls_watch_current(thread->server->options.tls),
-    };
-    uv_timer_init(&thread->loop, &relay->timer);
+    *relay =
+        (struct relay){.request = request, .child = g_strdup(child), .node = g_strdup(node->name)};
+    uv_timer_init(&request->thread->loop, &relay->timer);
     relay->timer.data = relay;
-    uv_timer_start(&relay->timer, resolve, 0, RESOLVER_POLL_MS);
+    uv_timer_start(&relay->timer, on_timeout, AGENT_MS, 0);
+    dial_agent(relay, node, path);
     request_set_data(request, relay, relay_free);
     request->wait.cancel = cancel_relay;
     request->waited = true;

@@ -11,7 +11,6 @@
 #include "lib/base/error.h"
 #include "lib/base/threads/background.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/exposed.h"
 
 #include <string.h>
 #include <sys/resource.h>
@@ -88,7 +87,7 @@ static struct waiter_groups groups_of(struct http_thread *thread, const struct e
 /* What has changed since the waiters were last notified. */
 struct changes {
     GPtrArray *events;
-    uint64_t index, cluster_index, tokens_index, routes_index;
+    uint64_t index, cluster_index, tokens_index;
     bool missed; /* some events left the ring before they were read */
 };
 
@@ -102,7 +101,6 @@ static bool read_changes(struct http_thread *thread, struct changes *changes)
     changes->index = state_index(state);
     changes->tokens_index = state_tokens_index(state);
     changes->cluster_index = state_cluster_index(state);
-    changes->routes_index = state_routes_index(state);
     /* A snapshot brings another ring, whose positions are its own. */
     changes->missed = thread->events_ring != ring || thread->events_position < first;
     thread->events_ring = ring;
@@ -144,9 +142,6 @@ static void notify_waiters(struct http_thread *thread)
         g_ptr_array_set_size(events, 0);
     }
     wake_cluster(thread, changes.cluster_index, woken);
-    if (thread->notified_routes_index != changes.routes_index)
-        waiters_wake_kind(thread->waiters, WAITER_ROUTES, woken);
-    thread->notified_routes_index = changes.routes_index;
     waiters_wake_index(thread->waiters, changes.index, woken);
     wake(woken, WAKE_EVENT);
     if (thread->notified_tokens_index != changes.tokens_index) auth_review(thread);

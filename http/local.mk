@@ -44,7 +44,7 @@ http_libhttp_a_SOURCES = \
 	http/api/events.c \
 	http/api/exec.c \
 	http/api/export.c \
-	http/api/exposed.c \
+	http/api/exposed.c http/api/exposed.h \
 	http/api/forwarded.c \
 	http/api/groups.c \
 	http/api/handlers.h \

@@ -8,7 +8,6 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
 
 #define WAIT_DEFAULT_MS 30000
@@ -190,7 +189,6 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
     if (index >= state_index(state)) return false;
     switch (interest->kind) { /* some responses are known without looking at events */
     case WAITER_ASSIGNMENTS: return state_node_wanted_index(state, interest->name) > index;
-    case WAITER_ROUTES: return state_routes_index(state) > index;
     case WAITER_CHILD: {
         const struct child_record *child = state_child(state, interest->name);
         if (child != NULL) return child->modify_index > index;

@@ -184,13 +184,16 @@ void response_action(struct request *request, unsigned status, const char *actio
     response_message(request, status, &response.base);
 }
 
+const char *response_put_action_name(const struct apply_result *result)
+{
+    if (result->created) return "create";
+    return result->changed ? "update" : "none";
+}
+
 void response_put_action(struct request *request, unsigned status,
                          const struct apply_result *result)
 {
-    const char *action = "none";
-    if (result->created) action = "create";
-    else if (result->changed) action = "update";
-    response_action(request, status, action);
+    response_action(request, status, response_put_action_name(result));
 }
 
 void response_written(struct request *request, struct apply_result *result)

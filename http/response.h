@@ -20,6 +20,8 @@ void response_action(struct request *request, unsigned status, const char *actio
 /* The same for a PUT with this result: "create", "update" or "none". */
 void response_put_action(struct request *request, unsigned status,
                          const struct apply_result *result);
+/* The action of that response; static. */
+const char *response_put_action_name(const struct apply_result *result);
 /* write_done callbacks that respond with 204. The second gives a dry run the action "delete". */
 void response_written(struct request *request, struct apply_result *result);
 void response_deleted(struct request *request, struct apply_result *result);

@@ -109,7 +109,7 @@ const struct route routes[] = {
     ROUTE(GET, CHILD "/events", READ, CHILD, children_events, WATCHES(CHILD),
           .parameters = {"after", "limit"}),
 
-    ROUTE(GET, "/v1/proxy/routes", CALL, EACH, exposed_get, WATCHES(ROUTES)),
+    ROUTE_AT(HERE, POST, "/v1/proxy/routes", CALL, EACH, exposed_post, .is_routine = true),
 
     ROUTE(GET, "/v1/applications", READ, EACH, applications_list, .interest = applications_interest,
           .parameters = {"application", "jobs", "removed", PAGES}),

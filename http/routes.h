@@ -67,6 +67,7 @@ struct route {
     bool delivers;        /* its body is a message for a child, and its problems have `delivered` */
     bool takes_yaml;      /* the body is a manifest or spec: see request_read_document */
     bool takes_bytes;     /* the body may have any content type */
+    bool is_routine;      /* a POST that changes nothing, and is too frequent for the audit log */
     enum route_where where;
     /* For a read on ANY_SERVER: whether this request is treated as ON_LEADER. May be NULL. */
     bool (*needs_leader)(const struct request *request);

@@ -113,6 +113,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/era.c raft_fsm/store/era.h \
 	raft_fsm/store/events.c raft_fsm/store/events.h \
 	raft_fsm/store/exposed.c raft_fsm/store/exposed.h \
+	raft_fsm/store/host_claims.c raft_fsm/store/host_claims.h \
 	raft_fsm/store/external_names.c \
 	raft_fsm/store/fit.c raft_fsm/store/fit.h \
 	raft_fsm/store/affinity.c raft_fsm/store/affinity.h \

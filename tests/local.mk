@@ -8,7 +8,7 @@ include tests/unit/lib/base/local.mk
 include tests/unit/lib/model/local.mk
 include tests/unit/raft_fsm/local.mk
 include tests/unit/lib/client/local.mk
-include tests/unit/cli/discovery/local.mk
+include tests/unit/discovery/local.mk
 include tests/unit/agent/runner/local.mk
 include tests/unit/agent/warden/local.mk
 include tests/unit/agent/local.mk
@@ -34,7 +34,7 @@ check-local:
 endif
 EXTRA_DIST += tests/coverage tests/lib/skip.h tests/lib/timeout.h tests/system/architectures/run tests/system/archive/check tests/system/fresh/boot \
 	tests/system/import/cases tests/system/openapi tests/system/proxy/nginx tests/system/shipping/run tests/system/web/axe \
-	tests/system/routing/yjs \
+	tests/system/partitions/programs \
 	$(wildcard $(addprefix $(srcdir)/tests/,*.py */*.py system/*/*.py system/*/*/*.py))
 dist-hook:
 	rm -rf $(distdir)/tests/system/openapi/__pycache__

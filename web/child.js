@@ -156,7 +156,9 @@ export class ChildDrawer extends Drawer {
   #drawOverview(child) {
     const spec = child.spec;
     const exit = child.last_exit;
-    const hostOf = (label) => spec.local_ports?.includes(label) ? 'localhost' : child.address ?? '';
+    const isLocal = (label) => spec.local_ports?.includes(label) ||
+        (label === spec.expose?.port && !spec.expose.publish);
+    const hostOf = (label) => isLocal(label) ? 'localhost' : child.address ?? '';
     const portsOf = Object.entries(child.ports ?? {}).map(([label,
       port]) => `${label} ${hostOf(label)}:${port}`);
     const usesHealth = spec.health && spec.ready?.type === 'none';

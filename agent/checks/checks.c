@@ -13,6 +13,7 @@
 #include "lib/base/message.h"
 #include "lib/base/threads/resolver.h"
 #include "lib/model/restart_policy.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include <inttypes.h>
@@ -340,13 +341,18 @@ static uint32_t port_of(const struct manager_watched *watched, const char *port)
 }
 
 /* A check may name a declared port by its number. */
-static enum probe_scope scope_of(const struct manager_watched *watched, uint32_t number)
+static enum probe_scope scope_of(const struct child_checks *checks,
+                                 const struct manager_watched *watched, uint32_t number)
 {
+    const Brood__ChildSpec *spec = watched->assignment->spec;
     enum probe_scope scope = PROBE_UNDECLARED;
     for (size_t i = 0; i < watched->status->n_ports; i++) {
         const Brood__PortEntry *port = watched->status->ports[i];
         if (port->value != number) continue;
-        if (!spec_port_is_local(watched->assignment->spec, port->key)) return PROBE_PUBLISHED;
+        if (!spec_port_is_local(spec, port->key)) return PROBE_PUBLISHED;
+        if (expose_has_port(spec, port->key) &&
+            checks->hooks.leaves_port_open(spec, checks->hooks.data))
+            return PROBE_ONLY_LOCAL;
         scope = PROBE_LOCAL;
     }
     return scope;
@@ -417,7 +423,7 @@ static void begin_probe(struct subject *subject)
     struct probe_options options = {
         .address = checks->address,
         .port = port,
-        .scope = scope_of(&watched, port),
+        .scope = scope_of(checks, &watched, port),
         .skips_diagnosis = check_is_early(&subject->policy, clock_boot_ms()),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
         .headers = readiness ? ready->headers : health->headers,
@@ -454,7 +460,7 @@ void child_checks_ask_busy(struct child_checks *checks, const char *name)
     struct probe_options options = {
         .address = checks->address,
         .port = port,
-        .scope = scope_of(&watched, port),
+        .scope = scope_of(checks, &watched, port),
         .path = busy->path,
         .child = spec->may_run_twice ? NULL : &subject->process_owner,
         .owners = checks->owners,
@@ -559,9 +565,7 @@ void child_checks_drain(struct child_checks *checks, const struct warden_identit
 void child_checks_set_address(struct child_checks *checks, const char *address)
 {
     g_free(checks->address);
-    bool has_brackets = address[0] == '[' && g_str_has_suffix(address, "]");
-    checks->address =
-        has_brackets ? g_strndup(address + 1, strlen(address) - 2) : g_strdup(address);
+    checks->address = address_without_brackets(address);
     g_strfreev(resolver_peek(checks->address).addresses); /* the first check needs the result */
 }
 

@@ -12,6 +12,8 @@ struct child_checks_hooks {
     struct manager_watched (*watched)(const char *name, void *data);
     /* Receives the results of checks. Called from the loop or from child_checks_drain. */
     void (*feed)(const struct manager_event *event, void *data);
+    /* Whether the exposed port must be closed to the network, but only its program can do that. */
+    bool (*leaves_port_open)(const Brood__ChildSpec *spec, void *data);
 };
 
 struct child_checks;

@@ -1,4 +1,5 @@
 #include "agent/checks/port_listener.h"
+#include "lib/base/each.h"
 #include "lib/base/proc/proc.h"
 #include <errno.h>
 #include <linux/inet_diag.h>
@@ -10,12 +11,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#define LOOPBACK_INTERFACE 1
 #define RESPONSE_BYTES 32768
 
 struct socket {
     struct in6_addr address; /* of IPv4: ::ffff:127.0.0.1 */
     unsigned long inode;
     unsigned port, peer_port;
+    unsigned interface;  /* to which it is confined, or 0 */
     uint32_t silence_ms; /* of a connection: since it last carried data, or was opened */
 };
 
@@ -81,6 +84,7 @@ static bool read_response(int diag, GArray *sockets)
         struct socket socket = {.inode = found->idiag_inode,
                                 .port = ntohs(found->id.idiag_sport),
                                 .peer_port = ntohs(found->id.idiag_dport),
+                                .interface = found->id.idiag_if,
                                 .silence_ms = read_silence_ms(header)};
         if (found->idiag_family == AF_INET) socket.address = map_ip4(found->id.idiag_src);
         else memcpy(&socket.address, found->id.idiag_src, sizeof socket.address);
@@ -110,6 +114,21 @@ unsigned long listener_socket(unsigned port)
 {
     g_autoptr(GArray) sockets = find_sockets(TCP_LISTEN, port);
     return sockets->len > 0 ? g_array_index(sockets, struct socket, 0).inode : 0;
+}
+
+bool listener_is_remote(unsigned port)
+{
+    g_autoptr(GArray) sockets = find_sockets(TCP_LISTEN, port);
+    EACH_ELEMENT (const struct socket, socket, sockets) {
+        const struct in6_addr *address = &socket->address;
+        bool is_any = IN6_IS_ADDR_UNSPECIFIED(address) ||
+                      (IN6_IS_ADDR_V4MAPPED(address) && address->s6_addr32[3] == INADDR_ANY);
+        if (is_any && socket->interface == LOOPBACK_INTERFACE) continue;
+        bool is_ip4_loopback =
+            IN6_IS_ADDR_V4MAPPED(address) && address->s6_addr[12] == IN_LOOPBACKNET;
+        if (!is_ip4_loopback && !IN6_IS_ADDR_LOOPBACK(address)) return true;
+    }
+    return false;
 }
 
 GHashTable *listeners_silence_ms(GHashTable *ignored)
@@ -152,10 +171,11 @@ static GArray *find_inodes(const struct sockaddr_storage *address)
 }
 
 /* One of the sockets of find_inodes, or 0. It costs a look-up instead of a scan of all listeners,
- * but misses one that is bound to a device. */
+ * but misses one that is bound to a device other than loopback. */
 static unsigned long look_up_inode(const struct sockaddr_storage *address)
 {
-    struct inet_diag_sockid id = {.idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}};
+    struct inet_diag_sockid id = {.idiag_if = LOOPBACK_INTERFACE,
+                                  .idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}};
     if (address->ss_family == AF_INET) {
         const struct sockaddr_in *four = (const struct sockaddr_in *)address;
         id.idiag_sport = four->sin_port;

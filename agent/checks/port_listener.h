@@ -31,5 +31,8 @@ GHashTable *listeners_silence_ms(GHashTable *ignored);
 
 /* Whether any socket listens on this address and port, or on a wildcard address with that port. */
 bool listener_exists(const struct sockaddr_storage *address);
+/* Whether any socket listens on the port at an address other than a loopback address. A wildcard
+ * address counts, unless its socket is confined to the loopback interface. */
+bool listener_is_remote(unsigned port);
 
 #endif

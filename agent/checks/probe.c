@@ -18,8 +18,10 @@ struct probe {
     uv_write_t write;
     unsigned open_handles, attempt;
     uint32_t port;
-    char *address;            /* the node's, numeric; or NULL */
-    const char *hosts[4];     /* one for each attempt; NULL-terminated */
+    char *address;        /* the node's, numeric; or NULL */
+    const char *hosts[4]; /* one for each attempt; NULL-terminated */
+    enum probe_scope scope;
+    bool explains_refusal;
     bool is_published;        /* only the first of `hosts` can pass */
     unsigned expected_status; /* 0: any 2xx */
     uint64_t limit_ms, end_ms;
@@ -247,6 +249,13 @@ static void on_connected(uv_connect_t *connect, int failed)
                probe->hosts[probe->attempt], probe->address);
         return;
     }
+    if (probe->scope == PROBE_ONLY_LOCAL && listener_is_remote(probe->port)) {
+        close_handles(probe);
+        report(probe, PROBE_NOT_RUN,
+               "the exposed port is open to the network, and this agent cannot close it; listen "
+               "only on 127.0.0.1, or set 'expose.publish'");
+        return;
+    }
     probe->connected = true;
     if (probe->path != NULL) {
         send_request(probe);
@@ -271,6 +280,11 @@ static bool address_of(const struct probe *probe, struct sockaddr_storage *addre
 static void report_no_connection(struct probe *probe)
 {
     close_handles(probe);
+    if (probe->foreign == 0 && probe->explains_refusal && listener_is_remote(probe->port)) {
+        report(probe, PROBE_NOT_RUN,
+               "the port is local, but the child listens at another address; use 127.0.0.1");
+        return;
+    }
     if (probe->foreign == 0) {
         report(probe, PROBE_NOT_RUN, "%s", uv_strerror(probe->refusal));
         return;
@@ -316,17 +330,6 @@ static char *request_of(const struct probe_options *options)
     return g_string_free(request, FALSE);
 }
 
-/* Returns an address of `host` for g_free, or NULL. Prefers IPv4, as the SRV records do. */
-static char *resolve(const char *host)
-{
-    if (host == NULL) return NULL;
-    g_auto(GStrv) addresses = resolver_peek(host).addresses;
-    if (addresses == NULL) return NULL;
-    for (size_t i = 0; addresses[i] != NULL; i++)
-        if (strchr(addresses[i], ':') == NULL) return g_strdup(addresses[i]);
-    return g_strdup(addresses[0]);
-}
-
 static void add_host(struct probe *probe, const char *host)
 {
     size_t count = 0;
@@ -337,7 +340,10 @@ static void add_host(struct probe *probe, const char *host)
 
 static void choose_hosts(struct probe *probe, const struct probe_options *options)
 {
-    if (options->scope != PROBE_LOCAL) probe->address = resolve(options->address);
+    bool is_local = options->scope == PROBE_LOCAL || options->scope == PROBE_ONLY_LOCAL;
+    probe->scope = options->scope;
+    probe->explains_refusal = is_local && !options->skips_diagnosis;
+    if (!is_local) probe->address = resolver_peek_one(options->address);
     probe->is_published = options->scope == PROBE_PUBLISHED && probe->address != NULL;
     if (probe->is_published) add_host(probe, probe->address);
     if (probe->is_published && options->skips_diagnosis) return;

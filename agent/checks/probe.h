@@ -13,6 +13,7 @@
 enum probe_scope {
     PROBE_PUBLISHED,  /* at the node's address; loopback is tried only to explain a failure */
     PROBE_LOCAL,      /* at 127.0.0.1 or ::1 */
+    PROBE_ONLY_LOCAL, /* the same, and nowhere else */
     PROBE_UNDECLARED, /* at any of the three */
 };
 
@@ -22,7 +23,7 @@ struct probe_options {
     const char *address;
     uint32_t port;
     enum probe_scope scope;
-    bool skips_diagnosis;               /* of a published port, which would try loopback too */
+    bool skips_diagnosis;               /* of a refusal: does the child listen elsewhere? */
     const char *path;                   /* GET it; NULL: a connection is enough */
     Brood__StringEntry *const *headers; /* validated by spec_check */
     size_t header_count;

@@ -163,7 +163,7 @@ static Brood__Assignment *assignment_for_job(const Brood__Assignment *assignment
 {
     Brood__Assignment part = *assignment;
     part.spec = NULL;
-    part.route_secret = NULL;
+    part.url = NULL;
     return message_copy(&part.base);
 }
 

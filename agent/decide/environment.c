@@ -5,12 +5,14 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/expansion.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_checks.h"
 #include <stdbool.h>
 #include <string.h>
 
 #define PREFIX "BROOD_"
-#define PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#define PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 G_GNUC_PRINTF(2, 3)
 static void add(GPtrArray *variables, const char *format, ...)
@@ -56,6 +58,23 @@ char *environment_application(const Brood__ChildSpec *spec)
     return g_strndup(application, strlen(application) - (is_surge ? strlen(SURGE_SUFFIX) : 0));
 }
 
+/* Whether the spec has `expose`, and publishes no port. */
+static bool is_only_exposed(const Brood__ChildSpec *spec)
+{
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (!spec_port_is_local(spec, port->key)) return false;
+    return spec->expose != NULL;
+}
+
+/* `last` is a further directory, or NULL. */
+static void add_path(GPtrArray *variables, const char *last)
+{
+    g_auto(GStrv) usual = g_strsplit(PATH, ":", -1);
+    if (last == NULL || g_strv_contains((const char *const *)usual, last))
+        add(variables, "PATH=" PATH);
+    else add(variables, "PATH=" PATH ":%s", last);
+}
+
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts)
 {
     GPtrArray *variables = g_ptr_array_new_with_free_func(g_free);
@@ -69,7 +88,9 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "RELEASE=%" G_GUINT64_FORMAT, facts->release);
     if (facts->git_sha != NULL) add(variables, PREFIX "GIT_SHA=%s", facts->git_sha);
     add(variables, PREFIX "NODE=%s", facts->node);
-    if (facts->address != NULL) add(variables, PREFIX "ADDRESS=%s", facts->address);
+    const char *address = is_only_exposed(spec) ? "127.0.0.1" : facts->address;
+    if (address != NULL) add(variables, PREFIX "ADDRESS=%s", address);
+    if (facts->url != NULL) add(variables, PREFIX "URL=%s", facts->url);
     g_autofree char *application = environment_application(spec);
     add(variables, PREFIX "APPLICATION=%s", application);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
@@ -96,7 +117,9 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
         add(variables, "%s=%u", name, facts->ports[i]->value);
     }
     guint given = variables->len;
-    add(variables, "%s", PATH);
+    add_path(variables, spec->api != NULL ? facts->program_dir : NULL);
+    EACH_INDEXED (const Brood__PortEntry, port, facts->port_count, facts->ports[port_index])
+        if (expose_has_port(spec, port->key)) add(variables, "PORT=%u", port->value);
     add(variables, "LANG=C.UTF-8"); /* many programs assume ASCII otherwise */
     add(variables, "HOME=%s", facts->home);
     add(variables, "LOGNAME=%s", facts->user);

@@ -11,6 +11,8 @@
 struct environment_facts {
     const char *node;
     const char *address;          /* the host that the node advertises */
+    const char *url;              /* of an exposed child; else NULL */
+    const char *program_dir;      /* of the agent's executable, for a spec with `api`; or NULL */
     const char *key;              /* of a worker; else NULL */
     struct parameters parameters; /* that were given for the key */
     const char *data_dir;         /* the child's own */
@@ -29,8 +31,8 @@ struct environment_facts {
     uint64_t watchdog_usec;          /* 0: it has no watchdog */
 };
 
-/* Returns the child's complete environment: BROOD_…, PATH, LANG, HOME, USER, LOGNAME, SHELL, the
- * spec's variables and its secrets, which must be decrypted. ${BROOD_…} is substituted in the
+/* Returns the child's complete environment: BROOD_…, PATH, PORT, LANG, HOME, USER, LOGNAME, SHELL,
+ * the spec's variables and its secrets, which must be decrypted. ${BROOD_…} is substituted in the
  * spec's variables, and they override all others except BROOD_…. The result is a NULL-terminated
  * vector of "NAME=value", for g_strfreev. */
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts);

@@ -1,7 +1,6 @@
 #include "agent/messages/server_link.h"
 #include "lib/httpd/call_link.h"
 #include "lib/httpd/connections.h"
-#include <fcntl.h>
 #include <string.h>
 
 /* For a client to connect to a worker's address, or a worker to act on a message without reply. */
@@ -204,28 +203,15 @@ static void on_broken(const char *reason, void *link)
     server_link_end(link);
 }
 
-/* libmicrohttpd's own support for upgrades would copy all TLS traffic through a socket pair. It
- * does not touch a suspended connection, so the link can use the session directly. */
-struct link *link_accept(uv_loop_t *loop, struct MHD_Connection *connection,
-                         const struct link_hooks *hooks)
-{
-    int fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-    gnutls_session_t tls = NULL;
-    if (connections_find(connection)->tls != NULL)
-        tls = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
-    struct link *link = call_link_open(loop, fcntl(fd, F_DUPFD_CLOEXEC, 0), tls, NULL, hooks);
-    if (link != NULL) MHD_suspend_connection(connection);
-    return link;
-}
-
 struct server_link *server_link_open(const struct server_links *links,
                                      struct MHD_Connection *connection)
 {
     g_autofree struct server_link *link = g_new(struct server_link, 1);
     *link = (struct server_link){.links = links, .connection = connection};
-    link->link = link_accept(links->loop, connection,
-                             &(struct link_hooks){link, NULL, on_received, on_broken});
+    link->link = call_link_accept(links->loop, connection,
+                                  &(struct link_hooks){link, NULL, on_received, on_broken});
     if (link->link == NULL) return NULL;
+    MHD_suspend_connection(connection);
     link->messages = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, message_destroy);
     return g_steal_pointer(&link);
 }

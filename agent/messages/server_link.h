@@ -24,11 +24,6 @@ struct server_links {
     void (*wake)(void *data);
 };
 
-/* Opens a link on the connection of an upgrade request, and suspends the connection. Returns NULL
- * if there is no descriptor. */
-struct link *link_accept(uv_loop_t *loop, struct MHD_Connection *connection,
-                         const struct link_hooks *hooks);
-
 struct server_link;
 /* Takes over the connection of an authorized upgrade request, and suspends it until the link ends.
  * The request handler must then close it. Borrows `links`. NULL if there is no descriptor. */

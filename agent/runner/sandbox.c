@@ -201,6 +201,20 @@ static bool add_dynamic_user(GArray *places, const struct exec_context *context,
     return add(places, homes, HIDDEN, failure);
 }
 
+/* A child with `api` may run brood, even if that has been built below /tmp. */
+static bool add_brood(GArray *places, const struct exec_context *context,
+                      struct start_failure *failure)
+{
+    g_autofree char *runner = g_file_read_link("/proc/self/exe", NULL);
+    g_autofree char *path = runner != NULL ? g_canonicalize_filename("../brood", runner) : NULL;
+    for (size_t i = 0; path != NULL && i < PRIVATE_TMPS; i++) {
+        const char *tmp = context->tmps[i].target;
+        if (tmp != NULL && g_str_has_prefix(path, tmp) && path[strlen(tmp)] == '/')
+            return add(places, path, OWN_READ_ONLY, failure);
+    }
+    return true;
+}
+
 static bool add_all(GArray *places, const struct exec_context *context,
                     struct start_failure *failure)
 {
@@ -237,6 +251,7 @@ static bool add_all(GArray *places, const struct exec_context *context,
     if (token != NULL) {
         g_autofree char *api_directory = g_path_get_dirname(token);
         if (!add(places, api_directory, OWN_READ_ONLY, failure)) return false;
+        if (!add_brood(places, context, failure)) return false;
     }
     const char *artifacts = g_hash_table_lookup(context->variables, "BROOD_ARTIFACTS");
     if (artifacts == NULL) return true;
@@ -278,14 +293,22 @@ static bool mount_on(const struct place *place, int target)
     return move_mount(tree, "", target, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0;
 }
 
+static bool make_mount_point(const struct place *place)
+{
+    struct stat status;
+    if (fstat(place->tree, &status) != 0 || !S_ISREG(status.st_mode))
+        return g_mkdir_with_parents(place->path, 0755) == 0;
+    g_autofree char *parent = g_path_get_dirname(place->path);
+    if (g_mkdir_with_parents(parent, 0755) != 0) return false;
+    return mknod(place->path, S_IFREG | 0644, 0) == 0 || errno == EEXIST;
+}
+
 static bool mount_place(const struct place *place)
 {
     if (place->access == HIDDEN) return mount_tmpfs(place->path, "mode=0755");
     if (place->access == SCRATCH) return mount_tmpfs(place->path, "mode=1777");
     /* A private /tmp hides what was below it, except for what is the child's own. */
-    if (is_own(place)) {
-        if (g_mkdir_with_parents(place->path, 0755) != 0) return false;
-    }
+    if (is_own(place) && !make_mount_point(place)) return false;
     int target = open_exactly(place->path);
     if (target < 0) return errno == ENOENT;
     bool good = mount_on(place, target);

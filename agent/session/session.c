@@ -505,6 +505,7 @@ static void on_granted(const Brood__LeaseGrant *grant, const char *server, void 
     session->failure_logged_ms = 0;
     session_update_servers(session, grant->servers, grant->n_servers);
     session_record_newest(session, grant->assignments_index);
+    if (session->hooks.granted != NULL) session->hooks.granted(grant, session->hooks.data);
     if (grant->renew_certificate && session->id != 0)
         session->hooks.certificate_due(session->hooks.data);
     if (session->handover_until_ms == 0) return;

@@ -21,7 +21,8 @@ struct session_hooks {
     Brood__AgentRegistration *(*describe)(void *data);
     /* Registered: kill what belongs elsewhere, and put all statuses into the reports again. */
     void (*registered)(const Brood__AgentRegistered *registered, void *data);
-    void (*lease)(const struct lease *lease, void *data); /* extended or replaced */
+    void (*lease)(const struct lease *lease, void *data);        /* extended or replaced */
+    void (*granted)(const Brood__LeaseGrant *grant, void *data); /* may be NULL */
     void (*assignments)(const Brood__Assignments *assignments, bool whole, void *data);
     void (*ended_known)(const Brood__ChildStatus *status,
                         void *data);             /* an end has been reported */

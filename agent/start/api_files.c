@@ -1,4 +1,5 @@
 #include "agent/start/api_files.h"
+#include "agent/exposure/listener_store.h"
 #include "lib/base/each.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/small_file.h"
@@ -33,8 +34,9 @@ struct api_files {
     struct tls_watch *tls;
     const struct session *session;
     struct child_token_keys keys;
-    GHashTable *tokens; /* a child's name → the path of its token */
-    uv_timer_t timer;   /* runs while there are tokens */
+    GHashTable *tokens;               /* a child's name → the path of its token */
+    uv_timer_t timer;                 /* runs while there are tokens */
+    struct listener_store *listeners; /* NULL until the first token */
     struct job_pool *pool;
     struct shared *written; /* NULL: unknown */
     bool is_writing;
@@ -176,11 +178,31 @@ void api_files_forget(struct api_files *files, const char *name)
     if (g_hash_table_size(files->tokens) == 0) uv_timer_stop(&files->timer);
 }
 
+static bool owns_token(uid_t user, void *data)
+{
+    const struct api_files *files = data;
+    struct stat status;
+    EACH_HASH_VALUE (const char, path, files->tokens)
+        if (stat(path, &status) == 0 && status.st_uid == user) return true;
+    return false;
+}
+
+static void open_listener_store(struct api_files *files)
+{
+    g_autoptr(GError) error = NULL;
+    files->listeners =
+        listener_store_open(files->timer.loop, files->directory, owns_token, files, &error);
+    if (files->listeners == NULL)
+        g_warning("a proxy on this node will refuse connections while it restarts: %s",
+                  error->message);
+}
+
 static void track_token(struct api_files *files, const Brood__Assignment *assignment)
 {
     const char *name = assignment->spec->name;
     g_autofree char *path = token_path(files->directory, assignment);
     if (g_strcmp0(g_hash_table_lookup(files->tokens, name), path) == 0) return;
+    if (files->listeners == NULL) open_listener_store(files);
     api_files_forget(files, name);
     g_hash_table_insert(files->tokens, g_strdup(name), g_steal_pointer(&path));
     if (g_hash_table_size(files->tokens) == 1)
@@ -286,6 +308,7 @@ struct api_files *api_files_open(uv_loop_t *loop, const char *runtime_dir, struc
 void api_files_close(struct api_files *files)
 {
     if (files == NULL) return;
+    listener_store_close(files->listeners);
     job_pool_close(files->pool);
     shared_free(files->written);
     g_hash_table_unref(files->tokens);

@@ -33,7 +33,7 @@
 #define WORKLOAD_ATTRIBUTE "trusted.brood.workload"
 
 struct launch {
-    char *node, *address, *data_dir, *runtime_dir;
+    char *node, *address, *data_dir, *runtime_dir, *program_dir;
     bool secured;
     struct port_pool *ports; /* the owners are "CHILD/LABEL" */
     struct port_owners *owners;
@@ -52,6 +52,8 @@ struct launch *launch_new(const char *node, const char *data_dir, struct port_ra
     /* The seed differs between the agents of a machine, and from that of the previous agent. */
     launch->ports = port_pool_new(ports, (uint32_t)restart_seed(node, clock_boot_ms(), 0));
     launch->owners = port_owners_new();
+    g_autofree char *program = g_file_read_link("/proc/self/exe", NULL);
+    if (program != NULL) launch->program_dir = g_path_get_dirname(program);
     launch->own_name = geteuid() == 0 ? g_strdup("root") : g_strdup_printf("%u", geteuid());
     g_mutex_init(&launch->mutex);
     return launch;
@@ -88,6 +90,7 @@ void launch_free(struct launch *launch)
     port_pool_free(launch->ports);
     port_owners_free(launch->owners);
     g_free(launch->runtime_dir);
+    g_free(launch->program_dir);
     g_free(launch->node);
     g_free(launch->address);
     g_free(launch->data_dir);
@@ -558,6 +561,8 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     struct environment_facts facts = {
         .node = launch->node,
         .address = launch->address,
+        .url = assignment->url,
+        .program_dir = launch->program_dir,
         .data_dir = data_dir,
         .channel_socket = channel_socket,
         .artifacts = artifacts,

@@ -69,6 +69,8 @@ def value_schema(field):
     schema = object_schema(field.message.fields)
     if field.message.name == "Schedule":
         return schema | {"type": ["object", "string"]}
+    if field.message.name == "Expose":
+        return schema | {"type": ["object", "string", "boolean"]}
     if field.message.name == "Artifact":
         schema["properties"]["from_file"] = {
             "description": "A local file to include as `text`, relative to the manifest.",

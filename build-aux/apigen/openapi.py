@@ -162,6 +162,8 @@ class Components:
         if field.message.options.anonymous:
             return self.object([field.message], form)
         named = reference(self.name(field.message, form, self.is_nullable(field)))
+        if field.message.name == "Expose" and form == PARTIAL:
+            return {"x-one-of": [{"type": "boolean"}, {"type": "string"}, named]}
         is_secret = field.message.name == "Secret" and form == PARTIAL
         return {"x-one-of": [STRING_OR_NULL, named]} if is_secret else named
 

@@ -1,9 +1,9 @@
 /* dns, template: names and groups for programs that know nothing of brood. Both run until they
  * receive SIGTERM or SIGINT. */
 #include "cli/command.h"
-#include "cli/discovery/decide/template.h"
-#include "cli/discovery/dns_server.h"
 #include "cli/foreground.h"
+#include "discovery/decide/template.h"
+#include "discovery/dns_server.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"

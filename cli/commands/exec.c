@@ -179,7 +179,7 @@ static void send_request(struct session *session, struct api *api,
     const char *authorization = client_authorization(api_client(api));
     if (authorization != NULL) g_string_append_printf(headers, "%s\r\n", authorization);
 
-    struct exec_transport transport = {
+    struct stream_transport transport = {
         .fd = fcntl(raw_connection_socket(connection), F_DUPFD_CLOEXEC, 0),
         .receive = raw_connection_receive,
         .send = raw_connection_send,
@@ -188,9 +188,7 @@ static void send_request(struct session *session, struct api *api,
     struct exec_stream_hooks hooks = {session, on_responded, on_message, resume_input, on_ended};
     uv_timer_start(&session->timeout, on_timeout, RESPONSE_MS, 0);
     session->stream =
-        exec_stream_connect(&session->loop, &transport, parts[2], target, headers->str, &hooks);
-    if (session->stream == NULL)
-        fail(session, EXIT_FAILED, "cannot open the session", g_strerror(errno));
+        exec_stream_request(&session->loop, &transport, parts[2], target, headers->str, &hooks);
 }
 
 static int run_session(struct api *api, struct raw_connection *connection, const char *path,

@@ -1,26 +1,34 @@
-/* proxy: forwards HTTP requests to exposed workloads until it receives SIGTERM or SIGINT. */
+/* proxy: forwards HTTP requests to exposed workloads until it receives SIGTERM or SIGINT.
+ * proxy enable: runs it on every node. */
 #include "lib/base/proxy.h"
 #include "cli/command.h"
 #include "cli/foreground.h"
-#include "cli/proxy/decide/http_reader.h"
-#include "cli/proxy/upstream_pool.h"
-#include "cli/proxy/visitors.h"
-#include "lib/base/error.h"
+#include "cli/rollout_request.h"
 #include "lib/base/handles.h"
 #include "lib/base/log/log.h"
-#include "lib/httpd/listener.h"
+#include "lib/base/message.h"
+#include "lib/httpd/http_reader.h"
 #include "lib/libbrood/brood.h"
+#include "lib/model/spec/expose.h"
+#include "proxy/listening.h"
+#include "proxy/relay.h"
+#include "proxy/visitors.h"
+#include <malloc.h>
+#include <stdio.h>
 #include <sys/resource.h>
-#include <unistd.h>
 
 #define LISTEN_DEFAULT "127.0.0.1:4780"
-#define DOMAIN_DEFAULT "localhost"
 #define CONNECTIONS_MAX 32768
 /* One for the client, one for the process, and one to spare for pooled connections and agents. */
 #define DESCRIPTORS_PER_CONNECTION 3
+#define KEPT_FREE_BYTES (4 * 1024 * 1024)
 #define STOP_CHECK_MS 10
-#define SLOW_REQUEST_MS 250 /* a stopping proxy keeps listening while a request is older */
-#define DRAIN_MS 5000       /* the longest time for which it then refuses connections */
+#define SERVICE_NAME "proxy"
+/* Its successor takes over the socket before it stops. Other children cannot read its token. */
+#define SERVICE_SPEC                                                                               \
+    "{\"count\": \"per_node\", \"api\": {\"call\": \"all\"}, \"dynamic_user\": true,"              \
+    " \"ready\": {\"type\": \"notify\"}, \"shutdown_ms\": 600000,"                                 \
+    " \"update\": {\"start_first\": true, \"stable_ms\": 1000}}"
 
 static struct {
     char *listen, *metrics_listen, *domain, *key_header;
@@ -28,10 +36,6 @@ static struct {
     int64_t timeout_ms;
     bool no_access_log;
 } options = {.timeout_ms = 60000};
-
-/* Static, because the loop may close them after the command has returned. */
-static uv_tcp_t listener, metrics_listener;
-static uv_timer_t stop_timer;
 
 static bool parse_trusted_proxy(const struct cli_option *option, const char *text, GError **error)
 {
@@ -45,7 +49,8 @@ static bool parse_domain(const struct cli_option *option, const char *text, GErr
 {
     if (!g_regex_match_simple("^[a-z0-9_-]+(\\.[a-z0-9_-]+)*\\z", text, G_REGEX_CASELESS, 0))
         return option_invalid(option, text, "a domain name such as apps.example.com", error);
-    return option_parse_text(option, text, error);
+    g_autofree char *lower = g_ascii_strdown(text, -1);
+    return option_parse_text(option, lower, error);
 }
 
 static bool parse_header_name(const struct cli_option *option, const char *text, GError **error)
@@ -54,15 +59,21 @@ static bool parse_header_name(const struct cli_option *option, const char *text,
     return option_parse_text(option, text, error);
 }
 
-static const struct cli_option proxy_options[] = {
+static const struct cli_option listen_options[] = {
     {"listen", 0, OPTION_TEXT(&options.listen, "IP:PORT"),
      "Listen address (default: " LISTEN_DEFAULT ")"},
+    {0},
+};
+
+static const struct cli_option proxy_options[] = {
     {"domain", 0, OPTION(parse_domain, &options.domain, "DOMAIN"),
-     "The domain that follows the service in a host name (default: " DOMAIN_DEFAULT ")"},
+     "The domain that follows the service in a host name (default: that of the cluster's proxy "
+     "URL)"},
     {"key-header", 0, OPTION(parse_header_name, &options.key_header, "NAME"),
      "Take the key from this header of a --trusted-proxy, and never from the host name"},
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
-     "How long a request may wait for a process, or make no progress (default: 60s)"},
+     "How long a request may wait for a process, or make no progress, unless its service has a "
+     "timeout (default: 60s)"},
     {"trusted-proxy", 0, OPTION(parse_trusted_proxy, &options.trusted_proxies, "IP"),
      "Accept X-Forwarded-* and the key header from this address (repeatable; default: 127.0.0.1 "
      "and ::1)"},
@@ -82,90 +93,100 @@ static uint64_t reserve_descriptors(void)
     return MIN(limit.rlim_cur / DESCRIPTORS_PER_CONNECTION, CONNECTIONS_MAX);
 }
 
-static void on_connection(uv_stream_t *stream, int status)
+/* Sockets free their buffers when those are empty, which must not cause page faults each time. */
+static void keep_free_memory(void)
 {
-    if (status == 0)
-        visitors_accept(stream->data, stream, stream == (uv_stream_t *)&metrics_listener);
+    mallopt(M_MMAP_THRESHOLD, KEPT_FREE_BYTES);
+    mallopt(M_TRIM_THRESHOLD, KEPT_FREE_BYTES);
 }
 
-static bool listen_on(uv_tcp_t *handle, const char *address, unsigned *port, GError **error)
+/* ------------------------------------------------------------------ proxy */
+
+struct proxy {
+    struct visitors visitors;
+    struct listening *http, *metrics; /* NULL: there is none, or it has been closed */
+    bool is_loaded;
+    char *domain;
+    struct shutdown_plan shutdown;
+    bool is_done;
+};
+
+static const char *listen_address(void)
 {
-    int descriptor;
-    if (!listener_open(address, &descriptor, 1, port, error)) return false;
-    int code = uv_tcp_open(handle, descriptor);
-    if (code == 0) code = uv_listen((uv_stream_t *)handle, SOMAXCONN, on_connection);
-    else close(descriptor);
-    if (code == 0) return true;
-    return error_set(error, ERROR_FAILED, "cannot listen on '%s': %s", address, uv_strerror(code));
+    return options.listen != NULL ? options.listen : LISTEN_DEFAULT;
 }
 
-static void on_loaded(void *is_loaded)
+static void on_visitor(int fd, void *visitors)
 {
-    *(bool *)is_loaded = true;
+    visitors_add(visitors, fd, false);
 }
 
-static void on_withdrawn(struct route *route, void *data)
+static void on_metrics_client(int fd, void *visitors)
 {
-    (void)data;
-    upstream_pool_clear(route);
+    visitors_add(visitors, fd, true);
 }
 
-/* Returns after a stop signal, or with an error. */
-static void serve(const char *domain, const bool *is_loaded, GError **error)
+static void on_loaded(const char *domain, void *data)
 {
-    const char *address = options.listen != NULL ? options.listen : LISTEN_DEFAULT;
-    unsigned port;
-    if (options.metrics_listen != NULL) {
-        if (!listen_on(&metrics_listener, options.metrics_listen, &port, error)) return;
+    struct proxy *proxy = data;
+    proxy->is_loaded = true;
+    proxy->domain = g_strdup(domain);
+}
+
+static bool open_listeners(struct proxy *proxy, GError **error)
+{
+    struct visitors *visitors = &proxy->visitors;
+    const struct listening_options http = {visitors->loop, listen_address(), true, visitors,
+                                           on_visitor};
+    const struct listening_options metrics = {visitors->loop, options.metrics_listen, false,
+                                              visitors, on_metrics_client};
+    if (metrics.address != NULL) {
+        proxy->metrics = listening_open(&metrics, error);
+        if (proxy->metrics == NULL) return false;
+        listening_start(proxy->metrics);
     }
-    if (!listen_on(&listener, address, &port, error)) return;
-    if (!foreground_await(is_loaded, FOREGROUND_NO_LIMIT)) return;
-    int host_size = (int)(strrchr(address, ':') - address);
-    g_message("serving HTTP for *.%s on %.*s:%u", domain, host_size, address, port);
+    proxy->http = listening_open(&http, error);
+    return proxy->http != NULL;
+}
+
+/* Returns after a stop signal. Until it has routes, a predecessor serves better than it could. */
+static void serve(struct proxy *proxy)
+{
+    if (!listening_has_predecessor(proxy->http)) listening_start(proxy->http);
+    if (!foreground_await(&proxy->is_loaded, FOREGROUND_NO_LIMIT)) return;
+    listening_start(proxy->http);
+    g_autofree char *address = listening_address(proxy->http);
+    g_message("serving HTTP for *.%s on %s", proxy->domain, address);
     brood_notify("READY=1");
     foreground_sleep(FOREGROUND_NO_LIMIT);
 }
 
-struct stopping {
-    struct visitors *visitors;
-    uint64_t signal_ms, drain_ms; /* when the stop began, and when the listeners were closed */
-    bool is_done;
-};
-
-static void begin_draining(struct stopping *stopping)
+static void follow_shutdown(uv_timer_t *timer)
 {
-    stopping->drain_ms = uv_now(stopping->visitors->loop);
-    HANDLES_CLOSE(NULL, NULL, &listener, &metrics_listener);
-    visitors_drain(stopping->visitors);
+    struct proxy *proxy = timer->data;
+    struct shutdown_facts facts = {.is_shared =
+                                       proxy->http != NULL && listening_is_shared(proxy->http)};
+    visitors_describe(&proxy->visitors, &facts);
+    shutdown_plan_advance(&proxy->shutdown, &facts, uv_now(timer->loop));
+    if (proxy->shutdown.phase == SHUTDOWN_SERVING) listening_accept_leftovers(proxy->http);
+    if (proxy->shutdown.phase >= SHUTDOWN_CLOSING) g_clear_pointer(&proxy->http, listening_close);
+    proxy->is_done = proxy->shutdown.phase == SHUTDOWN_DONE;
 }
 
-static void check_stop(uv_timer_t *timer)
+static void shut_down(struct proxy *proxy)
 {
-    struct stopping *stopping = timer->data;
-    const struct visitors *visitors = stopping->visitors;
-    uint64_t now_ms = uv_now(visitors->loop);
-    if (visitors->is_draining) {
-        stopping->is_done =
-            visitors->traffic.connections == 0 || now_ms >= stopping->drain_ms + DRAIN_MS;
-        return;
-    }
-    uint64_t awaited_ms = MAX(stopping->signal_ms, now_ms - SLOW_REQUEST_MS);
-    bool is_overdue = now_ms >= stopping->signal_ms + visitors->timeout_ms;
-    if (is_overdue || !visitors_have_request_from(visitors, awaited_ms)) begin_draining(stopping);
-}
-
-/* A successor starts only after this process has exited, so it serves until it can exit quickly. */
-static void stop_serving(struct visitors *visitors)
-{
-    struct stopping stopping = {.visitors = visitors, .signal_ms = uv_now(visitors->loop)};
+    static uv_timer_t timer; /* the loop closes it after the command has returned */
+    struct visitors *visitors = &proxy->visitors;
     if (visitors->busy.length > 0) g_message("stopping after the requests in progress");
-    uv_timer_init(visitors->loop, &stop_timer);
-    stop_timer.data = &stopping;
-    uv_timer_start(&stop_timer, check_stop, 0, STOP_CHECK_MS);
-    foreground_finish(&stopping.is_done, FOREGROUND_NO_LIMIT);
-    HANDLES_CLOSE(NULL, NULL, &stop_timer);
-    if (!visitors->is_draining) begin_draining(&stopping);
-    visitors_close(visitors);
+    proxy->shutdown = (struct shutdown_plan){.signal_ms = uv_now(visitors->loop),
+                                             .limit_ms = visitors_longest_timeout_ms(visitors)};
+    if (listening_is_shared(proxy->http)) listening_yield(proxy->http);
+    visitors_begin_stop(visitors);
+    uv_timer_init(visitors->loop, &timer);
+    timer.data = proxy;
+    uv_timer_start(&timer, follow_shutdown, 0, STOP_CHECK_MS);
+    foreground_finish(&proxy->is_done, FOREGROUND_NO_LIMIT);
+    HANDLES_CLOSE(NULL, NULL, &timer);
 }
 
 static int run_proxy(const struct invocation *call)
@@ -176,19 +197,19 @@ static int run_proxy(const struct invocation *call)
         return command_fail(EXIT_USAGE, "--timeout must be greater than 0");
     uv_loop_t *loop = api_loop(call->api);
     log_start("proxy");
+    keep_free_memory();
     foreground_begin(loop);
 
-    bool is_loaded = false;
+    struct proxy proxy = {0};
     const struct routes_options sources = {.loop = loop,
                                            .client = api_client(call->api),
                                            .endpoints = api_endpoints(call->api),
-                                           .data = &is_loaded,
-                                           .loaded = on_loaded,
-                                           .withdrawn = on_withdrawn};
-    struct visitors visitors = {
+                                           .domain = options.domain,
+                                           .data = &proxy,
+                                           .loaded = on_loaded};
+    proxy.visitors = (struct visitors){
         .loop = loop,
         .routes = routes_open(&sources),
-        .domain = options.domain != NULL ? options.domain : DOMAIN_DEFAULT,
         .key_header = options.key_header,
         .trusted_proxies = options.trusted_proxies != NULL
                                ? (const char *const *)options.trusted_proxies
@@ -197,13 +218,15 @@ static int run_proxy(const struct invocation *call)
         .connections_max = reserve_descriptors(),
         .has_access_log = !options.no_access_log,
     };
-    uv_tcp_init(loop, &listener);
-    uv_tcp_init(loop, &metrics_listener);
-    listener.data = metrics_listener.data = &visitors;
-    serve(visitors.domain, &is_loaded, &error);
-
-    stop_serving(&visitors);
-    routes_close(visitors.routes);
+    if (open_listeners(&proxy, &error)) {
+        serve(&proxy);
+        shut_down(&proxy);
+    }
+    listening_close(proxy.http);
+    listening_close(proxy.metrics);
+    visitors_close(&proxy.visitors);
+    routes_close(proxy.visitors.routes);
+    g_free(proxy.domain);
     foreground_end();
     if (error != NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     return EXIT_DONE;
@@ -215,13 +238,138 @@ const struct command proxy_command = {
     .usage = "[OPTION...]",
     .description =
         "Forwards requests for SERVICE.DOMAIN to the ready replicas of a service, and\n"
-        "requests for KEY.SERVICE.DOMAIN to the worker of that key, which is started if\n"
+        "requests for KEY--SERVICE.DOMAIN to the worker of that key, which is started if\n"
         "necessary. Only the port that a spec names in 'expose' is reachable. The token\n"
-        "needs the right 'call'. TLS and logins belong to a proxy in front of this one.\n\n"
-        "After SIGTERM or SIGINT, requests in progress may finish within --timeout. A\n"
+        "needs the right 'call'. TLS and logins belong to a proxy in front of this one.\n"
+        "'brood proxy enable' runs this command on every node.\n\n"
+        "After SIGTERM or SIGINT, requests in progress may finish within their timeout. A\n"
         "second signal ends them at once.\n\n"
         "  brood proxy &\n"
-        "  curl http://alice.notes.localhost:4780/",
-    .options = {proxy_options},
+        "  curl http://alice--notes.localhost:4780/",
+    .options = {listen_options, proxy_options},
     .run = run_proxy,
+};
+
+/* ------------------------------------------------------------------ proxy enable */
+
+/* The service's command begins with these words and the address. */
+static const char *const first_words[] = {"brood", "proxy", "--listen"};
+#define ADDRESS_INDEX G_N_ELEMENTS(first_words)
+
+static bool is_enabled_proxy(const Brood__ChildSpec *spec)
+{
+    if (spec->n_command <= ADDRESS_INDEX) return false;
+    for (size_t i = 0; i < ADDRESS_INDEX; i++)
+        if (strcmp(spec->command[i], first_words[i]) != 0) return false;
+    return true;
+}
+
+/* What is not given stays as in `present`, which may be NULL: losing --key-header is dangerous. */
+static cJSON *service_spec_new(const Brood__Service *present, char **further_options)
+{
+    cJSON *spec = cJSON_Parse(SERVICE_SPEC);
+    cJSON *command = cJSON_CreateStringArray(first_words, G_N_ELEMENTS(first_words));
+    bool keeps_address = present != NULL && options.listen == NULL;
+    const char *address = keeps_address ? present->spec->command[ADDRESS_INDEX] : listen_address();
+    cJSON_AddItemToArray(command, cJSON_CreateString(address));
+    if (further_options != NULL)
+        for (char **word = further_options; *word != NULL; word++)
+            cJSON_AddItemToArray(command, cJSON_CreateString(*word));
+    else if (present != NULL)
+        for (size_t i = ADDRESS_INDEX + 1; i < present->spec->n_command; i++)
+            cJSON_AddItemToArray(command, cJSON_CreateString(present->spec->command[i]));
+    cJSON_AddItemToObject(spec, "command", command);
+    return spec;
+}
+
+static bool send_json(struct api *api, const char *method, const char *path, const cJSON *body,
+                      struct api_response *response)
+{
+    g_autofree char *text = cJSON_PrintUnformatted(body);
+    return api_send(api, &(struct api_request){.method = method, .path = path, .body = text},
+                    response);
+}
+
+static int deploy_service(struct api *api, char **further_options)
+{
+    g_auto(api_response) response = {0};
+    message_autofree Brood__Service *present =
+        api_fetch(api, "/v1/services/{}", SERVICE_NAME, &brood__service__descriptor, &response);
+    if (present == NULL && response.status != 404) return api_fail(&response);
+    if (present != NULL && !is_enabled_proxy(present->spec))
+        return command_fail(EXIT_FAILED, "the workload '" SERVICE_NAME
+                                         "' was not created by this command; remove it first");
+    if (present != NULL && g_strcmp0(present->desired, "stopped") == 0)
+        return command_fail(EXIT_FAILED,
+                            "the proxy has been stopped; run 'brood start " SERVICE_NAME "' first");
+
+    g_autoptr(cJSON) spec = service_spec_new(present, further_options);
+    if (!send_json(api, "PUT", "/v1/services/" SERVICE_NAME, spec, &response))
+        return api_fail(&response);
+    message_autofree Brood__ApplyResponse *plan =
+        api_decode(&response, &brood__apply_response__descriptor);
+    if (plan == NULL) return api_fail(&response);
+    return plan->rollout != NULL ? rollout_follow(api, plan->rollout) : EXIT_DONE;
+}
+
+/* The URL is checked first and stored last, so that a failure changes nothing. */
+static int run_proxy_enable(const struct invocation *call)
+{
+    g_auto(api_response) response = {0};
+    g_autoptr(cJSON) settings = cJSON_CreateObject();
+    const char *url = call->count > 0 ? call->arguments[0] : NULL;
+    if (url != NULL) {
+        cJSON_AddStringToObject(settings, "proxy_url", url);
+        if (!send_json(call->api, "PATCH", "/v1/cluster?dry_run", settings, &response))
+            return api_fail(&response);
+    }
+    int exit_code = deploy_service(call->api, call->rest);
+    if (exit_code != EXIT_DONE || url == NULL) return exit_code;
+    if (!send_json(call->api, "PATCH", "/v1/cluster", settings, &response))
+        return api_fail(&response);
+    if (output_is_for_people())
+        printf("the proxy's URL is %s; running processes keep their BROOD_URL until they restart\n",
+               url);
+    return EXIT_DONE;
+}
+
+const struct command proxy_enable_command = {
+    .name = "proxy enable",
+    .summary = "Run the proxy on every node",
+    .usage = "[URL] [OPTION...] [-- PROXY-OPTION...]",
+    .description =
+        "Creates or updates the service '" SERVICE_NAME
+        "', which runs 'brood proxy' on every node, and\n"
+        "waits until it is ready. URL is how visitors reach it, possibly through a proxy\n"
+        "in front of it, and is stored as with 'brood cluster set --proxy-url'. It is\n"
+        "initially " EXPOSE_URL_DEFAULT ". 'brood rm " SERVICE_NAME "' turns the proxy off.\n\n"
+        "When it is run again, the URL, the address and the options after '--' each stay\n"
+        "as they are unless they are given. The address may use ${BROOD_ADDRESS}.\n\n"
+        "  brood proxy enable\n"
+        "  brood proxy enable https://apps.example.com -- --metrics-listen 127.0.0.1:4781",
+    .arguments = {0, 1},
+    .options = {listen_options, rollout_wait_options},
+    .has_rest = true,
+    .run = run_proxy_enable,
+};
+
+/* ------------------------------------------------------------------ relay-process */
+
+static int run_relay(const struct invocation *call)
+{
+    (void)call;
+    g_autoptr(GError) error = NULL;
+    log_start("relay");
+    keep_free_memory();
+    if (!relay_run(&error)) return command_fail(EXIT_FAILED, "%s", error->message);
+    return EXIT_DONE;
+}
+
+const struct command relay_process_command = {
+    .name = "relay-process",
+    .usage = "",
+    .description = "Connects proxies on other machines to this node's exposed ports. The agent\n"
+                   "starts it when it is needed.",
+    .api = API_NONE,
+    .run = run_relay,
 };

@@ -4,7 +4,7 @@
 
 static Brood__ServerSettings given = BROOD__SERVER_SETTINGS__INIT;
 static struct {
-    char *directory, *interval, *keep, *names;
+    char *directory, *interval, *keep, *names, *proxy_url;
 } texts;
 
 static bool accept_value(const struct cli_option *option, const char *text, GError **error)
@@ -49,6 +49,13 @@ static bool parse_names(const struct cli_option *option, const char *text, GErro
     return accept_value(option, text, error);
 }
 
+static bool parse_proxy_url(const struct cli_option *option, const char *text, GError **error)
+{
+    g_free(given.proxy_url);
+    given.proxy_url = g_strdup(text);
+    return accept_value(option, text, error);
+}
+
 const struct cli_option settings_options[] = {
     {"snapshot-dir", 0, OPTION(parse_directory, &texts.directory, "DIR"),
      "Directory for automatic backups, which must exist on every server; '' turns them off"},
@@ -58,6 +65,8 @@ const struct cli_option settings_options[] = {
      "Number of automatic backups to keep (initially 24)"},
     {"api-names", 0, OPTION(parse_names, &texts.names, "A,B"),
      "Other names or addresses of the API, as HOST[:PORT], for certificates and join tokens"},
+    {"proxy-url", 0, OPTION(parse_proxy_url, &texts.proxy_url, "URL"),
+     "How visitors reach the proxy, such as https://apps.example.com"},
     {0},
 };
 
@@ -67,6 +76,7 @@ const struct cli_option initial_settings_options[] = {
     {"snapshot-every", 0, OPTION(parse_interval, &texts.interval, "DURATION"), NULL},
     {"snapshot-keep", 0, OPTION(parse_keep, &texts.keep, "N"), NULL},
     {"api-names", 0, OPTION(parse_names, &texts.names, "A,B"), NULL},
+    {"proxy-url", 0, OPTION(parse_proxy_url, &texts.proxy_url, "URL"), NULL},
     {0},
 };
 

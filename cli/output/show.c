@@ -518,6 +518,7 @@ void show_service(const Brood__Service *service)
     else
         show_field("replicas", "%u of %u are ready%s", service->ready, service->count,
                    service->per_node ? ", one per node" : "");
+    text_field("url", service->url);
     release_field(service->release);
     text_field("rollout", service->rollout);
     text_field("desired", service->desired);
@@ -570,4 +571,5 @@ void show_server_settings(const Brood__Cluster *cluster)
                store->url[0] != '\0' ? store->url : "the servers' data directories");
     EACH_REPEATED (const char, name, cluster, api_names)
         printf("API name: %s\n", name);
+    if (cluster->proxy_url != NULL) printf("proxy URL: %s\n", cluster->proxy_url);
 }

@@ -1,7 +1,9 @@
 #include "controlplane/decide/agent_responses.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/server_settings.h"
 #include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/file_copies.h"
@@ -9,7 +11,6 @@
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
@@ -64,8 +65,8 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->sweep_index = state_sweep_index(state);
     collected->has_changed = state_node_wanted_index(state, name) > index;
     collected->forbids_root = state_forbids_root_by_default(state);
-    collected->route_key = g_strdup(state_route_key(state));
-    collected->route_secrets_key = g_strdup(state_route_secrets_key(state));
+    collected->uid_key = g_strdup(state_uid_key(state));
+    collected->proxy_url = g_strdup(server_settings_proxy_url(state_settings(state).servers));
     collected->children = state_assigned(state, name, index);
     collected->create_indexes = g_new(uint64_t, collected->children->len);
     for (guint i = 0; i < collected->children->len; i++)
@@ -85,8 +86,8 @@ void agent_assignments_clear(struct agent_assignments *collected)
 {
     g_clear_pointer(&collected->create_indexes, g_free);
     g_clear_pointer(&collected->releases, g_ptr_array_unref);
-    g_clear_pointer(&collected->route_key, g_free);
-    g_clear_pointer(&collected->route_secrets_key, g_free);
+    g_clear_pointer(&collected->uid_key, g_free);
+    g_clear_pointer(&collected->proxy_url, g_free);
     g_clear_pointer(&collected->children, g_ptr_array_unref);
     g_clear_pointer(&collected->secrets, g_hash_table_unref);
     g_clear_pointer(&collected->strays, g_ptr_array_unref);
@@ -156,14 +157,13 @@ static void add_recovery(Brood__Assignment *assignment, const struct child_recor
     secrets_drop_values(assignment->spec);
 }
 
-/* As with other secrets, a node cannot get this one by claiming an epoch after a recovery. */
 static void add_route(Brood__Assignment *assignment, const struct child_record *child,
-                      const char *route_key)
+                      const char *proxy_url)
 {
-    if (assignment->spec->expose == NULL || assignment->adopted || route_key == NULL) return;
+    if (assignment->spec->expose == NULL) return;
     assignment->workload = g_strdup(child_workload_name(child));
-    assignment->route_secret =
-        route_secret_new(route_key, child->spec->application, assignment->workload);
+    assignment->url = expose_child_url(assignment->spec->expose, proxy_url, assignment->workload,
+                                       assignment->key);
 }
 
 static void add_stop(Brood__Assignment *assignment, const struct child_record *child)
@@ -186,7 +186,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     assignment->key = g_strdup(child_key(child));
     if (child->is_worker) MESSAGE_SET(assignment, key_index, child->create_index);
     if (assignment->spec->dynamic_user)
-        assignment->dynamic_user = child_dynamic_user(child, collected->route_key);
+        assignment->dynamic_user = child_dynamic_user(child, collected->uid_key);
     PARAMETERS_SET(assignment, PARAMETERS_OF(child->rare));
     parameters_bind_artifacts(assignment->spec, PARAMETERS_OF(child->rare));
     /* The policy is fixed for the epoch, even if the child is bound or unbound meanwhile. */
@@ -226,7 +226,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     if (child->assigned->reload_index != 0)
         MESSAGE_SET(assignment, reload_index, child->assigned->reload_index);
     add_recovery(assignment, child);
-    add_route(assignment, child, collected->route_key);
+    add_route(assignment, child, collected->proxy_url);
     return assignment;
 }
 

@@ -14,8 +14,8 @@ struct agent_assignments {
     uint64_t sweep_index;
     uint64_t *create_indexes; /* for each child: see Assignment */
     GPtrArray *releases;      /* for each child: Brood__ReleaseLabel * */
-    char *route_key;          /* see state_route_key */
-    char *route_secrets_key;  /* see state_route_secrets_key */
+    char *uid_key;            /* see state_uid_key */
+    char *proxy_url;          /* see server_settings_proxy_url */
     GPtrArray *children;      /* struct child_record * */
     GHashTable *secrets;      /* child → GPtrArray of its Brood__SecretRecord * */
     GPtrArray *strays;        /* Brood__Stray * */

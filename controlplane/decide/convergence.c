@@ -3,6 +3,7 @@
 
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
@@ -32,7 +33,8 @@ static int64_t specified_ms(const struct child_record *child, enum drift differe
     case DRIFT_WORKING: return spec->time_limit_ms;
     case DRIFT_PAUSED: return CONVERGENCE_UNSPECIFIED_MS + (int64_t)restart_longest_delay_ms(spec);
     case DRIFT_STOPPING:
-        return spec->stop_delay_ms + handoff_ms + hooks_ms(hooks.after_stop, hooks.n_after_stop) +
+        return spec_stop_wait_ms(spec) + handoff_ms +
+               hooks_ms(hooks.after_stop, hooks.n_after_stop) +
                (spec->shutdown_ms < 0 ? UNLIMITED : spec->shutdown_ms);
     default:
         return (spec->n_artifacts > 0 ? CONVERGENCE_UNSPECIFIED_MS : 0) +

@@ -197,6 +197,8 @@ ROW(NODE_CONDITION, ERROR, NODE, "A node is avoided",
     "check the agent's log, the disk of its data directory, and its limit on processes")
 ROW(AGENT_UNREACHABLE, WARNING, NODE, "The leader cannot reach an agent",
     "allow TCP from the servers to the agent's --http address; if that has changed, restart it")
+ROW(PROXY_BLOCKED, ERROR, NODE, "A proxy cannot reach the processes on a node",
+    "allow TCP from the proxies to the agent's --http address, and check that the program listens")
 ROW(NODE_STUCK, WARNING, NODE, "A drain or shutdown makes no progress",
     "run 'brood ps --node {}' to see what remains, and check the agent's log")
 ROW(NODES_AT_RISK, WARNING, CLUSTER, "An outage of the servers would stop children",

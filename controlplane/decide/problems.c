@@ -9,7 +9,6 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts.h"

@@ -116,7 +116,6 @@ bool waiter_interest_matches(const struct waiter_interest *interest, const struc
 {
     switch (interest->kind) {
     case WAITER_TIME:
-    case WAITER_ROUTES:
     case WAITER_INDEX: return false;
     case WAITER_CHILD:
         return (event->topic == BROOD__EVENT__TOPIC__CHILD ||

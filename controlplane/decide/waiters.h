@@ -26,7 +26,6 @@ enum waiter_kind {
     WAITER_NODES,       /* the list of nodes */
     WAITER_SUPERVISORS, /* the list of supervisors */
     WAITER_CLUSTER,     /* the cluster's settings and members */
-    WAITER_ROUTES,      /* the exposed workloads and the addresses of the nodes */
     WAITER_EVENTS,      /* any event of `topics` (and of `name`, where it is set) */
 };
 

@@ -4,7 +4,6 @@
 #include "lib/base/message.h"
 #include "lib/base/random.h"
 #include "lib/base/threads/background.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
@@ -76,8 +75,6 @@ static void propose_reseal(struct key_keeper *keeper, const Brood__KeyRotation *
     const struct state *state = shared_state_read(keeper->plane->state);
     message_autofree Brood__ResealSecrets *reseal =
         key_steps_reseal(state, key_file_keys(keeper->file));
-    bool changes_routes = state_route_key(state) != NULL &&
-                          g_strcmp0(state_route_secrets_key(state), reseal->key) != 0;
     shared_state_done(keeper->plane->state);
 
     /* Even without items, it updates state_secrets_keys. */
@@ -85,7 +82,7 @@ static void propose_reseal(struct key_keeper *keeper, const Brood__KeyRotation *
     command.kind_case = BROOD__COMMAND__KIND_RESEAL_SECRETS;
     command.reseal_secrets = reseal;
     proposals_submit_detached(keeper->plane->proposals, &command);
-    if (reseal->n_items > 0 || changes_routes) return;
+    if (reseal->n_items > 0) return;
     if (is_phase) propose_advance(keeper, rotation->index, NULL, NULL);
     else keeper->reseal_pause = RESEALED_TICKS;
 }

@@ -205,6 +205,7 @@ static void compare_settings(struct removal_watch *watch)
     if (g_strcmp0(wanted->snapshot_dir, used->snapshot_dir) != 0) warn_ignored("snapshot-dir");
     if (wanted->snapshot_every_ms != used->snapshot_every_ms) warn_ignored("snapshot-every");
     if (wanted->snapshot_keep != used->snapshot_keep) warn_ignored("snapshot-keep");
+    if (g_strcmp0(wanted->proxy_url, used->proxy_url) != 0) warn_ignored("proxy-url");
     bool has_same_names = wanted->n_api_names == used->n_api_names;
     for (size_t i = 0; has_same_names && i < used->n_api_names; i++)
         has_same_names = strcmp(wanted->api_names[i], used->api_names[i]) == 0;

@@ -1,6 +1,7 @@
 /* agents.c — the routes for agents: registration, lease renewal, assignments and status reports. */
 #include "controlplane/decide/agent_responses.h"
 #include "http/api/authority.h"
+#include "http/api/exposed.h"
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
 #include "http/api/workers.h"
@@ -27,7 +28,6 @@
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
@@ -165,8 +165,16 @@ static void lease_done(struct request *request, struct operation *operation)
     }
     Brood__LeaseGrant response = *operation->result.grant;
     response.leader = (char *)http_thread_status(request->thread)->leader_http;
-    const Brood__Authority *authority =
-        state_authority(shared_state_read(request->thread->plane->state));
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    const struct node_record *node = state_node(state, request->arguments[0]);
+    g_autofree char *ticket_key = NULL;
+    if (node != NULL && request->thread->server->options.tls != NULL) {
+        ticket_key = exposed_ticket_key(request->thread, state, node);
+        response.ticket_key = ticket_key;
+        MESSAGE_SET(&response, ticket_time_ms,
+                    shared_state_steady_ms(request->thread->plane->state));
+    }
+    const Brood__Authority *authority = state_authority(state);
     if (authority != NULL &&
         agent_facts_ask_renewal(request->thread->server->agent_facts, request->arguments[0],
                                 authority->version, sender_date_ms(request)))
@@ -210,16 +218,12 @@ static bool leader_opens_more(struct request *request, const Brood__Assignments 
 }
 
 /* The only response of the API that has the values of secrets. */
-static void respond_with_secrets(struct request *request, Brood__Assignments *response,
-                                 const char *route_secrets_key)
+static void respond_with_secrets(struct request *request, Brood__Assignments *response)
 {
     const struct secret_keys *keys = request->thread->server->options.secret_keys;
-    bool lacks_key = false;
-    EACH_REPEATED (Brood__Assignment, assignment, response, assignments) {
+    EACH_REPEATED (Brood__Assignment, assignment, response, assignments)
         secret_keys_open(keys, assignment->spec);
-        if (!secret_keys_mix(keys, route_secrets_key, &assignment->route_secret)) lacks_key = true;
-    }
-    if ((lacks_key && !request->forwarded) || leader_opens_more(request, response)) {
+    if (leader_opens_more(request, response)) {
         request_clear_data(request); /* set by hold_assignments */
         if (forward_unless_leader(request)) return;
     }
@@ -236,7 +240,7 @@ static void respond_assignments(struct request *request, enum wake_reason reason
     request_read_unlock(request);
     if (collected.known) {
         Brood__Assignments *response = agent_assignments_response(&collected);
-        respond_with_secrets(request, response, collected.route_secrets_key);
+        respond_with_secrets(request, response);
         message_free(response);
     } else {
         response_problem(request, FAULT_NOT_FOUND, "", "node '%s' not found on this server",

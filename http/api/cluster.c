@@ -68,6 +68,7 @@ static void describe_server_settings(Brood__Cluster *cluster,
     cluster->snapshot_dir = g_strdup(server_settings_snapshot_dir(settings->servers));
     MESSAGE_SET(cluster, snapshot_every_ms, settings->servers->snapshot_every_ms);
     MESSAGE_SET(cluster, snapshot_keep, settings->servers->snapshot_keep);
+    cluster->proxy_url = g_strdup(server_settings_proxy_url(settings->servers));
     if (settings->backup_at != 0) MESSAGE_SET(cluster, backup_at, settings->backup_at);
     EACH_REPEATED (const char, name, settings->servers, api_names)
         MESSAGE_APPEND(cluster, api_names, g_strdup(name));

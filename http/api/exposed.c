@@ -1,25 +1,114 @@
-/* exposed.c — /v1/proxy/routes: what a proxy needs to find the exposed processes. */
-#include "raft_fsm/store/exposed.h"
+/* exposed.c — /v1/proxy/routes: tells a proxy where the exposed processes run, issues its tickets,
+ * and takes its reports of failures. */
+#include "http/api/exposed.h"
+#include "http/agent_facts.h"
 #include "http/api/handlers.h"
+#include "http/forward.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/message.h"
+#include "lib/model/auth/proxy_ticket.h"
 #include "lib/model/auth/secret_sealing.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/exposed.h"
 
-void exposed_get(struct request *request)
+/* Only the servers and the agent know its instance. With the secrets key, a backup does not. */
+char *exposed_ticket_key(const struct http_thread *thread, const struct state *state,
+                         const struct node_record *node)
 {
-    const struct state *state = request_read_lock(request);
-    message_autofree Brood__Routes *shown = state_routes(state, request->caller.rules);
-    g_autofree char *key = g_strdup(state_route_secrets_key(state));
-    request_read_unlock(request);
-    const struct secret_keys *keys = request->thread->server->options.secret_keys;
-    EACH_REPEATED (Brood__RouteWorkload, workload, shown, workloads) {
-        if (secret_keys_mix(keys, key, &workload->secret)) continue;
-        response_problem(request, FAULT_UNAVAILABLE, "",
-                         "this server lacks the secrets key %s: add it to the key file, or run "
-                         "'brood secret reseal' if it is lost",
-                         key);
-        return;
+    const char *instance = node->registration->instance;
+    g_autofree char *salt = g_strdup_printf("%" G_GUINT64_FORMAT " %s", state_era(state).id,
+                                            instance != NULL ? instance : "");
+    return secret_keys_derive(thread->server->options.secret_keys, salt);
+}
+
+static bool check_count(struct request *request, size_t count, size_t max, const char *field)
+{
+    if (count <= max) return true;
+    response_problem(request, FAULT_INVALID, field, "'%s' must not exceed %zu entries", field + 1,
+                     max);
+    return false;
+}
+
+static void add_moved_workers(Brood__Routes *answer, const struct state *state,
+                              const Brood__Token *token, const Brood__RouteQuery *query)
+{
+    EACH_REPEATED (const Brood__RoutePlace, known, query, workers) {
+        const struct child_record *child = state_routed_child(state, token, known->name);
+        if (known->epoch == (child != NULL ? child->epoch : 0)) continue;
+        Brood__RoutePlace *place = message_new(&brood__route_place__descriptor);
+        place->name = g_strdup(known->name);
+        if (child != NULL) {
+            place->node = g_strdup(child->node);
+            MESSAGE_SET(place, epoch, child->epoch);
+        }
+        MESSAGE_APPEND(answer, workers, place);
     }
-    response_message(request, MHD_HTTP_OK, &shown->base);
+}
+
+/* When the state was last known to be current. A server that is cut off may not know that a token
+ * has been revoked, so its tickets must not look newer than that. */
+static uint64_t state_current_at_ms(const struct request *request, const struct state *state)
+{
+    uint64_t now_ms = shared_state_steady_ms(request->thread->plane->state),
+             silence_ms = http_thread_status(request->thread)->last_contact_ms;
+    return MAX(state_steady_ms(state), now_ms - MIN(silence_ms, now_ms));
+}
+
+static void add_tickets(Brood__Routes *answer, const struct request *request,
+                        const struct state *state, const Brood__RouteQuery *query)
+{
+    if (query->n_tickets == 0) return;
+    const struct token_record *caller = request->caller.record;
+    uint64_t now_ms = state_current_at_ms(request, state);
+    answer->scope = state_route_scope(state, request->caller.rules);
+    EACH_REPEATED (const char, name, query, tickets) {
+        const struct node_record *node = state_routed_node(state, name);
+        if (node == NULL) continue;
+        g_autofree char *key = exposed_ticket_key(request->thread, state, node);
+        Brood__RouteTicket *ticket = message_new(&brood__route_ticket__descriptor);
+        ticket->node = g_strdup(name);
+        ticket->ticket =
+            proxy_ticket_new(key, caller != NULL ? caller->token->id : NULL, now_ms, answer->scope);
+        MESSAGE_APPEND(answer, tickets, ticket);
+    }
+}
+
+static void record_failures(struct request *request, const struct state *state,
+                            const Brood__RouteQuery *query)
+{
+    EACH_REPEATED (const Brood__RouteFailure, failure, query, failures) {
+        if (state_routed_node(state, failure->node) == NULL) continue;
+        g_autofree char *text = g_strdup_printf("the proxy at %s (%s) %s", request->caller.from,
+                                                request->caller.name, failure->error);
+        agent_facts_record_proxy_failure(request->thread->server->agent_facts, failure->node, text);
+    }
+}
+
+void exposed_post(struct request *request)
+{
+    if (!request_flag(request, "stale", &request->stale)) return;
+    if (!request->stale && forward_unless_leader(request)) return;
+    message_autofree Brood__RouteQuery *query =
+        request_decode_tolerant(request, &brood__route_query__descriptor);
+    if (query == NULL) return;
+    if (!check_count(request, query->n_workers, LIMIT_ROUTE_WORKERS, "/workers")) return;
+    if (!check_count(request, query->n_tickets, LIMIT_NODES, "/tickets")) return;
+    if (!check_count(request, query->n_failures, LIMIT_ROUTE_FAILURES, "/failures")) return;
+
+    message_autofree Brood__Routes *answer = message_new(&brood__routes__descriptor);
+    const struct state *state = request_read_lock(request);
+    answer->index = state_index(state);
+    if (query->index < state_routes_index(state) || query->index > answer->index ||
+        state_index_is_lost(state, query->index))
+        answer->list = state_route_list(state, request->caller.rules);
+    add_moved_workers(answer, state, request->caller.rules, query);
+    add_tickets(answer, request, state, query);
+    record_failures(request, state, query);
+    request_read_unlock(request);
+    /* An empty list would tell the proxy that everything was deleted. */
+    if (answer->index == 0)
+        response_problem(request, FAULT_UNAVAILABLE, "", "this server has no state yet");
+    else response_message(request, MHD_HTTP_OK, &answer->base);
 }

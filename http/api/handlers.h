@@ -28,7 +28,7 @@ route_interest services_interest, service_interest;
 route_handler workers_put, workers_delete, workers_call;
 /* keys.c */
 route_handler keys_list, keys_get;
-route_handler exposed_get;
+route_handler exposed_post;
 /* states.c */
 route_handler states_get, states_put, states_delete;
 /* objects/files_download.c, objects/files_replace.c */

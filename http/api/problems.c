@@ -146,6 +146,9 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
         if (agent.failed_probes >= AGENT_UNREACHABLE_PROBES && node_has_agent(node))
             problem_raise(list, PROBLEM_AGENT_UNREACHABLE, node->name,
                           "no response from %s, so logs and calls fail", node->registration->http);
+        const char *proxy_failure = agent_fact_proxy_failure(&agent);
+        if (proxy_failure != NULL && node->state == BROOD__NODE_STATE__NODE_READY)
+            problem_raise(list, PROBLEM_PROXY_BLOCKED, node->name, "%s", proxy_failure);
     }
 }
 

@@ -12,10 +12,12 @@
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/worker_queue.h"
 #include "raft_fsm/child/workers.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
 
 /* ------------------------------------------------------------------ waiting for a worker */
@@ -193,6 +195,28 @@ static bool is_served(struct request *request, const char *name)
     return serves;
 }
 
+/* Tells a proxy where the worker starts or runs. */
+static void respond_accepted(struct request *request, const struct apply_result *result,
+                             const char *name)
+{
+    Brood__ActionResponse response = BROOD__ACTION_RESPONSE__INIT;
+    response.name = (char *)name;
+    response.action = (char *)response_put_action_name(result);
+    const struct child_record *worker =
+        state_routed_child(request_read_lock(request), request->caller.rules, name);
+    message_autofree Brood__JsonValue *place = NULL;
+    if (worker != NULL) {
+        Brood__RoutePlace message = BROOD__ROUTE_PLACE__INIT;
+        message.name = (char *)name;
+        message.node = (char *)worker->node;
+        MESSAGE_SET(&message, epoch, worker->epoch);
+        place = json_value_new(json_encode_text(&message.base, NULL));
+        response.place = place;
+    }
+    request_read_unlock(request);
+    response_message(request, MHD_HTTP_ACCEPTED, &response.base);
+}
+
 /* Responds without waiting for a start. The agent of a worker that seems to run may already be
  * putting it to sleep, so a client that asks only once needs the agent's confirmation. */
 static void async_put_done(struct request *request, struct apply_result *result)
@@ -209,8 +233,12 @@ static void async_put_done(struct request *request, struct apply_result *result)
         return;
     }
     name_worker(request);
-    if (!request->dry_run) send_lease_and_forget(request, name);
-    response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
+    if (request->dry_run) {
+        response_put_action(request, MHD_HTTP_OK, result);
+        return;
+    }
+    send_lease_and_forget(request, name);
+    respond_accepted(request, result, name);
 }
 
 /* Whether the write has given the worker its first parameters, or other ones. */

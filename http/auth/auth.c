@@ -366,6 +366,7 @@ static bool is_audited(const struct request *request)
 {
     const struct route *route = request->route;
     if (route->upgrades) return !request->dry_run;
+    if (route->is_routine) return false;
     if (request->method == HTTP_GET) /* only backups and stored states */
         return route->right == RIGHT_BACKUP || route->right == RIGHT_OPERATE;
     return !request->dry_run && route->right != RIGHT_READ &&

@@ -1,4 +1,5 @@
 #include "lib/base/address.h"
+#include <arpa/inet.h>
 #include <glib.h>
 #include <string.h>
 
@@ -78,4 +79,19 @@ bool address_is_reachable(const char *address)
     const char *colon = strrchr(address, ':');
     return colon != NULL && address_is_host(address, (size_t)(colon - address)) &&
            address_read_port(colon + 1) != 0 && !address_is_wildcard(address);
+}
+
+struct in6_addr address_parse_mapped(const char *text)
+{
+    struct in6_addr parsed = IN6ADDR_ANY_INIT;
+    if (text == NULL) return parsed;
+    g_autofree char *mapped = g_strconcat(strchr(text, ':') == NULL ? "::ffff:" : "", text, NULL);
+    inet_pton(AF_INET6, mapped, &parsed);
+    return parsed;
+}
+
+char *address_without_brackets(const char *host)
+{
+    bool has_brackets = host[0] == '[' && g_str_has_suffix(host, "]");
+    return has_brackets ? g_strndup(host + 1, strlen(host) - 2) : g_strdup(host);
 }

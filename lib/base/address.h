@@ -3,6 +3,7 @@
 #ifndef BROOD_BASE_ADDRESS_H
 #define BROOD_BASE_ADDRESS_H
 
+#include <netinet/in.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -28,5 +29,11 @@ bool address_is_host(const char *text, size_t size);
 bool address_is_wildcard(const char *address);
 /* Whether `address` is a valid host:port whose host is not a wildcard. */
 bool address_is_reachable(const char *address);
+
+/* Parses a numeric address, and maps one of IPv4 to IPv6. The result is all zero if `text` is NULL
+ * or invalid. */
+struct in6_addr address_parse_mapped(const char *text);
+/* Returns "::1" for "[::1]", and a copy of any other host. For g_free. */
+char *address_without_brackets(const char *host);
 
 #endif

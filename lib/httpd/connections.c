@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -60,6 +61,22 @@ bool connections_is_disconnected(struct MHD_Connection *handle)
     return size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR);
 }
 
+/* An epoll set watches the socket itself, which stays open, so it is removed from both sets first.
+ * Suspending the connection does that for libmicrohttpd's. */
+bool connections_disown(struct MHD_Connection *handle)
+{
+    MHD_suspend_connection(handle);
+    int substitute = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    bool is_disowned = false;
+    if (substitute >= 0) {
+        epoll_ctl(connections_find(handle)->hang_ups, EPOLL_CTL_DEL, descriptor_of(handle), NULL);
+        is_disowned = dup3(substitute, descriptor_of(handle), O_CLOEXEC) >= 0;
+        close(substitute);
+    }
+    MHD_resume_connection(handle);
+    return is_disowned;
+}
+
 /* ------------------------------------------------------------------ for the driver */
 
 bool connections_init(struct connections *connections)
@@ -80,6 +97,7 @@ struct http_connection *connections_add(struct connections *connections,
     struct http_connection *connection = g_new0(struct http_connection, 1);
     connection->handle = handle;
     connection->tls = tls;
+    connection->hang_ups = connections->hang_ups;
     struct epoll_event hang_up = {.events = EPOLLRDHUP, .data.ptr = connection};
     if (epoll_ctl(connections->hang_ups, EPOLL_CTL_ADD, descriptor_of(handle), &hang_up) != 0)
         shutdown(descriptor_of(handle), SHUT_RDWR); /* unwatched, it might stay for ever */

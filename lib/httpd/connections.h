@@ -26,6 +26,7 @@ struct http_connection {
     bool is_reserved;    /* it is never evicted */
     bool is_provisional; /* it may be evicted although it has a request */
     bool is_evicted;
+    int hang_ups; /* see struct connections */
     GList link;
 };
 
@@ -36,6 +37,10 @@ const char *connections_address(struct MHD_Connection *handle);
 bool connections_is_local(struct MHD_Connection *handle);
 /* Has the client closed its side? */
 bool connections_is_disconnected(struct MHD_Connection *handle);
+/* Puts an unconnected socket in the place of the connection's, so that closing the connection does
+ * not affect a duplicate of its descriptor. Only from the request handler, which is then called
+ * again. Returns false, and leaves the socket in place, if there is no descriptor. */
+bool connections_disown(struct MHD_Connection *handle);
 
 /* ---- for the driver */
 

@@ -6,9 +6,8 @@
 #define BROOD_HTTPD_EXEC_STREAM_H
 
 #include "lib/httpd/exec_codec.h"
-#include <gnutls/gnutls.h>
+#include "lib/httpd/stream.h"
 #include <microhttpd.h>
-#include <uv.h>
 
 /* Called from the loop, never from a function of this file. Each may close the stream. */
 struct exec_stream_hooks {
@@ -34,32 +33,26 @@ const char *exec_stream_check_request(struct MHD_Connection *connection);
 struct exec_stream *exec_stream_accept(uv_loop_t *loop, struct MHD_Connection *connection,
                                        const struct exec_stream_hooks *hooks);
 
-/* A non-blocking socket, which may still be connecting, and the layer above it. */
-struct exec_transport {
-    int fd;               /* the stream takes ownership */
-    gnutls_session_t tls; /* borrowed, or NULL; the stream performs the handshake */
-    /* If set, these replace recv(2) and send(2), and report errors in the same way. */
-    ssize_t (*receive)(void *data, void *bytes, size_t size);
-    ssize_t (*send)(void *data, const void *bytes, size_t size);
-    void *data;
-};
-/* Requests the upgrade of `path` from `host`. `headers` are further lines, each ending in CRLF. The
- * caller limits the wait for the response. Returns NULL if `fd` is -1 or cannot be watched. */
-struct exec_stream *exec_stream_connect(uv_loop_t *loop, const struct exec_transport *transport,
+/* These request the upgrade of `path`, with stream_dial_agent and stream_request respectively.
+ * `headers` are further lines, each ending in CRLF. The caller limits the wait for the response. */
+struct exec_stream *exec_stream_dial_agent(uv_loop_t *loop, const struct stream_agent *agent,
+                                           const char *path, const char *headers,
+                                           const struct exec_stream_hooks *hooks);
+struct exec_stream *exec_stream_request(uv_loop_t *loop, const struct stream_transport *transport,
                                         const char *host, const char *path, const char *headers,
                                         const struct exec_stream_hooks *hooks);
 
 /* Queues a copy of at most EXEC_PAYLOAD_MAX bytes. Does nothing once either end began to close. */
-void exec_stream_send(struct exec_stream *stream, enum exec_channel channel, const void *bytes,
+void exec_stream_send(struct exec_stream *exec, enum exec_channel channel, const void *bytes,
                       size_t size);
 /* Whether the caller should stop reading its source until the hook `drained` is called. */
-bool exec_stream_is_congested(const struct exec_stream *stream);
+bool exec_stream_is_congested(const struct exec_stream *exec);
 /* Stops or resumes reading. Messages that were already read (16 KiB) are still delivered. */
-void exec_stream_pause(struct exec_stream *stream, bool paused);
+void exec_stream_pause(struct exec_stream *exec, bool paused);
 /* Begins an orderly close. Further input is discarded, and `ended` is called once the peer has
  * confirmed that it has read everything. */
-void exec_stream_finish(struct exec_stream *stream);
+void exec_stream_finish(struct exec_stream *exec);
 /* Writes what the socket accepts, and closes it. No hook is called afterwards. Accepts NULL. */
-void exec_stream_close(struct exec_stream *stream);
+void exec_stream_close(struct exec_stream *exec);
 
 #endif

@@ -95,3 +95,12 @@ bool listener_open(const char *address, int *fds, unsigned count, unsigned *port
                                                      : endpoint.ipv4.sin_port);
     return true;
 }
+
+bool listener_open_shared(const char *address, int *fd, GError **error)
+{
+    union endpoint endpoint = {.ipv6 = {0}};
+    const char *reason = resolve(address, &endpoint);
+    if (reason != NULL) return fail(error, address, reason, EINVAL);
+    int code = open_socket(&endpoint, true, fd);
+    return code == 0 || fail(error, address, g_strerror(code), code);
+}

@@ -5,11 +5,17 @@
 #include <glib.h>
 #include <stdbool.h>
 
+/* Where a child with `api` can store a listener: see agent/exposure/listener_store.h. It is in the
+ * directory of BROOD_ADDR_FILE. */
+#define LISTENER_STORE_FILE "listeners"
+
 /* Opens `count` non-blocking sockets that all listen on `address`, one for each thread that will
  * accept connections. `address` is host:port; the host may be in brackets, and port 0 lets the
  * kernel choose. Stores the sockets in `fds`, for the caller to close, and the port in `*port`. May
  * block while it resolves the host. Errors name the address. No socket stays open, and errno is
  * EADDRINUSE if and only if another socket has the port. */
 bool listener_open(const char *address, int *fds, unsigned count, unsigned *port, GError **error);
+/* The same for one socket, which shares its port with others of this kind and of the same user. */
+bool listener_open_shared(const char *address, int *fd, GError **error);
 
 #endif

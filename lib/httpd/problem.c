@@ -1,4 +1,7 @@
 #include "lib/httpd/problem.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
+#include <string.h>
 
 #include <glib.h>
 
@@ -15,4 +18,12 @@ Brood__Problem problem_from_fault(const struct fault *fault)
     problem.retryable = fault->retryable || fault_retryable(fault->code);
     problem.request_id = (char *)"";
     return problem;
+}
+
+char *problem_describe_refusal(unsigned status, const char *body)
+{
+    g_autoptr(cJSON) problem = json_parse(body, strlen(body), &(struct fault){0});
+    const char *detail = json_string(problem, "detail");
+    g_autofree char *shown = g_strescape(detail != NULL ? detail : "no reason is given", NULL);
+    return g_strdup_printf("it refuses with status %u: %.200s", status, shown);
 }

@@ -11,4 +11,7 @@
  * not freed. */
 Brood__Problem problem_from_fault(const struct fault *fault);
 
+/* Describes an agent's response to an upgrade request, whose `body` is untrusted. For g_free. */
+char *problem_describe_refusal(unsigned status, const char *body);
+
 #endif

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include <string.h>
+#include <sys/stat.h>
 
 void route_message_send(struct link *link, const Brood__RouteMessage *message)
 {
@@ -24,16 +25,15 @@ Brood__RouteMessage *route_message_decode(const struct link_frame *frame)
     message_autofree Brood__RouteMessage *message = (Brood__RouteMessage *)json_decode_tolerant(
         &brood__route_message__descriptor, frame->body.text, frame->body.size, NULL);
     if (message == NULL) return NULL;
-    bool has_proof =
-        message->kind == ROUTE_MESSAGE(SUBSCRIBE) || message->kind == ROUTE_MESSAGE(OFFER);
-    if (has_proof && strlen(message->proof) != ROUTE_PROOF_SIZE) return NULL;
     if (strlen(message->name) > LIMIT_CHILD_NAME_SIZE || message->port > UINT16_MAX) return NULL;
     return g_steal_pointer(&message);
 }
 
-char *route_proof_new(const char *secret, Brood__RouteMessage__Kind kind, const char *node)
+char *route_network_id(void)
 {
-    g_autofree char *text = g_strdup_printf("%d %s", (int)kind, node);
-    return g_compute_hmac_for_string(G_CHECKSUM_SHA256, (const guchar *)secret, strlen(secret),
-                                     text, -1);
+    g_autofree char *boot_id = NULL;
+    struct stat namespace;
+    if (!g_file_get_contents("/proc/sys/kernel/random/boot_id", &boot_id, NULL, NULL)) return NULL;
+    if (stat("/proc/self/ns/net", &namespace) != 0) return NULL;
+    return g_strdup_printf("%s %ju", g_strchomp(boot_id), (uintmax_t) namespace.st_ino);
 }

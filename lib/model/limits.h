@@ -136,7 +136,9 @@
 #define LIMIT_CERTIFICATE_DEFAULT_MS 2592000000 /* 30 days */
 #define LIMIT_AUTHORITY_MS 315360000000         /* of its CA: ten years */
 #define LIMIT_WITNESSES 5
-#define LIMIT_NODES_NAMED 20 /* in a list of GET /v1/cluster */
+#define LIMIT_ROUTE_WORKERS 1000 /* in one request of a proxy */
+#define LIMIT_ROUTE_FAILURES 100 /* likewise */
+#define LIMIT_NODES_NAMED 20     /* in a list of GET /v1/cluster */
 /* An upper bound on the commands that a cluster has applied since its state was copied: BURST, plus
  * RATE per millisecond during the first day, plus one per millisecond afterwards. */
 #define LIMIT_ERA_BURST (UINT64_C(1) << 26)

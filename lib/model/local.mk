@@ -19,6 +19,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/stored_state.c lib/model/stored_state.h \
 	lib/model/auth/renewal.c lib/model/auth/renewal.h \
 	lib/model/auth/child_token.c lib/model/auth/child_token.h \
+	lib/model/auth/proxy_ticket.c lib/model/auth/proxy_ticket.h \
 	lib/model/auth/join_token.c lib/model/auth/join_token.h \
 	lib/model/auth/secret_sealing.c lib/model/auth/secret_sealing.h \
 	lib/model/auth/secrets.c lib/model/auth/secrets.h \
@@ -57,6 +58,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/data_marks.c lib/model/spec/data_marks.h \
 	lib/model/spec/dynamic_user.c lib/model/spec/dynamic_user.h \
 	lib/model/spec/expansion.c lib/model/spec/expansion.h \
+	lib/model/spec/expose.c lib/model/spec/expose.h \
 	lib/model/spec/field_rules.c lib/model/spec/field_rules.h \
 	lib/model/spec/parameters.c lib/model/spec/parameters.h \
 	lib/model/spec/pattern.c lib/model/spec/pattern.h \

@@ -2,6 +2,7 @@
 #include "lib/base/address.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/expose.h"
 #include <glib.h>
 #include <string.h>
 
@@ -77,6 +78,10 @@ bool server_settings_check(const Brood__ServerSettings *settings, struct fault *
         return fault_set(fault, FAULT_INVALID, "/snapshot_keep",
                          "the number of snapshots to keep must be between 1 and %d",
                          LIMIT_SNAPSHOT_KEEP);
+    if (settings->proxy_url != NULL && !expose_url_is_valid(settings->proxy_url))
+        return fault_set(fault, FAULT_INVALID, "/proxy_url",
+                         "the proxy's URL must be http://DOMAIN[:PORT] or https://DOMAIN[:PORT], "
+                         "in lower case and without a path, such as https://apps.example.com");
     return check_api_names(settings, fault);
 }
 
@@ -88,6 +93,7 @@ Brood__ServerSettings *server_settings_merge(const Brood__ServerSettings *base,
     if (changes->has_snapshot_every_ms)
         MESSAGE_SET(&merged, snapshot_every_ms, changes->snapshot_every_ms);
     if (changes->has_snapshot_keep) MESSAGE_SET(&merged, snapshot_keep, changes->snapshot_keep);
+    if (changes->proxy_url != NULL) merged.proxy_url = changes->proxy_url;
     if (changes->sets_api_names) {
         MESSAGE_SET(&merged, sets_api_names, true);
         MESSAGE_BORROW(&merged, api_names, changes);
@@ -107,6 +113,11 @@ const char *server_settings_snapshot_dir(const Brood__ServerSettings *settings)
 {
     const char *directory = settings->snapshot_dir;
     return directory != NULL && directory[0] != '\0' ? directory : NULL;
+}
+
+const char *server_settings_proxy_url(const Brood__ServerSettings *settings)
+{
+    return settings->proxy_url != NULL ? settings->proxy_url : EXPOSE_URL_DEFAULT;
 }
 
 char **server_settings_api_hosts(const Brood__ServerSettings *settings)

@@ -1,6 +1,7 @@
-/* server_settings.h — the settings that all servers of a cluster share: the backup policy and the
- * names of the API. The same message describes the stored settings and a change to them; an absent
- * field has never been set, or is not changed. Pure; any thread; all arguments are borrowed. */
+/* server_settings.h — the settings that all servers of a cluster share: the backup policy, the
+ * names of the API and the URL of the proxy. The same message describes the stored settings and a
+ * change to them; an absent field has never been set, or is not changed. Pure; any thread; all
+ * arguments are borrowed. */
 #ifndef BROOD_MODEL_SERVER_SETTINGS_H
 #define BROOD_MODEL_SERVER_SETTINGS_H
 
@@ -19,6 +20,9 @@ bool server_settings_lack(const Brood__ServerSettings *current,
 
 /* The directory for automatic backups, or NULL if they are off. */
 const char *server_settings_snapshot_dir(const Brood__ServerSettings *settings);
+
+/* How visitors reach the proxy; never NULL. */
+const char *server_settings_proxy_url(const Brood__ServerSettings *settings);
 
 /* The API's names without ports and brackets, as a certificate has them; for g_strfreev. */
 char **server_settings_api_hosts(const Brood__ServerSettings *settings);

@@ -26,6 +26,7 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/host_claims.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/runs.h"
@@ -124,6 +125,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
             "this field is set by the servers; to create a service, set 'count' in a manifest");
     if (!check_workload_name(state, spec->name, spec->application, false, "/name", fault))
         return false;
+    if (!host_claims_check(state, &command->spec, 1, "/expose/hosts", fault)) return false;
     bool changes_secrets = secrets_change_spec(state, result->secrets, spec);
     struct capacity_request room = {
         .application = spec->application,

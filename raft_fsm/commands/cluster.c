@@ -342,10 +342,8 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
     }
     if (command->cluster_id != NULL && state->cluster_id[0] == '\0')
         string_set(&state->cluster_id, command->cluster_id);
-    if (command->route_key != NULL && state->route_key == NULL) {
-        state->route_key = g_strdup(command->route_key);
-        state->routes_index = state->index;
-    }
+    if (command->uid_key != NULL && state->uid_key == NULL)
+        state->uid_key = g_strdup(command->uid_key);
     if (command->has_rebalance && command->rebalance != state->rebalance) {
         state->rebalance = command->rebalance;
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "rebalance", -1, -1, NULL);

@@ -17,6 +17,7 @@
 #include "raft_fsm/rollout/engines.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/workload_changes.h"
+#include "raft_fsm/store/host_claims.h"
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/worker_places.h"
 #include "raft_fsm/store/workloads_internal.h"
@@ -783,6 +784,9 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     }
     if (!plan_supervisors(state, command, result)) return false;
     if (!check_application_names(state, command, &result->fault)) return false;
+    if (!host_claims_check(state, command->children, command->n_children, "/children",
+                           &result->fault))
+        return false;
     result->plan = g_ptr_array_new_with_free_func(message_free);
     result->left_over = g_ptr_array_new_with_free_func(g_free);
     g_autoptr(GHashTable) rules = manifest_rules_by_name(command->rules, command->n_rules);

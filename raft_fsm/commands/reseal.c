@@ -1,11 +1,10 @@
 /* reseal.c — replaces the stored form of secrets. Their plain values stay the same, so no child is
- * restarted, but the secrets of exposed workloads change with the key. */
+ * restarted. */
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/commands/handlers.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/sealed_secrets.h"
@@ -80,19 +79,6 @@ static void record_key(const char *name, const Brood__SecretEntry *secret, void 
     state_record_secrets_key(state, secret->value->sealed_with);
 }
 
-static void resend_exposed_assignments(struct state *state)
-{
-    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    EACH_CHILD (child, walk_children(state, NULL))
-        if (child->node != NULL && child_assigned_spec(child)->exposed)
-            g_ptr_array_add(names, g_strdup(child->name));
-    EACH_POINTER (const char, name, names) {
-        struct child_record *next = child_copy(state_child(state, name));
-        next->wanted_index = state->index;
-        child_store(state, next, "state"); /* the event wakes the agent */
-    }
-}
-
 void apply_reseal_secrets(struct state *state, const Brood__ResealSecrets *command,
                           struct apply_result *result)
 {
@@ -100,10 +86,6 @@ void apply_reseal_secrets(struct state *state, const Brood__ResealSecrets *comma
     if (command->n_items > 0) {
         reseal_all(state, command);
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "resealed", "secrets", -1, -1, NULL);
-        result->changed = true;
-    }
-    if (state_set_route_secrets_key(state, command->key)) {
-        resend_exposed_assignments(state);
         result->changed = true;
     }
     g_strfreev(state->secrets_keys);

@@ -8,6 +8,7 @@
 #include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/applications_internal.h"
+#include "raft_fsm/store/host_claims.h"
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
@@ -124,6 +125,7 @@ static bool check_target(const struct state *state, const struct change *change,
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(revision_spec(change->to));
     if (!removed_data_check(state, spec, change->to->count, "", fault)) return false;
+    if (!host_claims_check(state, &spec, 1, "", fault)) return false;
     return check_blobs_exist(state, spec, "", fault);
 }
 

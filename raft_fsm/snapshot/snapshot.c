@@ -158,8 +158,7 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     if (state->tokens->longest_certificate_ms != 0)
         MESSAGE_SET(header, longest_certificate_ms, state->tokens->longest_certificate_ms);
     header->cluster_id = g_strdup(state->cluster_id);
-    header->route_key = g_strdup(state->route_key);
-    header->route_secrets_key = g_strdup(state->route_secrets_key);
+    header->uid_key = g_strdup(state->uid_key);
     header->cluster_name = g_strdup(state->cluster_name);
     if (brood__server_settings__get_packed_size(state->server_settings) > 0)
         header->server_settings = message_copy(&state->server_settings->base);

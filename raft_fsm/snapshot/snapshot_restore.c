@@ -80,8 +80,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
         state->key_rotation = message_copy(&header->key_rotation->base);
     if (header->authority != NULL) state->authority = message_copy(&header->authority->base);
     state->routes_index = header->index;
-    string_set(&state->route_key, header->route_key);
-    string_set(&state->route_secrets_key, header->route_secrets_key);
+    string_set(&state->uid_key, header->uid_key);
     state->blobs->removed_index = header->blob_removed_index;
     events_set_oldest_index(state->events, header->events_dropped);
     return NULL;

@@ -2,7 +2,6 @@
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/dynamic_user.h"
-#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/state_internal.h"
 
 /* Keys have the first part of the range. Its size divides 2^32, so their numbers may overflow. */
@@ -23,15 +22,21 @@ void dynamic_users_begin_era(struct state *state)
     state->last_key_number += ERA_GAP + (uint32_t)(hash_pair("era", index) % ERA_GAP);
 }
 
-/* Without the secret, anyone could compute a name that gets the uid of another workload. The prefix
- * is no valid name, so the result reveals nothing of the secret of a route. */
-static uint32_t keyed_hash(const char *route_key, const char *text)
+const char *state_uid_key(const struct state *state)
 {
-    g_autofree char *digest = route_secret_new(route_key != NULL ? route_key : "", "@uid", text);
+    return state->uid_key;
+}
+
+/* Without the secret, anyone could compute a name that gets the uid of another workload. */
+static uint32_t keyed_hash(const char *uid_key, const char *text)
+{
+    const char *key = uid_key != NULL ? uid_key : "";
+    g_autofree char *digest =
+        g_compute_hmac_for_string(G_CHECKSUM_SHA256, (const guchar *)key, strlen(key), text, -1);
     return (uint32_t)hash_pair("", digest);
 }
 
-Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const char *route_key)
+Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const char *uid_key)
 {
     Brood__DynamicUser *user = message_new(&brood__dynamic_user__descriptor);
     uint32_t offset;
@@ -39,12 +44,12 @@ Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const c
         user->owner = g_strdup_printf("%s@%" G_GUINT64_FORMAT, child->name, child->create_index);
         MESSAGE_SET(user, key_number, child->rare->key_number);
         /* Clusters begin at different uids, since they may share a machine or a file server. */
-        offset = (keyed_hash(route_key, "") + user->key_number) % KEY_UIDS;
+        offset = (keyed_hash(uid_key, "") + user->key_number) % KEY_UIDS;
     } else {
         message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
         user->owner = g_strjoin("/", spec->application,
                                 spec->dynamic_user_of ?: child_workload_name(child), NULL);
-        offset = KEY_UIDS + keyed_hash(route_key, user->owner) % WORKLOAD_UIDS;
+        offset = KEY_UIDS + keyed_hash(uid_key, user->owner) % WORKLOAD_UIDS;
     }
     MESSAGE_SET(user, uid, DYNAMIC_UID_FIRST + offset);
     return user;

@@ -16,8 +16,11 @@ uint32_t dynamic_users_number_key(struct state *state);
 /* Skips the numbers that the lost history may have used. Call it after the era's index is set. */
 void dynamic_users_begin_era(struct state *state);
 
-/* Returns the user of the child's assignment, for message_free. `route_key` is the cluster's secret
- * (see state_route_key), and may be NULL. Any thread. */
-Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const char *route_key);
+/* Returns the cluster's secret from which uids are derived, borrowed; NULL until the first leader
+ * has chosen it. */
+const char *state_uid_key(const struct state *state);
+/* Returns the user of the child's assignment, for message_free. `uid_key` may be NULL. Any thread.
+ */
+Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const char *uid_key);
 
 #endif

@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/changes.h"
@@ -387,7 +388,7 @@ uint64_t rollout_grace_ms(const struct state *state, const struct rollout *rollo
         if (seen != NULL && stop_settings_are_shared(seen, child)) continue;
         seen = child;
         message_autofree Brood__ChildSpec *spec = child_unpack_stop_spec(child);
-        grace_ms = MAX(grace_ms, spec->stop_delay_ms + MAX(spec->shutdown_ms, 0));
+        grace_ms = MAX(grace_ms, spec_stop_wait_ms(spec) + MAX(spec->shutdown_ms, 0));
     }
     return (uint64_t)grace_ms;
 }

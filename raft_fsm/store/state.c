@@ -167,8 +167,7 @@ void state_free(struct state *state)
     g_tree_unref(state->child_events);
     string_cache_free(state->strings);
     g_free(state->cluster_id);
-    g_free(state->route_key);
-    g_free(state->route_secrets_key);
+    g_free(state->uid_key);
     g_free(state->cluster_name);
     message_free(state->server_settings);
     message_free(state->object_store);

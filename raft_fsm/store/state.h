@@ -28,10 +28,12 @@ struct spec_rare {
     uint32_t wait_for_sleep_ms; /* of on_demand */
     uint32_t group_count;
     char **groups;
-    char *follows;      /* placement.same_node_as, or NULL */
-    char **blobs;       /* that its artifacts name; NULL-terminated, or NULL */
-    char **stop_before; /* NULL-terminated, or NULL */
-    char **secrets;     /* the names of those that it uses; NULL-terminated, or NULL */
+    char *follows;             /* placement.same_node_as, or NULL */
+    char **blobs;              /* that its artifacts name; NULL-terminated, or NULL */
+    char **stop_before;        /* NULL-terminated, or NULL */
+    char **hosts;              /* expose.hosts; NULL-terminated, or NULL */
+    int64_t expose_timeout_ms; /* 0: none */
+    char **secrets;            /* the names of those that it uses; NULL-terminated, or NULL */
 };
 
 /* A spec as it is stored: packed, with the few facts that decisions need often. Shared by all

@@ -159,10 +159,9 @@ struct state {
     uint32_t begun_steps;             /* by the command under way */
     const Brood__Caller *caller;      /* of the command under way; may be NULL */
     char *cluster_id;
-    char *route_key;         /* see exposed.h; NULL until the first leader has chosen it */
-    char *route_secrets_key; /* see state_route_secrets_key */
-    uint64_t routes_index;   /* see state_routes_index */
-    GTree *exposed;          /* see exposed.c */
+    char *uid_key;         /* see state_uid_key */
+    uint64_t routes_index; /* see state_routes_index */
+    GTree *exposed;        /* see exposed.c */
     char *cluster_name;
     uint32_t last_key_number; /* see dynamic_users.h */
     uint32_t format;

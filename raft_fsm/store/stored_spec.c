@@ -56,6 +56,10 @@ static const struct spec_rare *rare_new(const Brood__ChildSpec *message)
     if (message->placement != NULL) rare.follows = g_strdup(message->placement->same_node_as);
     if (message->on_demand != NULL)
         rare.wait_for_sleep_ms = (uint32_t)message->on_demand->wait_for_sleep_ms;
+    if (message->expose != NULL) {
+        rare.hosts = strings_copy(message->expose->hosts, message->expose->n_hosts);
+        rare.expose_timeout_ms = message->expose->timeout_ms;
+    }
     spec_copy_blobs(&rare, message);
     spec_copy_secrets(&rare, message);
     rare.stop_before = strings_copy(message->stop_before, message->n_stop_before);
@@ -67,6 +71,7 @@ static void rare_free(const struct spec_rare *rare)
 {
     if (rare == &usual_rare) return;
     g_strfreev(rare->blobs);
+    g_strfreev(rare->hosts);
     g_strfreev(rare->secrets);
     g_strfreev(rare->stop_before);
     g_free(rare->follows);

@@ -59,9 +59,7 @@ static const struct child_record *find_holder(const struct state *state, const c
     return child != NULL && child->node != NULL ? child : NULL;
 }
 
-/* Whether the node was revoked or replaced after it registered. Children that are held stay
- * assigned to such a node. */
-static bool has_lost_credentials(const struct state *state, const struct node_record *node)
+bool state_node_has_lost_credentials(const struct state *state, const struct node_record *node)
 {
     const struct token_record *credentials = state_node_credentials(state, node->name);
     if (credentials == NULL) return false;
@@ -75,16 +73,13 @@ const char *state_child_token_key(const struct state *state, const char *id)
     const struct child_record *child = find_holder(state, id);
     if (child == NULL) return NULL;
     const struct node_record *node = state_node(state, child->node);
-    return has_lost_credentials(state, node) ? NULL : node->registration->token_key;
+    return state_node_has_lost_credentials(state, node) ? NULL : node->registration->token_key;
 }
 
-/* After a recovery, a node's claim to run a child is believed. That must not give the node rights
- * which the scheduler would never have placed on it. */
-static bool is_claimed_against_placement(const struct state *state,
-                                         const struct child_record *child,
-                                         const Brood__ChildSpec *spec)
+bool state_is_claimed_against_placement(const struct state *state, const struct child_record *child)
 {
     if (child->rare->recovery == NULL || !child->rare->recovery->adopted) return false;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
     return node_unmet_constraint(state_node(state, child->node), spec) != NULL;
 }
 
@@ -95,7 +90,7 @@ struct token_record *state_caller_token(const struct state *state, const char *i
     if (state_child_token_key(state, id) == NULL) return NULL;
     const struct child_record *child = find_holder(state, id);
     message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
-    if (spec->api == NULL || is_claimed_against_placement(state, child, spec)) return NULL;
+    if (spec->api == NULL || state_is_claimed_against_placement(state, child)) return NULL;
     message_autofree Brood__Token *token = child_token_new(child->name, child->epoch, spec->api);
     if (strcmp(token->id, id) != 0) return NULL;
     struct token_record *record = g_new0(struct token_record, 1);

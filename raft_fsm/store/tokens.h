@@ -31,6 +31,10 @@ const struct token_record *state_node_credentials(const struct state *state, con
 /* Returns the token with which a caller acts, for token_unref, or NULL if it has ended. This is a
  * stored token, or the token of a child, which is derived from the child's assignment. */
 struct token_record *state_caller_token(const struct state *state, const char *id);
+/* After a recovery, a node's claim to run a child is believed. That must not give the node rights
+ * or requests which the scheduler would never have placed on it. The child must have a node. */
+bool state_is_claimed_against_placement(const struct state *state,
+                                        const struct child_record *child);
 /* The public key of the node that may sign the child's token with this id, borrowed until the state
  * changes. NULL if there is none. */
 const char *state_child_token_key(const struct state *state, const char *id);
@@ -47,6 +51,9 @@ const struct token_record *state_token_after(const struct state *state, const ch
 bool state_tokens_bootstrapped(const struct state *state);
 /* Fails with `conflict` if there has been such a token. */
 bool state_check_bootstrap(const struct state *state, struct fault *fault);
+/* Whether the node was revoked or replaced after it registered. Children that are held stay
+ * assigned to such a node. */
+bool state_node_has_lost_credentials(const struct state *state, const struct node_record *node);
 /* Changes whenever a token does. Local to this server's copy of the state. */
 uint64_t state_tokens_index(const struct state *state);
 /* Fails with `unauthorized` if the node was revoked, removed or replaced after its certificate was

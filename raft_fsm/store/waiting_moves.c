@@ -1,6 +1,7 @@
 #include "raft_fsm/store/waiting_moves.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
@@ -164,7 +165,7 @@ uint64_t drain_due_ms(const struct node_record *node, const struct child_record 
         return node->drain_until_ms - MIN(node->drain_until_ms, DUE_MARGIN_MS);
     const struct spec *spec = child->spec;
     message_autofree Brood__ChildSpec *message = child_unpack_stop_spec(child);
-    int64_t needed_ms = message->stop_delay_ms +
+    int64_t needed_ms = spec_stop_wait_ms(message) +
                         (message->shutdown_ms < 0 ? UNLIMITED_STOP_MS : message->shutdown_ms);
     /* Calls in progress and the response each have the timeout. The stop keeps at most half. */
     if (spec->hands_off) needed_ms = 2 * MAX(needed_ms, 2 * message->handoff_timeout_ms);

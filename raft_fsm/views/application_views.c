@@ -2,6 +2,8 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/server_settings.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/runs.h"
@@ -72,6 +74,10 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     MESSAGE_SET(
         shown, state,
         summarise(shown, change, workload->stopped, spec_is_job(wanted->spec), counts.unknown > 0));
+    if (shown->spec->expose != NULL)
+        shown->url = expose_child_url(shown->spec->expose,
+                                      server_settings_proxy_url(state_settings(state).servers),
+                                      shown->name, shown->on_demand ? "key" : NULL);
     if (shown->on_demand) shown->state = consider_sleepers(state, workload, shown->state);
     return shown;
 }

@@ -29,7 +29,7 @@ CHILD_EVENT = re.compile(rb'"topic":"child".*?"name":"([^"]+)"')
 
 
 async def reader(fleet, server, name):
-    """Follows a name as cli/discovery/view.c does."""
+    """Follows a name as discovery/view.c does."""
     client, index = fleet.client(), 0
     await fleet.loop.sleep(random.uniform(0, 2))
     while True:

@@ -73,7 +73,7 @@ def measure_throughput(bench, cluster, port):
         bench.skip("nginx is not installed")
         return
     directory, port = bench.directory(), free_port()
-    target = cluster.api("GET", "/v1/names/fixed")["ports"]["http"]
+    target = cluster.api("GET", "/v1/names/fixed")["local_ports"]["http"]
     pathlib.Path(directory, "nginx.conf").write_text(NGINX % (target, port), encoding="ascii")
     with running(nginx, "-p", directory, "-c", "nginx.conf", "-e", "stderr"):
         wait_until("nginx serves", lambda: get(port, "fixed")).close()

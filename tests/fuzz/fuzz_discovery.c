@@ -1,6 +1,6 @@
 /* fuzz_discovery.c — any bytes as a template, and as the name in a well-formed DNS query. */
-#include "cli/discovery/decide/dns_answer.h"
-#include "cli/discovery/decide/template.h"
+#include "discovery/decide/dns_answer.h"
+#include "discovery/decide/template.h"
 #include "lib/model/spec/spec.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,6 +1,9 @@
 /* fuzz_proxy.c — any bytes as a request to the proxy, and as a response to it. What is forwarded
- * does not depend on how the bytes are split, and is exactly one message with the same body. */
-#include "cli/proxy/decide/forwarding.h"
+ * does not depend on how the bytes are split, and is exactly one message with the same body. The
+ * bytes are also tried as the frames of a tunnel, and as a ticket. */
+#include "lib/model/auth/proxy_ticket.h"
+#include "proxy/decide/forwarding.h"
+#include "proxy/decide/tunnel_frame.h"
 #include "tests/fuzz/fuzz.h"
 #include <string.h>
 
@@ -50,8 +53,7 @@ static void check_role(enum message_role role, const char *bytes, size_t size)
     bool as_chunks = whole->reader.framing == FRAMING_CHUNKED;
     if (role == ROLE_REQUEST) {
         struct destination destination;
-        if (!forwarding_read_destination(&whole->reader, "localhost", "X-User", &destination))
-            return;
+        if (!forwarding_read_destination(&whole->reader, "X-User", &destination)) return;
         forwarding_write_request(&whole->reader, &destination, "::1", size % 2 == 0, sent);
     } else {
         g_autoptr(Message) request =
@@ -68,11 +70,36 @@ static void check_role(enum message_role role, const char *bytes, size_t size)
     g_assert(g_string_equal(whole->body, again->body));
 }
 
+static void check_tunnel_frames(const char *bytes, size_t size)
+{
+    struct tunnel_frame frame;
+    for (ssize_t used; (used = tunnel_frame_decode(bytes, size, &frame)) > 0;
+         bytes += used, size -= (size_t)used) {
+        g_assert((size_t)used <= size);
+        g_assert(tunnel_frame_decode(bytes, (size_t)used - 1, &(struct tunnel_frame){0}) == 0);
+        g_autoptr(GString) encoded = g_string_new(NULL);
+        tunnel_frame_append(encoded, &frame);
+        g_assert(encoded->len == (size_t)used);
+    }
+}
+
+static void check_ticket(const char *bytes, size_t size)
+{
+    struct ticket_verifier verifier = {0};
+    ticket_verifier_record_grant(&verifier, "another key", 1, 1);
+    g_autofree char *ticket = size > 0 ? g_strndup(bytes, size) : g_strdup("");
+    char holder[PROXY_TICKET_HOLDER_SIZE + 1];
+    proxy_ticket_holder(ticket, holder);
+    g_assert(!ticket_verifier_accepts(&verifier, ticket));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     check_role(ROLE_REQUEST, (const char *)data, size);
     check_role(ROLE_RESPONSE, (const char *)data, size);
     check_role(ROLE_RESPONSE_TO_HEAD, (const char *)data, size);
+    check_tunnel_frames((const char *)data, size);
+    check_ticket((const char *)data, size);
     return 0;
 }
 
@@ -80,6 +107,7 @@ void fuzz_seed(GPtrArray *corpus)
 {
     static const char *const seeds[] = {
         PLAIN_REQUEST,
+        "QUERY * HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: h2c, b/1\r\n\r\n",
         "PUT http://a:80/x?y HTTP/1.0\r\nHost: a:80\r\nX-User: b\r\nContent-Length: 2\r\n\r\nhi",
         "POST / HTTP/1.1\r\nHost: [::1]\r\nTransfer-Encoding: "
         "chunked\r\n\r\n2;a=b\r\nhi\r\n0\r\nA: b\r\n\r\n",
@@ -92,4 +120,11 @@ void fuzz_seed(GPtrArray *corpus)
     };
     for (size_t i = 0; i < G_N_ELEMENTS(seeds); i++)
         g_ptr_array_add(corpus, g_bytes_new_static(seeds[i], strlen(seeds[i])));
+
+    char *ticket = proxy_ticket_new("key", "token", 1, PROXY_SCOPE_ALL);
+    g_ptr_array_add(corpus, g_bytes_new_take(ticket, strlen(ticket)));
+    GString *frames = g_string_new(NULL);
+    for (enum tunnel_kind kind = 0; kind < TUNNEL_KINDS; kind++)
+        tunnel_frame_append(frames, &(struct tunnel_frame){kind, 1, 2, {3, 4, true}, "hi"});
+    g_ptr_array_add(corpus, g_string_free_to_bytes(frames));
 }

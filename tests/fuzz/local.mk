@@ -46,7 +46,7 @@ check_PROGRAMS += tests/fuzz/fuzz_discovery
 tests_fuzz_fuzz_discovery_SOURCES = tests/fuzz/fuzz_discovery.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_discovery_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_discovery_LDADD = $(DISCOVERY_LIBS)
-tests_fuzz_fuzz_discovery_DEPENDENCIES = cli/discovery/libdiscovery.a lib/model/libmodel.a
+tests_fuzz_fuzz_discovery_DEPENDENCIES = discovery/libdiscovery.a lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_sender
 tests_fuzz_fuzz_sender_SOURCES = tests/fuzz/fuzz_sender.c $(FUZZ_DRIVER)
@@ -119,7 +119,7 @@ check_PROGRAMS += tests/fuzz/fuzz_proxy
 tests_fuzz_fuzz_proxy_SOURCES = tests/fuzz/fuzz_proxy.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_proxy_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_proxy_LDADD = $(PROXY_LIBS)
-tests_fuzz_fuzz_proxy_DEPENDENCIES = cli/proxy/libproxy.a lib/base/libbase.a
+tests_fuzz_fuzz_proxy_DEPENDENCIES = proxy/libproxy.a lib/httpd/libhttpd.a lib/model/libmodel.a lib/base/libbase.a
 
 check_PROGRAMS += tests/fuzz/fuzz_files
 tests_fuzz_fuzz_files_SOURCES = tests/fuzz/fuzz_files.c $(FUZZ_DRIVER)

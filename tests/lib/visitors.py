@@ -37,15 +37,14 @@ class Site:
             "name": "site",
             "command": [self.program, str(self.journal)],
             "env": {"VERSION": str(self.version)},
-            "ports": {"http": 0},
-            "expose": "http",
+            "expose": True,
         }
         done = self.cluster.run("apply", "-f", "-", stdin=json.dumps(manifest | self.fields))
         assert done.returncode == 0, done.stdout + done.stderr
 
     @staticmethod
     def headers(key):
-        return {"Host": "site.localhost" if key == NO_KEY else f"{key}.site.localhost"}
+        return {"Host": "site.localhost" if key == NO_KEY else f"{key}--site.localhost"}
 
     def post(self, connection, key):
         """Sends one POST with a new id, without a retry."""

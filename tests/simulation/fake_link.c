@@ -21,13 +21,20 @@ static struct link links[NODES_MAX + 1]; /* by the number of the node */
 
 /* ---- the link */
 
-struct link *call_link_open(uv_loop_t *loop, int fd, gnutls_session_t tls,
-                            const struct link_target *target, const struct link_hooks *hooks)
+struct link *call_link_accept(uv_loop_t *loop, struct MHD_Connection *connection,
+                              const struct link_hooks *hooks)
 {
     const struct agent_node *node = node_of_process(loop_process(loop));
-    (void)fd, (void)tls, (void)target;
+    (void)connection;
     links[node->number] = (struct link){node, *hooks};
     return &links[node->number];
+}
+
+struct link *call_link_adopt(uv_loop_t *loop, const struct stream_socket *socket,
+                             const struct link_hooks *hooks)
+{
+    (void)loop, (void)socket, (void)hooks;
+    g_assert_not_reached();
 }
 
 void fake_link_receive(const struct agent_node *node, const struct link_frame *frame)
@@ -55,14 +62,6 @@ void call_link_close(struct link *link)
 }
 
 /* ---- the connection from which it was upgraded */
-
-const union MHD_ConnectionInfo *MHD_get_connection_info(struct MHD_Connection *connection,
-                                                        enum MHD_ConnectionInfoType type, ...)
-{
-    static const union MHD_ConnectionInfo info = {.connect_fd = -1};
-    (void)connection, (void)type;
-    return &info;
-}
 
 void MHD_suspend_connection(struct MHD_Connection *connection)
 {

@@ -128,6 +128,9 @@ static void step_timer(struct manager *manager)
         if (child->state == CHILD_BACKOFF)
             manager_enter(manager, child, manager_decide_start(manager, child));
         else if (manager_stop_due_ms(child) <= manager->now_ms) review_stop(manager, child);
+        else if (child->state == CHILD_DELAYING && !child_has_handed_off(child) &&
+                 manager->now_ms < child_delay_end_ms(child))
+            manager_advance_stop(manager, child);
         else if (child->state == CHILD_DELAYING) end_delay(manager, child);
         else if (child_time_limit_end_ms(child) <= manager->now_ms)
             reach_time_limit(manager, child);

@@ -139,18 +139,24 @@ static void keep_own_spec(const struct manager *manager, Brood__Assignment *assi
 
 /* A process stays exposed until it has ended, although the servers omit its route after a recovery,
  * and may stop it with a spec that exposes another port or none. Borrows from the current
- * assignment, and uses `spec` as storage. */
+ * assignment, and uses `spec` and `expose` as storage. */
 static void keep_own_route(const struct manager *manager, Brood__Assignment *assignment,
-                           Brood__ChildSpec *spec)
+                           Brood__ChildSpec *spec, Brood__Expose *expose)
 {
     const Brood__Assignment *own = manager_assignment(manager, assignment->spec->name);
     if (own == NULL || own->epoch != assignment->epoch) return;
     *spec = *assignment->spec;
     spec->expose = own->spec->expose;
+    if (spec->expose != NULL && assignment->spec->expose != NULL) {
+        *expose = *own->spec->expose;
+        expose->has_timeout_ms = assignment->spec->expose->has_timeout_ms;
+        expose->timeout_ms = assignment->spec->expose->timeout_ms;
+        spec->expose = expose;
+    }
     assignment->spec = spec;
-    if (assignment->route_secret != NULL) return;
+    if (assignment->workload != NULL) return;
     assignment->workload = own->workload;
-    assignment->route_secret = own->route_secret;
+    assignment->url = own->url;
 }
 
 /* A process keeps its user and its files, although a recovery may lose them, and the servers may
@@ -187,7 +193,8 @@ bool manager_step_want(struct manager *manager, const Brood__Assignment *assignm
     assignment = &overridden;
     if (assignment->keeps_spec) keep_own_spec(manager, &overridden);
     Brood__ChildSpec spec;
-    keep_own_route(manager, &overridden, &spec);
+    Brood__Expose expose;
+    keep_own_route(manager, &overridden, &spec, &expose);
     keep_own_user(manager, &overridden);
     keep_own_parameters(manager, &overridden, &spec);
     /* An assignment made just before the leave is reported as ended, so that the child moves at

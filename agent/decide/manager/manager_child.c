@@ -5,6 +5,7 @@
 #include "lib/model/manifest/replica.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
@@ -99,12 +100,37 @@ uint64_t child_handoff_ms(const struct child *child)
     return child_awaits_handoff(child) ? 2 * timeout_ms : 0;
 }
 
-uint64_t child_delay_end_ms(const struct child *child)
+void child_begin_delay(struct child *child, uint64_t now_ms)
+{
+    if (child->delay_began_ms != 0) return;
+    child->delay_began_ms = child->requests_poll_ms = now_ms;
+    child->requests_ms = child->assignment->workload != NULL ? NO_DEADLINE : 0;
+}
+
+static uint64_t end_of_delay_ms(const struct child *child, uint64_t requests_ms)
 {
     uint64_t available_ms = child_signal_by_ms(child) - child->delay_began_ms;
     available_ms -= MIN(child_handoff_ms(child), available_ms / 2);
     uint64_t delay_ms = MAX((uint64_t)child->assignment->spec->stop_delay_ms, child->dependents_ms);
-    return child->delay_began_ms + MIN(delay_ms, available_ms);
+    return child->delay_began_ms + MIN(MAX(delay_ms, requests_ms), available_ms);
+}
+
+uint64_t child_fixed_delay_end_ms(const struct child *child)
+{
+    return end_of_delay_ms(child, 0);
+}
+
+uint64_t child_delay_end_ms(const struct child *child)
+{
+    return end_of_delay_ms(child,
+                           MIN(child->requests_ms, expose_drain_ms(child->assignment->spec)));
+}
+
+uint64_t child_delay_review_ms(const struct child *child)
+{
+    if (child->requests_ms != NO_DEADLINE) return child_delay_end_ms(child);
+    uint64_t poll_ms = MAX(child_fixed_delay_end_ms(child), child->requests_poll_ms);
+    return MIN(poll_ms, child_delay_end_ms(child));
 }
 
 uint64_t child_time_limit_end_ms(const struct child *child)
@@ -762,7 +788,7 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     if (same_boot) {
         child->passed_ms = record->passed_ms;
         if (record->reload != NULL) child->reload = message_copy(&record->reload->base);
-        child->delay_began_ms = record->delay_began_ms;
+        child_begin_delay(child, record->delay_began_ms);
         if (record->has_stop_by_ms) child->stop_by_ms = record->stop_by_ms;
         child->retry_ms = record->retry_ms;
         if (record->window != NULL) child->window = message_copy(&record->window->base);

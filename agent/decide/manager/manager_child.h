@@ -59,7 +59,9 @@ struct child {
     bool had_ended;      /* its record was written between two starts */
     uint64_t started_ms, ended_ms, retry_ms;
     uint64_t deadline_ms;
-    uint64_t delay_began_ms;   /* when a stop with a delay or a hand-off found it ready, or 0 */
+    uint64_t delay_began_ms; /* when a stop with a delay or a hand-off found it ready, or 0 */
+    uint64_t requests_ms;    /* how long it kept serving for requests; NO_DEADLINE while it does */
+    uint64_t requests_poll_ms; /* when it looks at them again */
     uint64_t dependents_ms;    /* how long that stop waited for others; NO_DEADLINE while it does */
     uint64_t stop_by_ms;       /* the deadline for that delay and the stop together */
     uint64_t signal_seen;      /* last signal_index that was delivered or skipped */
@@ -107,9 +109,16 @@ bool child_awaits_handoff(const struct child *child);
 /* The longest time that its pending hand-off can take: for the calls in progress, and then for the
  * response. 0 if none is pending. */
 uint64_t child_handoff_ms(const struct child *child);
-/* Returns when the stop delay and the wait for dependents end. Under a deadline, a hand-off keeps
- * its time, or half of the time before the signal if that is less. */
+/* Records that a planned stop has found the child ready at `now_ms`, unless that is known. */
+void child_begin_delay(struct child *child, uint64_t now_ms);
+/* Returns when the stop delay and the wait for dependents end. */
+uint64_t child_fixed_delay_end_ms(const struct child *child);
+/* Returns when the gate closes at the latest: after that time, and after the wait for proxied
+ * requests. Under a deadline, a hand-off keeps its time, or half of the time before the signal if
+ * that is less. */
 uint64_t child_delay_end_ms(const struct child *child);
+/* Returns when the gate closes, or the requests that keep it open are examined again. */
+uint64_t child_delay_review_ms(const struct child *child);
 /* Returns when the running program reaches its time limit, or NO_DEADLINE. */
 uint64_t child_time_limit_end_ms(const struct child *child);
 /* Has a child that was replaced responded to resolve_conflict, or ended? */

@@ -10,7 +10,6 @@
 
 #define RESPONSE(kind) BROOD__HANDOFF_RESPONSE__KIND__##kind
 
-#define PROXIED_REQUESTS_MS 30000
 #define POLL_MAX_MS 20 /* between polls for the end of the calls */
 /* Requests wait while a hand-off times out, so a process that did not answer is rarely asked again.
  * This is shorter than the time for which the servers report the failure. */
@@ -107,6 +106,12 @@ bool manager_admits_calls(const struct manager *manager, const char *name)
     return child->delay_began_ms == 0 || manager->now_ms < child_delay_end_ms(child);
 }
 
+bool manager_delays_stop(const struct manager *manager, const char *name)
+{
+    const struct child *child = g_tree_lookup(manager->children, name);
+    return child != NULL && child->delay_began_ms != 0;
+}
+
 static struct child_calls query_calls(const struct manager *manager, const struct child *child)
 {
     const struct manager_queries *queries = &manager->queries;
@@ -114,10 +119,27 @@ static struct child_calls query_calls(const struct manager *manager, const struc
                                   : (struct child_calls){0};
 }
 
+/* Callers wait meanwhile, so the first polls are close together. */
+static uint64_t next_poll_ms(uint64_t now_ms, uint64_t since_ms)
+{
+    return now_ms + MIN(1 + (now_ms - since_ms) / 8, POLL_MAX_MS);
+}
+
+/* Closing the gate during a slow request would make all other visitors wait for it. */
+static void follow_requests(const struct manager *manager, struct child *child)
+{
+    uint64_t now_ms = manager->now_ms;
+    if (child->delay_began_ms == 0 || child->requests_ms != NO_DEADLINE) return;
+    bool holds = query_calls(manager, child).hold_gate || now_ms < child_fixed_delay_end_ms(child);
+    if (holds && now_ms < child_delay_end_ms(child))
+        child->requests_poll_ms = next_poll_ms(now_ms, child->delay_began_ms);
+    else child->requests_ms = now_ms - child->delay_began_ms;
+}
+
 uint64_t manager_calls_ms(const struct manager *manager, const struct child *child)
 {
     if (manager->queries.calls == NULL || child_has_handed_off(child)) return 0;
-    if (child->assignment->route_secret != NULL) return PROXIED_REQUESTS_MS;
+    if (child->assignment->workload != NULL) return LIMIT_CALL_DEFAULT_MS;
     bool takes_calls = child->assignment->spec->channel;
     return takes_calls && !child->assignment->has_stop_cause ? LIMIT_CALL_DEFAULT_MS : 0;
 }
@@ -197,7 +219,8 @@ static void begin(struct manager *manager, struct child *child)
 {
     child->stop.began_ms = manager->now_ms;
     if (!is_idle_stop(child)) {
-        if (child->delay_began_ms == 0) child->delay_began_ms = manager->now_ms;
+        child_begin_delay(child, manager->now_ms);
+        follow_requests(manager, child);
         enter(manager, child, STOP_DELAYING);
     } else if (child->stop.request != REQUEST_SLEEP && manager_declines_sleep(manager, child)) {
         cancel(manager, child, NULL);
@@ -235,8 +258,7 @@ static bool drain(struct manager *manager, struct child *child)
     }
     bool waits = calls.are_in_progress || (asks && calls.await_state);
     if (waits && now_ms < calls_end_ms(child, asks)) {
-        /* Callers wait at the closed gate meanwhile, so the first polls are close together. */
-        stop->poll_ms = now_ms + MIN(1 + (now_ms - stop->since_ms) / 8, POLL_MAX_MS);
+        stop->poll_ms = next_poll_ms(now_ms, stop->since_ms);
         return false;
     }
     if (!asks) return conclude_unasked(manager, child, NULL, false);
@@ -256,6 +278,7 @@ bool manager_follow_stop(struct manager *manager, struct child *child)
     if (child->state == CHILD_DISOWNED || child->state == CHILD_GONE ||
         child->state == CHILD_RECALLED)
         return false;
+    follow_requests(manager, child);
     if (stop->phase == STOP_ASKING) return false; /* a response comes even if the process dies */
     uint64_t request = pending_request(child);
     if (request != stop->request || request == REQUEST_NONE)
@@ -282,7 +305,7 @@ uint64_t manager_stop_due_ms(const struct child *child)
     if (!child_is_ready(child)) return NO_DEADLINE;
     switch (child->stop.phase) {
     case STOP_NONE: return manager_sleep_due_ms(child);
-    case STOP_DELAYING: return child_delay_end_ms(child);
+    case STOP_DELAYING: return child_delay_review_ms(child);
     case STOP_DRAINING: return child->stop.poll_ms;
     case STOP_CHECKING:
     case STOP_ASKING: break;

@@ -105,7 +105,7 @@ static uint64_t running_deadline_ms(const struct child *child)
 static uint64_t delaying_deadline_ms(const struct child *child)
 {
     if (child_has_handed_off(child)) return 0;
-    if (!child_awaits_handoff(child)) return child_delay_end_ms(child);
+    if (!child_awaits_handoff(child)) return child_delay_review_ms(child);
     return MIN(manager_stop_due_ms(child), child_signal_by_ms(child));
 }
 
@@ -184,7 +184,7 @@ void manager_stop(struct manager *manager, struct child *child)
     bool waits = assignment->has_stop_cause || child->dependents_ms != 0 ||
                  manager_awaits_calls(manager, child) || assignment->spec->stop_delay_ms > 0;
     if (child->state == CHILD_RUNNING && waits) {
-        if (child->delay_began_ms == 0) child->delay_began_ms = manager->now_ms;
+        child_begin_delay(child, manager->now_ms);
     } else if (child->state != CHILD_DELAYING) {
         manager_enter(manager, child, LIFE_WANT_DOWN);
         return;

@@ -141,3 +141,13 @@ void resolver_prefetch(const char *address)
     if (address_split(address, host, port) && !g_hostname_is_ip_address(host))
         g_strfreev(resolver_peek(host).addresses);
 }
+
+char *resolver_peek_one(const char *host)
+{
+    if (host == NULL) return NULL;
+    g_auto(GStrv) addresses = resolver_peek(host).addresses;
+    if (addresses == NULL) return NULL;
+    for (size_t i = 0; addresses[i] != NULL; i++)
+        if (strchr(addresses[i], ':') == NULL) return g_strdup(addresses[i]);
+    return g_strdup(addresses[0]);
+}

@@ -26,6 +26,9 @@ struct resolution resolver_find(const char *host);
 /* The same for frequent callers that are not about to connect: known addresses are refreshed only
  * once a minute. */
 struct resolution resolver_peek(const char *host);
+/* One of those addresses, for g_free, or NULL. It prefers IPv4, as the SRV records do. `host` may
+ * be NULL. */
+char *resolver_peek_one(const char *host);
 
 /* Stores one of the addresses of "host:port" in `picked`. The choice is random, so that repeated
  * attempts find the one that works. Returns 0, or a code for gai_strerror if no address is known:

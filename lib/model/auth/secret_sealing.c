@@ -123,16 +123,12 @@ const char *secret_keys_line(const struct secret_keys *keys, const char *id)
     return NULL;
 }
 
-bool secret_keys_mix(const struct secret_keys *keys, const char *id, char **secret)
+/* This is HKDF-Extract (RFC 5869). */
+char *secret_keys_derive(const struct secret_keys *keys, const char *salt)
 {
-    if (id == NULL || *secret == NULL) return true;
-    g_autofree char *salt = g_steal_pointer(secret);
-    const char *line = keys != NULL ? secret_keys_line(keys, id) : NULL;
-    if (line == NULL) return false;
-    /* This is HKDF-Extract (RFC 5869). */
-    *secret =
-        g_compute_hmac_for_string(G_CHECKSUM_SHA256, (const guchar *)salt, strlen(salt), line, -1);
-    return true;
+    const char *line = keys != NULL ? secret_keys_line(keys, latest(keys)->keys[0].id) : NULL;
+    return g_compute_hmac_for_string(G_CHECKSUM_SHA256, (const guchar *)salt, strlen(salt),
+                                     line != NULL ? line : "", -1);
 }
 
 char **secret_keys_ids(const struct secret_keys *keys)

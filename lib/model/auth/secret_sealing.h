@@ -36,8 +36,8 @@ bool secret_keys_open_entry(const struct secret_keys *keys, Brood__SecretEntry *
  * damaged or its key is not among `keys`. */
 bool secret_keys_reseal(const struct secret_keys *keys, Brood__SecretEntry *entry);
 
-/* Replaces the allocated string `*secret` with a hexadecimal digest of it and the key `id`. Does
- * nothing if either is NULL. If `keys` (may be NULL) lacks the key, clears it and returns false. */
-bool secret_keys_mix(const struct secret_keys *keys, const char *id, char **secret);
+/* Returns a key in hexadecimal that depends on `salt` and on the first of `keys`, for g_free. With
+ * `keys` NULL, it is only as secret as the salt. */
+char *secret_keys_derive(const struct secret_keys *keys, const char *salt);
 
 #endif

@@ -4,6 +4,7 @@
 #include "lib/model/json/json_internal.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/nearest.h"
+#include "lib/model/spec/expose.h"
 #include <glib.h>
 #include <math.h>
 
@@ -157,6 +158,23 @@ static bool decode_secret(const cJSON *item, const struct json_path *path, Brood
     return true;
 }
 
+/* Accepts a Boolean or the label of a port, besides an object. */
+static bool decode_expose(const cJSON *item, const struct json_path *path, Brood__Expose **expose,
+                          struct fault *fault)
+{
+    const ProtobufCMessageDescriptor *type = &brood__expose__descriptor;
+    if (cJSON_IsFalse(item)) return true;
+    if (cJSON_IsObject(item)) {
+        *expose = (Brood__Expose *)json_decode_besides(type, item, path, NULL, fault);
+        return *expose != NULL;
+    }
+    if (!cJSON_IsTrue(item) && !cJSON_IsString(item))
+        return refuse_kind(path, fault, "true, a port label or an object", item);
+    *expose = message_new(type);
+    if (cJSON_IsString(item)) (*expose)->port = g_strdup(item->valuestring);
+    return true;
+}
+
 /* Reads one value into `member`, which is of the field's type. On failure it is left as it was. */
 static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *item,
                          const struct json_path *path, void *member, struct fault *fault)
@@ -200,6 +218,8 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
     case PROTOBUF_C_TYPE_MESSAGE: {
         if (field->descriptor == &brood__secret__descriptor)
             return decode_secret(item, path, member, fault);
+        if (field->descriptor == &brood__expose__descriptor)
+            return decode_expose(item, path, member, fault);
         if (field->descriptor == &brood__json_value__descriptor) {
             *(Brood__JsonValue **)member = json_value_new(cJSON_PrintUnformatted(item));
             return true;
@@ -376,6 +396,7 @@ ProtobufCMessage *json_decode_besides(const ProtobufCMessageDescriptor *type, co
     }
     message_autofree ProtobufCMessage *message = message_new(type);
     if (!decode_fields(object, path, besides, message, fault)) return NULL;
+    if (type == &brood__child_spec__descriptor) expose_imply_port((Brood__ChildSpec *)message);
     return g_steal_pointer(&message);
 }
 

@@ -8,6 +8,7 @@
 #include "lib/model/schema/api.pb-c.h"
 #include "lib/model/spec/dynamic_user.h"
 #include "lib/model/spec/expansion.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 
 #define ENTRY_PREFIX "/children/"
@@ -292,7 +293,14 @@ static bool check_service_name(const struct manifest_entry *entry, const struct 
 static bool exposes_fixed_port(const Brood__ChildSpec *spec)
 {
     EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
-        if (g_strcmp0(port->key, spec->expose) == 0) return port->value != 0;
+        if (expose_has_port(spec, port->key)) return port->value != 0;
+    return false;
+}
+
+static bool exposes_wildcard(const Brood__ChildSpec *spec)
+{
+    for (size_t i = 0; spec->expose != NULL && i < spec->expose->n_hosts; i++)
+        if (g_str_has_prefix(spec->expose->hosts[i], EXPOSE_WILDCARD)) return true;
     return false;
 }
 
@@ -328,7 +336,10 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (entry.count == COUNT_ON_DEMAND && exposes_fixed_port(spec))
         return json_path_refuse_key(&path, "expose", fault,
                                     "workers cannot share a fixed port: set '%s' to 0 in 'ports'",
-                                    spec->expose);
+                                    spec->expose->port);
+    if (entry.count != COUNT_ON_DEMAND && exposes_wildcard(spec))
+        return json_path_refuse_key(&path, "expose", fault,
+                                    "a wildcard in 'hosts' requires 'count: on_demand'");
     if (entry.is_service && spec->schedule != NULL)
         return json_path_refuse_key(&path, "count", fault,
                                     "'count' and 'schedule' cannot be used together: a scheduled "

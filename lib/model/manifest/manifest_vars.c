@@ -172,6 +172,9 @@ static const char *advice_for_undefined(const char *name)
 {
     if (g_str_has_prefix(name, "BROOD_"))
         return "brood does not set it for this field; write $${ for a literal ${";
+    if (strcmp(name, "PORT") == 0)
+        return "for the port of 'expose: true', write ${BROOD_PORT_HTTP}; otherwise declare it "
+               "under 'vars'";
     if (strstr(name, ":-") != NULL)
         return "write ${NAME} and declare its default as 'vars: {NAME: DEFAULT}', or "
                "write $${ instead of ${ to leave it for a shell to expand";

@@ -1,5 +1,6 @@
 #include "lib/model/manifest/worker_key.h"
 #include "lib/model/spec/expansion.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/pattern.h"
 #include <string.h>
 
@@ -19,10 +20,11 @@ bool worker_key_check_new(const Brood__ChildSpec *spec, const char *key, struct 
                          "the key does not match the service's on_demand.key_pattern '%s'",
                          pattern);
     bool is_default = strcmp(pattern, brood__on_demand__key_pattern__default_value) == 0;
-    bool has_upper_case = strpbrk(key, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != NULL;
-    if (spec->expose != NULL && is_default && has_upper_case)
+    if (spec->expose != NULL && is_default &&
+        !expose_key_fits_label(spec->service ?: spec->name, key))
         return fault_set(fault, FAULT_INVALID, "/key",
-                         "the key of an exposed service must be in lower case, because host names "
-                         "ignore case; set on_demand.key_pattern to allow other keys");
+                         "the key of an exposed service must fit a host name: KEY--SERVICE may "
+                         "have 63 characters from a-z in lower case, 0-9, '_' and '-'; set "
+                         "on_demand.key_pattern to allow other keys");
     return worker_key_check_path(spec, key, fault);
 }

@@ -14,7 +14,7 @@
 bool worker_key_check_path(const Brood__ChildSpec *spec, const char *key, struct fault *fault);
 
 /* Checks that the key may be created: as above, and against on_demand.key_pattern. With the
- * default pattern, an exposed service refuses upper case: the host name would reach another key. */
+ * default pattern, an exposed service refuses a key that does not fit a host name. */
 bool worker_key_check_new(const Brood__ChildSpec *spec, const char *key, struct fault *fault);
 
 #endif

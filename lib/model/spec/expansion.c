@@ -107,6 +107,7 @@ static bool is_defined(const struct checking *checking, const char *name, enum e
           "BROOD_EPOCH", "BROOD_INCARNATION", "BROOD_RELEASE", "BROOD_GIT_SHA"},
          all},
         {{"BROOD_KEY"}, all && checking->has_key},
+        {{"BROOD_URL"}, all && spec->expose != NULL},
         {{"BROOD_DUE_AT"}, all && spec->schedule != NULL},
         {{"BROOD_ARTIFACTS"}, all && spec->n_artifacts > 0},
         {{"BROOD_ADDR_FILE", "BROOD_CACERT", "BROOD_TOKEN_FILE"}, all && spec->api != NULL},

@@ -13,6 +13,7 @@
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/expansion.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/field_rules.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/pattern.h"
@@ -380,28 +381,9 @@ static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *pa
                           .has_status = ready->has_status,
                           .arguments = ready->command,
                           .count = ready->n_command};
-    if (probe.port == NULL && (probe.http || probe.tcp)) probe.port = spec->expose;
+    if (probe.port == NULL && (probe.http || probe.tcp) && spec->expose != NULL)
+        probe.port = spec->expose->port;
     return check_probe(spec, &probe, &at, fault);
-}
-
-static bool check_expose(const Brood__ChildSpec *spec, const struct json_path *at,
-                         struct fault *fault)
-{
-    if (spec->expose == NULL) return true;
-    const char *workload = spec->service != NULL ? spec->service : spec->name;
-    if (strchr(workload, '.') != NULL)
-        return json_path_refuse_key(at, "expose", fault,
-                                    "'expose' requires a name without '.', because the proxy "
-                                    "would read '%.64s' as KEY.SERVICE",
-                                    workload);
-    if (spec_port_is_local(spec, spec->expose))
-        return json_path_refuse_key(at, "expose", fault,
-                                    "cannot expose '%.64s': it is in 'local_ports', but the proxy "
-                                    "connects to the node's address",
-                                    spec->expose);
-    if (has_port(spec, spec->expose)) return true;
-    return json_path_refuse_key(
-        at, "expose", fault, "cannot expose '%.64s': must be a label from 'ports'", spec->expose);
 }
 
 static bool check_health(const Brood__ChildSpec *spec, const struct json_path *parent,
@@ -455,7 +437,7 @@ static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
                        struct fault *fault)
 {
     if (!check_signals(spec, at, fault)) return false;
-    if (!check_expose(spec, at, fault)) return false;
+    if (!expose_check(spec, at, fault)) return false;
     if (spec->ready != NULL && !check_ready(spec, at, fault)) return false;
     if (spec->health != NULL && !check_health(spec, at, fault)) return false;
     return check_runs(spec, at, fault);
@@ -719,6 +701,12 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 }
 
 /* ------------------------------------------------------ what a change does */
+
+int64_t spec_stop_wait_ms(const Brood__ChildSpec *spec)
+{
+    if (spec->expose == NULL) return spec->stop_delay_ms;
+    return MAX(spec->stop_delay_ms, (int64_t)expose_drain_ms(spec)) + LIMIT_CALL_DEFAULT_MS;
+}
 
 bool spec_ends_with_lease(const Brood__ChildSpec *spec)
 {

@@ -32,6 +32,9 @@ static inline const char *spec_application(const Brood__ChildSpec *spec)
     return spec->service ?: spec->name;
 }
 
+/* The longest time for which a planned stop waits for the child's clients before the signal. */
+int64_t spec_stop_wait_ms(const Brood__ChildSpec *spec);
+
 /* Validates every field of a spec. `at` is the JSON Pointer of the spec. */
 bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault);
 /* Validates again what depends on the secrets, once stored ones have been added (secrets.h). */

@@ -1,4 +1,5 @@
 #include "lib/model/spec/spec_checks.h"
+#include "lib/model/spec/expose.h"
 #include <string.h>
 
 enum spec_check spec_next_check(const Brood__ChildSpec *spec, bool ready_has_passed)
@@ -23,6 +24,7 @@ int64_t spec_ready_timeout_ms(const Brood__ChildSpec *spec)
 
 bool spec_port_is_local(const Brood__ChildSpec *spec, const char *label)
 {
+    if (expose_has_port(spec, label)) return !spec->expose->publish;
     for (size_t i = 0; i < spec->n_local_ports; i++)
         if (strcmp(spec->local_ports[i], label) == 0) return true;
     return false;

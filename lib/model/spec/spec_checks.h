@@ -17,7 +17,7 @@ bool spec_checks_readiness(const Brood__ChildSpec *spec);
 /* Returns the time from the start of the program within which its checks must pass. */
 int64_t spec_ready_timeout_ms(const Brood__ChildSpec *spec);
 
-/* Whether `label` is in `local_ports`. */
+/* Whether `label` is in `local_ports`, or is exposed without being published. */
 bool spec_port_is_local(const Brood__ChildSpec *spec, const char *label);
 
 #endif

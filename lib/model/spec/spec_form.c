@@ -145,7 +145,7 @@ static void write_exposed_check(Brood__ChildSpec *spec)
     if (ready->type == BROOD__READY__TYPE__NONE) MESSAGE_SET(ready, type, BROOD__READY__TYPE__TCP);
     bool needs_port =
         ready->type == BROOD__READY__TYPE__TCP || ready->type == BROOD__READY__TYPE__HTTP;
-    if (needs_port && ready->port == NULL) ready->port = g_strdup(spec->expose);
+    if (needs_port && ready->port == NULL) ready->port = g_strdup(spec->expose->port);
 }
 
 void spec_canonicalise(Brood__ChildSpec *spec)

@@ -3,6 +3,7 @@
 #include "lib/model/json/json_internal.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_checks.h"
 #include <glib.h>
 
 /* Drops the entries of `env` that need a variable which the job lacks, such as BROOD_REPLICA. */
@@ -52,6 +53,9 @@ static Brood__ChildSpec *environment_of(const Brood__ChildSpec *source)
     drop_undefined(copy);
     for (size_t i = 0; i < copy->n_ports; i++)
         copy->ports[i]->value = 0;
+    if (source->expose != NULL && spec_port_is_local(source, source->expose->port) &&
+        !spec_port_is_local(copy, source->expose->port))
+        MESSAGE_APPEND(copy, local_ports, g_strdup(source->expose->port));
     Brood__Process *process = copy->process;
     if (process == NULL) return copy;
     /* These describe the workload's own command. */

@@ -88,7 +88,9 @@ def bad_bodies(top, example, readable=False):
     # Of fields and enum values that a later release may send.
     tolerant = top.get("additionalProperties") is True
     for pointer, schema, value, whole in places(top, example):
-        wrong = [True, []] if "x-one-of" in schema else OTHER_TYPES.get(schema.get("type"), [])
+        wrong = OTHER_TYPES.get(schema.get("type"), [])
+        if "x-one-of" in schema:
+            wrong = [7 if {"type": "boolean"} in schema["x-one-of"] else True, []]
         if readable and schema.get("type") == "string":
             wrong = [["x"], {}]
         if readable and pointer.endswith("/schedule"):  # a string is a cron expression

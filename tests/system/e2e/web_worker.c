@@ -72,7 +72,7 @@ static void *serve_connection(void *input)
 
 static int open_listener(void)
 {
-    uint16_t port = (uint16_t)strtoul(variable("BROOD_PORT_HTTP"), NULL, 10);
+    uint16_t port = (uint16_t)strtoul(variable("PORT"), NULL, 10);
     struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);

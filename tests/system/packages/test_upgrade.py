@@ -21,7 +21,7 @@ from tests.lib.harness import ROOT, call, remark, run, wait_until
 from tests.lib.programs import UNREACHABLE, connect, fetch, send_request
 from tests.lib.writer import Writer
 from tests.system.packages.test_packages import LIMIT, booted, make_cluster
-from tests.system.partitions.recipes import RECIPES, repeating
+from tests.system.partitions.recipes import repeating
 
 PROXY_PORT = 4780
 REQUESTS_PER_STEP = 50
@@ -134,10 +134,7 @@ class Visitor:
 def deploy(machine):
     machine.do("brood apply -f -", stdin=SITE)
     machine.do("brood apply -f -", stdin=json.dumps(COUNTER))
-    machine.do(
-        f"brood apply -f - --var domain=test --var listen=0.0.0.0:{PROXY_PORT}",
-        stdin=(RECIPES / "proxy.yaml").read_text("utf-8"),
-    )
+    machine.do(f"brood proxy enable http://test --listen 0.0.0.0:{PROXY_PORT}")
 
 
 def processes(api):

@@ -3,11 +3,15 @@ namespace with an address, a cgroup, and a link ("wire") to one switch, which is
 process's namespace. Faults are injected into links, machines and processes. Nothing outside this
 process's namespaces is changed. Needs root. joined.py adds TLS and tokens."""
 
+import contextlib
 import os
 import re
+import select
 import shutil
 import signal
+import socket
 import subprocess
+import threading
 import time
 
 from tests.lib import harness
@@ -24,6 +28,7 @@ OBSERVER = 254  # the last byte of the test's own address
 NAME_SERVERS = [f"{NET}.252", f"{NET}.253"]
 BALANCER = f"{NET}.{OBSERVER}"
 HTTP_PORT, RAFT_PORT = 4700, 4701
+ETH_P_ALL, SO_RCVBUFFORCE = 3, 33
 # Seconds: K of the lease's arithmetic, and what placing and starting may take.
 KILL_BUDGET = 0.5
 START = 0.5
@@ -147,6 +152,33 @@ class Wires:
         """Drops what other machines send to a TCP port or a range FIRST-LAST, like a firewall."""
         self.rules.append((None, machine, 100, f"tcp dport {ports} "))
         self._apply()
+
+    def admit_only(self, ports):
+        """Lets the machines connect to each other only at these TCP ports, as FIRST-LAST."""
+        self.rules.append((None, None, 100, f"tcp flags & (syn|ack) == syn tcp dport != {ports} "))
+        self._apply()
+
+    @staticmethod
+    @contextlib.contextmanager
+    def captured(machine):
+        """Yields a bytearray, which after the block has all packets from and to the machine."""
+        packets, finished = bytearray(), threading.Event()
+
+        def capture():
+            while not finished.is_set() or select.select([tap], [], [], 0)[0]:
+                if select.select([tap], [], [], 0.05)[0]:
+                    packets.extend(tap.recv(1 << 17))
+
+        with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as tap:
+            tap.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 1 << 26)
+            tap.bind((machine, ETH_P_ALL))
+            thread = threading.Thread(target=capture)
+            thread.start()
+            try:
+                yield packets
+            finally:
+                finished.set()
+                thread.join()
 
     def drop_requests(self, machine, start):
         """Drops the machine's TCP segments that begin with this text. Only without TLS."""

@@ -13,7 +13,8 @@ EXCUSES = {
         context rm, context use, import, login, manual, secret key, token generate""",
     "it watches the cluster, and changes only what is outside": """
         cluster notify, name dns, name template""",
-    "it is a daemon that runs throughout the test": "agent, agent-process, proxy, server",
+    "it is a daemon that runs throughout the test": """
+        agent, agent-process, proxy, relay-process, server""",
     "it is for clusters that `brood init` has not set up": """
         cluster snapshot restore, cluster tls ca, cluster tls cert, cluster tls metrics, dev,
         server add, server replace, token bootstrap""",

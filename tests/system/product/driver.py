@@ -8,7 +8,7 @@ import time
 import typing
 import uuid
 
-from tests.lib.harness import DEADLINE_S, ROOT, wait_until
+from tests.lib.harness import DEADLINE_S, wait_until
 from tests.system.product.fleet import is_accepted
 from tests.system.product.model import (
     COUNTER,
@@ -155,7 +155,7 @@ class Driver:
     def entry(self, name, workload):
         entry = {"name": name, "command": self.command(workload.version)}
         if name == "web":
-            entry |= {"ports": {"http": 0}, "expose": "http", "after": {MIGRATION: "completed"}}
+            entry |= {"expose": True, "after": {MIGRATION: "completed"}}
         if workload.count is not None or self.counted:
             entry["count"] = 1 if workload.count is None else workload.count
         if workload.max_parallel is not None:
@@ -210,7 +210,7 @@ class Driver:
             manifest["handoff_timeout_ms"] = 5000
         else:
             manifest["command"] = self.command(service.version)
-            manifest |= {"ports": {"http": 0}, "expose": "http"}
+            manifest |= {"expose": True}
         if name == NOTES:
             manifest["files"] = "local"
         if name == LEDGERS:
@@ -250,10 +250,10 @@ class Driver:
         arguments = ["apply", "-f", "-"] + ["--no-wait"] * (not wait)
         return self.send(arguments, "POST", "apply" + "?wait" * wait, manifest, stdin=manifest)
 
-    def apply_proxy(self):
-        recipe = ROOT / "examples/recipes/proxy.yaml"
-        values = "domain=test", f"brood={self.fleet.brood}", f"listen=0.0.0.0:{PROXY_PORT}"
-        return self.cli(["apply", "-f", recipe, *(f"--var={value}" for value in values)])
+    def apply_proxy(self, *options):
+        self.users.proxies_may_stop = True
+        listen = f"--listen=0.0.0.0:{PROXY_PORT}"
+        return self.cli(["proxy", "enable", "http://test", listen, "--", *options])
 
     def apply_export(self):
         self.has_applied_export = True

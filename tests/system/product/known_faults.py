@@ -6,7 +6,7 @@ whoever fixes a fault must delete its function."""
 
 import typing
 
-from tests.system.product.model import BLOCKED, TIMER, WEB
+from tests.system.product.model import TIMER, WEB
 
 KNOWN_FAULTS = {}  # by name
 
@@ -47,12 +47,6 @@ def a_low_disk_on_the_leader_stops_all_workers(violation, seen):
     target = violation.target
     needs_write = "calls" in target.labels or (target != WEB and not seen.users.is_awake(target))
     return needs_write and seen.after.faults.get(seen.driver.leader()) == "low disk"
-
-
-@known_fault(STATUS, example="blocked_ports_of_children")
-def a_blocked_port_is_all_well(violation, seen):
-    """No problem is reported when the proxies cannot connect to a node's children."""
-    return seen.users.excuse(seen.after, violation.target) == BLOCKED
 
 
 # ---------------------------------------------------------------- keys

@@ -10,7 +10,6 @@ from tests.system.product.journal import NO_KEY
 NO_SECRET = "-"
 MIGRATION = "migrate"  # the job that precedes each version of `web`
 ANY = "*"  # in a collection of names or labels
-BLOCKED = "a firewall blocks the ports of children"
 
 # The on-demand services. The first three keep notes in files. The first has local files, the
 # second saves them as by default, and the third also has durable responses.
@@ -104,7 +103,7 @@ class Model:
     # By machine, why it runs no process: "drained", "shut down" or "lost".
     vacant: dict = empty(dict)
     # By machine, a lasting fault that leaves its processes running: "low disk", "broken disk",
-    # "wrong clock", "blocked raft" or "blocked children".
+    # "wrong clock" or "blocked raft".
     faults: dict = empty(dict)
 
     situations: list = empty(list)  # the operations in progress, the outermost first
@@ -181,11 +180,6 @@ class Model:
     def excuse(self, target, home):
         """Why a fault or the documentation allows a visit to fail, or None. `home` is the machine
         on which the key has last run."""
-        if "blocked children" in self.faults.values():
-            may_run_anywhere = target == WEB or target.service in SAVED
-            is_behind = target.service == NOTES and (not home or home in self.faults)
-            if may_run_anywhere or is_behind:
-                return BLOCKED
         if target.service == NOTES and home and home not in self.nodes:
             return f"its files are on {home}, which is {self.vacant.get(home, 'removed')}"
         if target.service in (NOTES, *SAVED) and self.faults.get(home) == "broken disk":

@@ -66,8 +66,17 @@ class Client:
         if machine.address not in self.connections:
             connection = http.client.HTTPConnection(machine.address, PROXY_PORT)
             self.connections[machine.address] = connection
-        set_timeout(self.connections[machine.address], seconds)
-        return send_request(self.connections[machine.address], method, path, body, headers)
+        connection = self.connections[machine.address]
+        set_timeout(connection, seconds)
+        was_idle = connection.sock is not None
+        try:
+            return send_request(connection, method, path, body, headers)
+        except ConnectionError:
+            # A stopping proxy closes idle connections, so browsers try a new one. If the request
+            # had been forwarded, it now arrives twice, which is a violation.
+            if not (was_idle and self.users.proxies_may_stop):
+                raise
+            return send_request(connection, method, path, body, headers)
 
     def send(self, request, method, path, seconds, headers=None):
         machine = self.users.fleet[request.machine]
@@ -188,6 +197,7 @@ class Users:
         self.fleet, self.journal = fleet, journal
         self.ids = itertools.count()
         self.requests = []  # of the current step
+        self.proxies_may_stop = False  # in the current step
         self.notes = {}  # the Request of every note that was ever sent, by its id
         self.acknowledged = collections.defaultdict(set)  # ids of notes, or names, by Target
         self.arrivals = Log(f"{fleet.records}/requests.log")
@@ -213,6 +223,7 @@ class Users:
         return contextlib.closing(Client(self, proxies, servers))
 
     def begin_period(self):
+        self.proxies_may_stop = False
         self.requests, self.records = [], []
 
     def read(self):

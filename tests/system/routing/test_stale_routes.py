@@ -28,11 +28,15 @@ def test_a_stale_route_does_not_lead_to_the_next_owner_of_its_port(cluster):
     address, workers = f"127.0.0.1:{cluster.port + 3}", "/v1/services/site/workers"
     proxy = start_proxy(cluster, address)
 
+    def start(key):
+        cluster.api("PUT", f"{workers}/{key}", status=(200, 201))
+        return cluster.child(f"site/{key}")["ports"]
+
     def pass_port(former, key):
         cluster.api("DELETE", f"{workers}/{former}?wait")
-        assert cluster.api("PUT", f"{workers}/{key}", status=(200, 201))["ports"] == ports
+        assert start(key) == ports
 
-    ports = cluster.api("PUT", f"{workers}/first", status=(200, 201))["ports"]
+    ports = start("first")
     site.wait_served(address, "first")
     pass_port("first", "alice")  # the proxy learns this route, but has no connection to it
     with site.connect(address) as connection:

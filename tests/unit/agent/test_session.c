@@ -212,11 +212,10 @@ static void on_servers(const char *servers, void *data)
 
 static void open_session(const char *servers)
 {
-    struct session_hooks hooks = {NULL,         describe,       on_registered,
-                                  on_lease,     on_assignments, on_ended_known,
-                                  on_left,      on_servers,     warden_has_read,
-                                  on_announced, NULL,           on_wrong_cluster,
-                                  NULL,         NULL,           NULL};
+    struct session_hooks hooks = {
+        NULL,    describe,   on_registered,   on_lease,     NULL, on_assignments,   on_ended_known,
+        on_left, on_servers, warden_has_read, on_announced, NULL, on_wrong_cluster, NULL,
+        NULL,    NULL};
     session =
         session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports, states, &hooks, NULL);
     ck_assert_ptr_nonnull(session);

@@ -13,6 +13,9 @@ int main(void)
     srunner_add_suite(runner, notifier_suite());
     srunner_add_suite(runner, release_suite());
     srunner_add_suite(runner, response_hold_suite());
+    srunner_add_suite(runner, offers_suite());
+    srunner_add_suite(runner, shutdown_plan_suite());
+    srunner_add_suite(runner, tickets_suite());
     srunner_add_suite(runner, services_suite());
     srunner_add_suite(runner, dev_suite());
     srunner_add_suite(runner, config_file_suite());

@@ -346,7 +346,7 @@ static void append_name(const struct child_record *child, void *text)
 }
 
 /* What DNS finds for `query`: the first reading that exists, in the order that
- * cli/discovery/decide/dns_answer.c has. */
+ * discovery/decide/dns_answer.c has. */
 static void describe_dns(GString *text, const char *query)
 {
     static const struct {

@@ -77,10 +77,10 @@ START_TEST(every_route_declares_its_location_and_required_right)
             ck_assert_int_eq(route->where, HERE);
             continue;
         }
-        bool stores_nothing = route->delivers || g_str_equal(path, "/v1/session") ||
-                              g_str_equal(path, "/v1/cluster/forwarded") ||
-                              g_str_equal(path, "/v1/cluster/key") ||
-                              g_str_equal(path, "/v1/cluster/era");
+        bool stores_nothing =
+            route->delivers || g_str_equal(path, "/v1/session") ||
+            g_str_equal(path, "/v1/proxy/routes") || g_str_equal(path, "/v1/cluster/forwarded") ||
+            g_str_equal(path, "/v1/cluster/key") || g_str_equal(path, "/v1/cluster/era");
         ck_assert_msg(route->where == (stores_nothing ? HERE : ON_LEADER), "%s", path);
         ck_assert_msg((route->right == RIGHT_READ) == g_str_has_suffix(path, "/check"), "%s", path);
     }

@@ -757,7 +757,7 @@ END_TEST
 
 START_TEST(workers_do_not_change_the_routes_and_a_release_keeps_the_route_while_it_is_used)
 {
-    DO(put_settings("{'route_key':'k'}"));
+    DO(put_settings("{'uid_key':'k'}"));
     deploy(web_with(1, EXPOSED));
     uint64_t index = state_routes_index(state);
     wake("a");
@@ -767,25 +767,23 @@ START_TEST(workers_do_not_change_the_routes_and_a_release_keeps_the_route_while_
     ck_assert_uint_eq(state_routes_index(state), index);
 
     DO(web_with(2, ON_DEMAND));
-    message_autofree Brood__Routes *during = state_routes(state, NULL);
+    message_autofree Brood__ExposedList *during = state_route_list(state, NULL);
     ck_assert_uint_eq(during->n_workloads, 1);
     settle();
-    message_autofree Brood__Routes *after = state_routes(state, NULL);
+    message_autofree Brood__ExposedList *after = state_route_list(state, NULL);
     ck_assert_uint_eq(after->n_workloads, 0);
 }
 END_TEST
 
-START_TEST(a_reseal_resends_exposed_assignments_and_keeps_dynamic_users)
+START_TEST(a_reseal_keeps_dynamic_users)
 {
-    DO(put_settings("{'route_key':'k'}"));
+    DO(put_settings("{'uid_key':'k'}"));
     deploy(web_with(1, EXPOSED));
     wake("a");
     DO(reseal_stored(state, "0a0a0a0a"));
-    ck_assert_str_eq(state_route_secrets_key(state), "0a0a0a0a");
     const struct child_record *worker = state_child(state, name_of("a"));
-    ck_assert_uint_eq(worker->wanted_index, state_index(state));
     message_autofree Brood__DynamicUser *before = child_dynamic_user(worker, "k");
-    message_autofree Brood__DynamicUser *after = child_dynamic_user(worker, state_route_key(state));
+    message_autofree Brood__DynamicUser *after = child_dynamic_user(worker, state_uid_key(state));
     ck_assert(message_equal(&before->base, &after->base));
 }
 END_TEST
@@ -793,13 +791,13 @@ END_TEST
 START_TEST(every_change_of_the_routes_raises_their_index)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
-    DO(put_settings("{'route_key':'k'}"));
+    DO(put_settings("{'uid_key':'k'}"));
     for (uint64_t step = 0; step < 100; step++) {
-        message_autofree Brood__Routes *before = state_routes(state, NULL);
+        message_autofree Brood__ExposedList *before = state_route_list(state, NULL);
         uint64_t index = state_index(state);
         Brood__Command *command = step % 10 == 0 ? web_with(1, EXPOSED) : random_command(random);
         ask(at(START_MS + 100 * step, command));
-        message_autofree Brood__Routes *after = state_routes(state, NULL);
+        message_autofree Brood__ExposedList *after = state_route_list(state, NULL);
         ck_assert(message_equal(&before->base, &after->base) || state_routes_index(state) > index);
     }
 }
@@ -877,7 +875,7 @@ Suite *suite_keys(void)
     tcase_add_test(tests, a_key_keeps_its_blob_while_it_sleeps_and_while_its_removal_can_be_undone);
     tcase_add_test(tests,
                    workers_do_not_change_the_routes_and_a_release_keeps_the_route_while_it_is_used);
-    tcase_add_test(tests, a_reseal_resends_exposed_assignments_and_keeps_dynamic_users);
+    tcase_add_test(tests, a_reseal_keeps_dynamic_users);
     tcase_add_loop_test(tests, every_change_of_the_routes_raises_their_index, 0, 5);
     tcase_add_test(tests, the_description_of_data_on_a_node_names_each_sleeping_key);
     suite_add_tcase(suite, tests);

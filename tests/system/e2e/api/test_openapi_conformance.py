@@ -235,6 +235,7 @@ def reads(api):
             "checkObjects",
         ):
             exercise(api, operation.id, 200)
+    exercise(api, "queryProxyRoutes", 200)
     exercise(api, "execCommand", 204, key=None)
     api("execCommand", 409, name="unplaced")
     exercise(api, "getLogs", 200, follow=False, epoch=None, previous=False)

@@ -8,6 +8,7 @@ import pathlib
 import re
 import signal
 import socket
+import ssl
 import sys
 
 import pytest
@@ -37,6 +38,18 @@ while True:
     with server.accept()[0] as peer:
         if peer.recv(9999):
             peer.sendall(b"HTTP/1.0 200 OK\\r\\n\\r\\n" + os.environb[b"BROOD_KEY"])
+"""
+# Responds with its pid once the file that the path names exists in the directory of its argument.
+POLL = """
+import http.server, os, sys, time
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        open(sys.argv[1] + self.path + ".began", "w").close()
+        while not os.path.exists(sys.argv[1] + self.path):
+            time.sleep(0.01)
+        self.wfile.write(b"HTTP/1.0 200 OK\\r\\n\\r\\n%d" % os.getpid())
+    do_POST = do_GET
+http.server.ThreadingHTTPServer(("", int(os.environ["PORT"])), Handler).serve_forever()
 """
 STREAM = """
 import os, signal, socket
@@ -88,6 +101,11 @@ class Peer:
     def read_response(self):
         return self.read_status(), self.read_body()
 
+    def read_failure(self):
+        """Reads a response from the proxy itself, and returns its status and its cause."""
+        status, _ = self.read_response()
+        return status, re.search(r'details="(\w+)"', self.headers["Proxy-Status"])[1]
+
     def close(self):
         self.file.close()
         self.socket.close()
@@ -105,7 +123,7 @@ def metric(name):
 
 
 def deploy(cluster, name, count, *command, **fields):
-    spec = {"count": count, "command": command, "ports": {"http": 0}, "expose": "http"}
+    spec = {"count": count, "command": command, "expose": True}
     cluster.apply([{"name": name, **spec, **fields}])
 
 
@@ -189,6 +207,17 @@ def test_the_proxy_forwards_each_kind_of_message(cluster):
         client.send(bytes(8000000))
         assert (client.read_status(), client.read()) == (413, b"")
 
+    many = [f"Header-{number}: 1" for number in range(150)]
+    for method in ("QUERY", "VERSION-CONTROL", "any.token"):
+        with site.exchange(request(line=f"{method} / HTTP/1.1")) as (client, program):
+            assert program.line == f"{method} / HTTP/1.1"
+            program.send(head("HTTP/1.1 204 No Content", *many))
+            assert client.file.readline() == b"HTTP/1.1 204 No Content\r\n"
+    with site.exchange(request("Connection: upgrade", "Upgrade: h2c, tcp")) as (client, program):
+        assert program.headers["Upgrade"] == "tcp"
+        program.send(head("HTTP/1.1 101 OK", "Connection: upgrade", "Upgrade: tcp") + b"raw")
+        assert (client.read_status(), client.read(3)) == (101, b"raw")
+
     client = visit(b"".join(request(line=f"GET /{n}?hidden HTTP/1.1") for n in range(20)))
     programs = []
     for number in range(20):
@@ -223,7 +252,7 @@ def test_the_proxy_trusts_neither_clients_nor_programs(cluster):
         post(CHUNKED) + b"1\r\ntoo long\r\n",
     ):
         client = visit(data)
-        assert (client.read_status(), client.read()) == (400, b"400 Bad Request\n"), data
+        assert (client.read_failure(), client.read()) == ((400, "invalid_request"), b""), data
     assert visit(request("Cookie: " + "a" * 40000)).read_status() == 431
     assert visit(request(host="key.web.localhost")).read_status() == 404
 
@@ -231,7 +260,7 @@ def test_the_proxy_trusts_neither_clients_nor_programs(cluster):
     dropped = (
         "Connection: Private, Upgrade",
         "Private: 1",
-        "Upgrade: other",
+        "Upgrade: h2c",
         "X_Forwarded_Port: 1",
     )
     common = {"Host": "web.localhost", "X-Forwarded-Host": "web.localhost", "Empty": ""}
@@ -247,16 +276,25 @@ def test_the_proxy_trusts_neither_clients_nor_programs(cluster):
             assert sorted(program.headers.items()) == sorted({**common, **wanted}.items())
 
     # A request that was repeated would get no response here.
-    for data in (b"", head("nonsense"), head("HTTP/1.1 101 Unasked", *UPGRADE)):
+    for data, cause in {
+        b"": "no_response",
+        head("nonsense"): "invalid_response",
+        head("HTTP/1.1 101 Unasked", *UPGRADE): "invalid_response",
+    }.items():
         with site.exchange(post()) as (client, program):
             program.send(data)
             program.close()
-            assert client.read_response() == (502, b"502 Bad Gateway\n")
+            assert client.read_failure() == (502, cause)
     with site.exchange(request(line="GET / HTTP/1.0")) as (client, program):
         program.send(head("HTTP/1.1 200 OK", CHUNKED) + b"2\r\nok\r\n")
         program.close()
         with pytest.raises(ConnectionResetError):
             client.read()
+    wait_until("it is logged", lambda: "cause=incomplete_response" in site.proxy.log_text())
+    assert metric('failures_total{cause="incomplete_response"}') == 1
+    # A program that ignores the upgrade might take the body for another request.
+    with site.exchange(request(*UPGRADE, "Content-Length: 1") + b"a") as (_, program):
+        assert (program.headers["Connection"], program.headers["Upgrade"]) == ("close", None)
     with site.exchange(request() * 2) as (client, program):
         program.send(OK + b"surplus")
         assert program.read() == b""
@@ -300,8 +338,11 @@ def test_the_proxy_streams_with_back_pressure_and_stops_gracefully(cluster):
         program.close()
         assert client.read() == b"bye"
 
-    with site.exchange(request()) as (client, program), site.exchange(request()) as (_, events):
-        events.send(head("HTTP/1.1 200 OK", "Content-Type: text/event-stream"))
+    with site.exchange(request()) as (client, program), site.exchange(request(*UPGRADE)) as (
+        _,
+        events,
+    ):
+        events.send(head("HTTP/1.1 101 Switching Protocols", *UPGRADE))
         wait_until("the stream has begun", lambda: metric("streams") == 1)
         site.proxy.process.send_signal(signal.SIGTERM)
         wait_until("it is stopping", lambda: "stopping after" in site.proxy.log_text())
@@ -369,8 +410,10 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
     proxy = start_proxy(cluster, "--domain", "apps.test")
     client = visit(b"")
     assert ask("Alice.Notes.Apps.Test.:80") == "alice"
-    assert ask("b.c.notes.apps.test") == "b.c"
+    assert ask("b--c--notes.apps.test") == "b--c"
     for host in (
+        "www.alice.notes.apps.test",
+        "a" * 57 + "--notes.apps.test",
         "notes.apps.test",
         ".notes.apps.test",
         "a.other.apps.test",
@@ -379,7 +422,7 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
     ):
         assert ask(host) == 404, host
     assert proxy.stop() == 0
-    assert "a.other.apps.test / 404 14B" in proxy.log_text()
+    assert "a.other.apps.test / 404 " in proxy.log_text()
     assert "lower case" in cluster.run("start", "notes/PR-7").stderr
 
     any_case = {"key_pattern": "[A-Za-z@.]+"}
@@ -397,6 +440,76 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
         assert ask("notes.localhost", "X-User: bob", second) == 400
 
 
+def test_only_a_safe_request_is_repeated_when_it_outlasts_a_planned_stop(cluster):
+    deploy(cluster, "web", 1, sys.executable, "-Sc", POLL, str(cluster.public_directory()))
+    first = cluster.wait_all_running(1)[0]["pid"]
+    start_proxy(cluster)
+    log = cluster.programs["agent-n1"].log_text
+
+    def send(line):
+        client = visit(request(line=f"{line} HTTP/1.1"))
+        wait_until(
+            "it arrives", (cluster.public_directory() / f"{line.split('/')[1]}.began").exists
+        )
+        return client
+
+    early = send("GET /early")
+    assert cluster.run("restart", "--no-wait", "web").returncode == 0
+    wait_until("the stop has begun", lambda: "stop delayed" in log())
+    poll, write = send("GET /poll"), send("POST /write")
+    (cluster.public_directory() / "early").touch()
+    assert early.read_response() == (200, str(first).encode())
+    assert write.read_failure() == (502, "no_response")
+    (cluster.public_directory() / "poll").touch()
+    status, body = poll.read_response()
+    assert status == 200 and int(body) != first
+
+
+def test_a_service_has_its_own_host_names_and_timeout(cluster):
+    site = Site(cluster, fields={"expose": {"hosts": ["shop.example"], "timeout_ms": 1000}})
+    with site.exchange(request(host="Shop.Example:443")) as (client, _):
+        assert client.read_failure() == (504, "response_timeout")
+    command = sys.executable, "-Sc", SHOW_KEY
+    deploy(cluster, "notes", "on_demand", *command, expose={"hosts": ["*.notes.example"]})
+    assert visit(request(host="alice.notes.example")).read_response() == (200, b"alice")
+    assert visit(request(host="notes.example")).read_failure() == (404, "unknown_host")
+
+
+def test_during_a_slow_start_only_a_browser_gets_the_waiting_page(cluster):
+    signal_file = cluster.public_directory() / "start"
+    slow = f"import os, time\nwhile not os.path.exists('{signal_file}'): time.sleep(0.02)"
+    deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", slow + SHOW_KEY)
+    start_proxy(cluster)
+    script = visit(request(host="bob--notes.localhost"))
+    navigation = request("Sec-Fetch-Mode: navigate", host="alice--notes.localhost")
+    browser = visit(navigation)
+    assert browser.read_failure() == (503, "starting")
+    assert browser.headers["Content-Type"].startswith("text/html")
+    assert browser.headers["Cache-Control"] == "no-store"
+    signal_file.touch()
+    assert script.read_response() == (200, b"bob")
+    cluster.wait_all_running(2)
+    assert visit(navigation).read_response() == (200, b"alice")
+
+
+def test_connections_without_a_ticket_cannot_keep_a_proxy_from_an_agent(cluster):
+    deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
+    host, port = cluster.api("GET", "/v1/nodes/n1")["http"].split(":")
+    context = cluster.client_context()
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    for protocol in ("brood-routes/1", "brood-tunnel/1"):
+        for ticket in (
+            [],
+            ["X-Brood-Ticket: " + ".".join(["0" * 32, "9" * 15, "0" * 32, "0" * 64])],
+        ):
+            stranger = Peer(context.wrap_socket(socket.create_connection((host, port))))
+            upgrade = "Connection: Upgrade", f"Upgrade: {protocol}", *ticket
+            stranger.send(request(*upgrade, line="GET /v1/routes HTTP/1.1", host=host))
+            assert stranger.read_status() == 401
+    start_proxy(cluster)
+    assert visit(request(host="alice--notes.localhost")).read_response() == (200, b"alice")
+
+
 def test_the_proxy_reports_limits_and_failures_without_details(cluster):
     def ask(name):
         return visit(request(host=f"{name}.localhost")).read_response()
@@ -412,7 +525,10 @@ def test_the_proxy_reports_limits_and_failures_without_details(cluster):
     visitors = [visit(request(host=f"{key}.notes.localhost")) for key in keys]
     assert [each.read_response() for each in visitors] == [(200, key.encode()) for key in keys]
     assert ask("alice.rooms") == (200, b"alice")
-    assert ask("bob.rooms") == (429, b"429 Too Many Requests\n")
+    assert ask("bob.rooms") == (
+        429,
+        b"429 Too Many Requests\nThe service has reached one of its limits.\n",
+    )
     unavailable = b"503 Service Unavailable\n"
     assert ask("alice.broken") == (503, unavailable + b"The program has failed to start.\n")
     assert cluster.run("stop", "notes").returncode == 0

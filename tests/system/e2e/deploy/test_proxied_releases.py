@@ -28,7 +28,7 @@ def test_a_release_of_a_single_replica_behind_the_proxy_fails_no_request(cluster
 @pytest.mark.cluster(servers=1, agents=1, proxy=True)
 def test_a_stopping_process_keeps_the_port_that_its_own_spec_exposed(cluster):
     ports = {"http": 0, "admin": 0}
-    site = Site(cluster, ports=ports, stop_delay_ms=600000, update={"stable_ms": 0})
+    site = Site(cluster, ports=ports, expose="http", stop_delay_ms=600000, update={"stable_ms": 0})
     site.release()
     spec = cluster.child("site")["spec"]
     cluster.api("PUT", "/v1/children/site?adopt", spec | {"expose": "admin"})

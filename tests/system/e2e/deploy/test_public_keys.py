@@ -1,14 +1,14 @@
 """Exposed workloads and their routes, who may create a key, and the parameters of a key."""
 
-import concurrent.futures
 import json
 
 import pytest
 
+from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_keys import deploy, output
 from tests.system.e2e.deploy.test_on_demand import call, path, wait_asleep
-from tests.system.e2e.security.test_authorization import as_node, holder
+from tests.system.e2e.security.test_authorization import holder
 
 ROUTES = "/v1/proxy/routes"
 EXPOSED = {"command": ["/bin/sleep", "1000"], "ports": {"http": 0}, "expose": "http"}
@@ -27,9 +27,8 @@ pytestmark = pytest.mark.cluster(servers=1, agents=1)
 
 @pytest.mark.cluster(servers=1, agents=0)
 def test_an_exposed_port_is_declared_and_is_the_default_of_the_readiness_check(cluster):
-    assert (
-        cluster.api("PUT", "/v1/children/a", EXPOSED | {"expose": "80"}, 400)["field"] == "/expose"
-    )
+    refusal = cluster.api("PUT", "/v1/children/a", EXPOSED | {"expose": "80"}, 400)
+    assert refusal["field"] == "/expose"
     for kind, spec in (("children", EXPOSED), ("services", EXPOSED | {"count": 1})):
         assert cluster.api("PUT", f"/v1/{kind}/a.room", spec, 400)["field"].endswith("/expose")
     fixed = EXPOSED | {"count": "on_demand", "ports": {"http": 8080}}
@@ -46,35 +45,56 @@ def test_an_exposed_port_is_declared_and_is_the_default_of_the_readiness_check(c
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
-def test_routes_show_what_a_token_may_call_and_block_until_they_change(cluster):
+def test_routes_show_what_a_token_may_call_and_only_the_workers_that_it_asks_for(cluster):
+    def ask(**query):
+        return cluster.request("POST", ROUTES, query, follower, caller).json
+
     follower = cluster.wait_leader() % 3 + 1
     caller = holder(cluster, "front", "call prefix:room")
-    cluster.api("PUT", "/v1/services/room?wait", EXPOSED | {"count": "on_demand"})
-    cluster.api("PUT", "/v1/children/other", EXPOSED, 201)
+    for name in ("room", "other"):
+        cluster.api("PUT", f"/v1/services/{name}?wait", EXPOSED | {"count": "on_demand"})
     cluster.api("PUT", "/v1/children/room-private", EXPOSED | {"expose": None}, 201)
-    other, room = cluster.api("GET", ROUTES)["workloads"]
-    assert (other["on_demand"], room["on_demand"]) == (False, True)
-    assert other["secret"] != room["secret"]
-    first = cluster.request("GET", ROUTES, None, follower, caller)
-    assert first.json["workloads"] == [room]
-    assert [node["name"] for node in first.json["nodes"] if node["http_key"]] == ["n1"]
+    first = ask(tickets=["n1", "n9"])
+    (room,) = first["list"]["workloads"]
+    assert (room["name"], room["on_demand"], first["scope"]) == ("room", True, "room")
+    assert [node["name"] for node in first["list"]["nodes"] if node["http_key"]] == ["n1"]
+    assert [ticket["node"] for ticket in first["tickets"]] == ["n1"]
 
-    watch = f"{ROUTES}?stale&wait_ms=300000&index={first.headers['X-Brood-Index']}"
-    cluster.api("GET", ROUTES, server=follower)
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        changed = pool.submit(cluster.request, "GET", watch, None, follower, caller, 60)
-        worker = cluster.api("PUT", path("a") + "?async&visitor", status=202)["name"]
-        cluster.wait_state(worker, "starting")
-        assignments = as_node(cluster, "n1")("GET", "/v1/agents/n1/assignments")["assignments"]
-        assert {each.get("workload"): each.get("route_secret") for each in assignments} == {
-            "room": room["secret"],
-            "other": other["secret"],
-            None: None,
-        }
-        cluster.api("POST", "/v1/workloads?wait", {"verb": "stop", "names": ["room"]})
-        assert changed.result().json["workloads"] == [room | {"stopped": True}]
-    cluster.api("DELETE", "/v1/children/other?wait")
-    assert len(cluster.api("GET", ROUTES)["workloads"]) == 1
+    for name in ("room/a", "room/b", "other/a"):
+        put = "/v1/services/{}/workers/{}?async&visitor".format(*name.split("/"))
+        cluster.wait_state(cluster.api("PUT", put, status=202)["name"], "starting")
+    workers = [{"name": "room/a", "epoch": 0}, {"name": "other/a", "epoch": 0}]
+    second = ask(index=first["index"], workers=workers)
+    (place,) = second["workers"]
+    assert (place["name"], place["node"]) == ("room/a", "n1")
+    wait_until("an unchanged list is omitted", lambda: ask(index=ask()["index"])["list"] is None)
+    assert ask(index=first["index"], workers=[place])["workers"] == []
+
+    cluster.api("POST", "/v1/workloads?wait", {"verb": "stop", "names": ["room"]})
+    third = ask(index=second["index"], workers=[place])
+    assert third["list"]["workloads"] == [room | {"stopped": True}]
+    assert [each["node"] for each in third["workers"]] == [None]
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_no_application_can_take_the_host_name_of_another(cluster):
+    def put(name, *hosts, status=200, **fields):
+        spec = EXPOSED | {"count": "on_demand" if "*" in "".join(hosts) else 0, **fields}
+        spec["expose"] = {"hosts": hosts}
+        return cluster.api("PUT", f"/v1/services/{name}", spec, status)
+
+    put("shop", "shop.example", "www.shop.example")
+    put("pads", "*.pads.example")
+    for host in ("shop.example", "*.shop.example", "alice.pads.example", "*.pads.example"):
+        assert host.removeprefix("*.") in put("thief", host, status=409)["detail"]
+    put("thief", "shop.localhost", status=400)
+    workloads = cluster.api("POST", ROUTES, {})["list"]["workloads"]
+    assert {each["name"]: sorted(each["hosts"]) for each in workloads} == {
+        "pads": ["*.pads.example"],
+        "shop": ["shop.example", "www.shop.example"],
+    }
+    cluster.api("DELETE", "/v1/services/shop?wait&purge")
+    put("heir", "shop.example")
 
 
 def test_without_auto_create_a_visitor_wakes_only_existing_keys(cluster):

@@ -179,7 +179,7 @@ def test_a_visitor_sees_nothing_that_could_not_be_saved(cluster):
         stream.send(b"frame")
         with pytest.raises(ConnectionResetError):
             listener.read(1)
-    assert metric("save_failures_total") == 3
+    assert metric('failures_total{cause="save_failed"}') == 3
 
     os.truncate(directory.file, 5)
     with site.exchange(request()) as (client, program):

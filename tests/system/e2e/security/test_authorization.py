@@ -49,7 +49,7 @@ ALLOWED = {
         GET groups/{group}, GET outcome""",
     "read operate admin": "GET blobs, GET machines, GET machines/{name}, GET nodes/{name}/data",
     "elsewhere here admin": "PUT blobs/{sha256}",
-    "call operate elsewhere here admin": "GET proxy/routes",
+    "call operate elsewhere here admin": "POST proxy/routes",
     "call operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST groups/{group}/messages,
         POST groups/{group}/call, PUT services/{name}/workers/{key},

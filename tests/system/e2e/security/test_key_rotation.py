@@ -1,5 +1,6 @@
 """`brood cluster rotate-key` in a cluster from `brood init`."""
 
+import contextlib
 import concurrent.futures
 import http.client
 import json
@@ -88,42 +89,31 @@ def test_one_command_replaces_the_key_and_restarts_nothing(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=ManagedCluster, servers=2, agents=1, lease_ms=30000)
-def test_proxies_and_agents_change_their_secret_with_the_key(cluster):
-    def secret(server):
-        return cluster.api("GET", "/v1/proxy/routes", server=server)["workloads"][0]["secret"]
+def test_a_rotation_changes_the_key_of_the_tickets_and_fails_no_visit(cluster):
+    def is_served():
+        with contextlib.closing(visit(request())) as client:
+            return client.read_response() == (200, b"ok")
 
-    def visit_and_count_reconnections():
-        count = proxy.log_text().count("connected to the agent")
-        client = visit(request())
-        response = client.read_response()
-        if response != (200, b"ok"):
-            pytest.fail(f"a visit failed during the rotation: {response}")
-        client.close()
-        return count
+    def has_rotated():
+        if not is_served():
+            pytest.fail("a visit has failed during the rotation")
+        return rotation.done()
 
     program = SHOW_KEY.replace('os.environb[b"BROOD_KEY"]', 'b"ok"')
     deploy(cluster, "web", 1, sys.executable, "-Sc", program)
     (before,) = cluster.wait_all_running(1)
     proxy = start_proxy(cluster)
-    secrets = [secret(1)]
     for _ in range(2):
-        reconnections = visit_and_count_reconnections()
-        cluster.api("POST", "/v1/cluster/key/rotate", status=(200, 202))
-        wait_until(
-            "the agent has closed the link that used the previous secret",
-            lambda known=reconnections: visit_and_count_reconnections() > known,
-            DEADLINE_S * cluster.slow,
-        )
-        wait_rotated(cluster)
-        assert secret(1) == secret(2) not in secrets
-        secrets.append(secret(1))
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            cluster.api("POST", "/v1/cluster/key/rotate", status=(200, 202))
+            rotation = pool.submit(wait_rotated, cluster)
+            wait_until("the key is rotated", has_rotated, DEADLINE_S * cluster.slow)
+        rotation.result()
+    proxy.stop()
+    start_proxy(cluster)
+    assert is_served()
     (after,) = cluster.wait_all_running(1)
     assert after["pid"] == before["pid"]
-
-    for number in (1, 2):
-        cluster.server(number).stop()
-    cluster.start()
-    assert secret(1) == secrets[-1]
 
 
 @pytest.mark.extended

@@ -308,11 +308,9 @@ def read_only_disk(model, dice):
 
 @operation(Kind.FAULT)
 def blocked_ports_of_children(model, dice):
+    """The proxies do not need them."""
     name = yield from machine_with_files(dice, model.members)
-    model.faults[name] = "blocked children"
-    yield fault(call("block", CHILD_PORTS, [name]), call("pause", 10), may_fail=["web", *SAVED])
-    del model.faults[name]
-    yield fault(call("mend"), may_fail=["web", *SAVED])
+    yield work(call("block", CHILD_PORTS, [name]), call("pause", 3), call("mend"))
 
 
 @operation(Kind.FAULT | Kind.OUTAGE)

@@ -40,6 +40,11 @@ def change_the_lease(model, dice):
     yield Step(brood("cluster set --lease=15s"))
 
 
+@operation(Kind.ALONE, "proxy enable")
+def replace_the_proxies(model, dice):
+    yield Step(call("apply_proxy", f"--timeout={model.unique('60.')}s"))
+
+
 @operation(Kind.ALONE, "cluster maintenance", is_long=True)
 def in_maintenance(model, dice):
     yield Step(brood("cluster maintenance on --for=10m"), reports=["maintenance"])

@@ -1,6 +1,7 @@
 /* random_message.c — messages with random fields, by descriptor. */
 #include "lib/base/message.h"
 #include "lib/model/json/json_internal.h"
+#include "lib/model/spec/expose.h"
 #include "tests/unit/lib/model/model_test.h"
 
 static bool chance(GRand *random, int percent)
@@ -132,5 +133,7 @@ ProtobufCMessage *random_message(GRand *random, const ProtobufCMessageDescriptor
             JSON_MEMBER(protobuf_c_boolean, message, field->quantifier_offset) = 1;
         }
     }
+    /* So is the port that `expose` implies. */
+    if (type == &brood__child_spec__descriptor) expose_imply_port((Brood__ChildSpec *)message);
     return message;
 }

@@ -239,7 +239,10 @@ START_TEST(invalid_headers_and_local_ports_are_rejected)
          "cannot set"},
         {"'health':{'type':'tcp','port':80,'status':200}", "/health/status", "only with type http"},
         {"'local_ports':['a']", "/local_ports/0", "a label from"},
-        {"'ports':{'a':0},'local_ports':['a'],'expose':'a'", "/expose", "local_ports"},
+        {"'ports':{'a':0},'local_ports':['a'],'expose':{'publish':true}", "/expose/publish",
+         "local_ports"},
+        {"'ports':{'a':0,'b':0},'expose':{}", "/expose", "label"},
+        {"'expose':{'hosts':['https://a.example']}", "/expose/hosts/0", "invalid host"},
     };
     for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++)
         expect_refused(&refusals[i]);

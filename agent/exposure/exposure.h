@@ -1,0 +1,59 @@
+/* exposure.h — the agent's end of the links from proxies (docs/design/proxy.md#links). Offers each
+ * proxy the ready processes that it watches, and knows which of these have requests. Loop thread
+ * only. */
+#ifndef BROOD_AGENT_EXPOSURE_EXPOSURE_H
+#define BROOD_AGENT_EXPOSURE_EXPOSURE_H
+
+#include "agent/decide/manager/manager.h"
+#include "agent/saves.h"
+#include "lib/httpd/stream.h"
+#include "lib/model/fault.h"
+
+/* Borrowed until exposure_close. */
+struct exposure_options {
+    uv_loop_t *loop;
+    const struct manager *manager;
+    bool requires_tickets; /* otherwise the cluster is open to everyone anyway */
+    void *data;
+    /* A proxy begins or ceases to use the child. */
+    void (*used)(const char *name, void *data);
+    /* The link of a proxy that was using the child has ended. */
+    void (*may_have_streams)(const char *name, void *data);
+    /* As in struct child_checks_hooks. */
+    bool (*leaves_port_open)(const Brood__ChildSpec *spec, void *data);
+    /* saves_commit_now. */
+    void (*save_files)(const char *name, uint64_t epoch, saves_done *done, void *done_data,
+                       void *data);
+};
+
+struct exposed_ports;
+struct exposed_ports *exposure_open(const struct exposure_options *options);
+/* Ends all links, but no tunnel. Freed by the loop. */
+void exposure_close(struct exposed_ports *exposure);
+
+/* Copies the host at which published ports are reached. */
+void exposure_set_address(struct exposed_ports *exposure, const char *address);
+/* Takes the key and the time by which tickets are verified. */
+void exposure_record_grant(struct exposed_ports *exposure, const Brood__LeaseGrant *grant);
+
+/* Whether a proxy with this untrusted ticket may open a link or a tunnel. */
+bool exposure_admits(const struct exposed_ports *exposure, const char *ticket, struct fault *fault);
+/* For a ticket that is admitted. These take ownership of the socket's descriptor. */
+void exposure_add_link(struct exposed_ports *exposure, const struct stream_socket *socket,
+                       const char *ticket);
+void exposure_add_tunnel(struct exposed_ports *exposure, const struct stream_socket *socket,
+                         const char *ticket);
+
+/* The child's process or gate may have changed. The proxies are told from the loop. */
+void exposure_review(struct exposed_ports *exposure, const char *name);
+/* Does that now. Call it before a start, whose process may get a port that is still offered. */
+void exposure_flush(struct exposed_ports *exposure);
+
+struct proxied_use {
+    bool is_in_use;    /* a proxy has a request to the child, or a stream from it */
+    bool has_requests; /* a proxy has a request to it, or may yet send one */
+    bool holds_gate;   /* its planned stop should keep serving for a request in progress */
+};
+struct proxied_use exposure_use(const struct exposed_ports *exposure, const char *name);
+
+#endif

@@ -1,0 +1,165 @@
+#include "lib/model/spec/expose.h"
+#include "lib/base/address.h"
+#include "lib/base/each.h"
+#include "lib/base/message.h"
+#include <string.h>
+
+#define PORT_DEFAULT "http"
+#define DRAIN_DEFAULT_MS 30000
+#define LABEL_SIZE_MAX 63
+#define HOST_SIZE_MAX 253
+#define LABEL_CHARACTERS G_CSET_a_2_z G_CSET_DIGITS "_-"
+
+/* ---------------------------------------------------------------- host names */
+
+static bool is_host_name(const char *host, size_t size)
+{
+    const char *end = host + size;
+    if (size > HOST_SIZE_MAX) return false;
+    for (const char *label = host;; label++) {
+        size_t label_size = MIN(strspn(label, LABEL_CHARACTERS), (size_t)(end - label));
+        if (label_size == 0 || label_size > LABEL_SIZE_MAX) return false;
+        label += label_size;
+        if (label == end || *label != '.') return label == end;
+    }
+}
+
+bool expose_key_fits_label(const char *workload, const char *key)
+{
+    size_t size = strlen(key);
+    return strspn(key, LABEL_CHARACTERS) == size &&
+           size + strlen(EXPOSE_KEY_SEPARATOR) + strlen(workload) <= LABEL_SIZE_MAX;
+}
+
+char *expose_wildcard_of(const char *host)
+{
+    const char *dot = strchr(host, '.');
+    return dot != NULL ? g_strconcat("*", dot, NULL) : NULL;
+}
+
+bool expose_split_host(char *host, const char *domain, const char **workload, const char **key)
+{
+    size_t size = strlen(host), domain_size = strlen(domain);
+    if (size <= domain_size) return false;
+    char *end = host + size - domain_size - 1;
+    if (*end != '.' || strcmp(end + 1, domain) != 0) return false;
+    *end = '\0';
+    char *dot = strrchr(host, '.'), *label = dot != NULL ? dot + 1 : host;
+    char *dashes = g_strrstr(label, EXPOSE_KEY_SEPARATOR);
+    char *separator = dashes != NULL ? dashes : dot;
+    *workload = dashes != NULL ? dashes + strlen(EXPOSE_KEY_SEPARATOR) : label;
+    *key = separator != NULL ? host : NULL;
+    if (separator != NULL) *separator = '\0';
+    return true;
+}
+
+/* ---------------------------------------------------------------- URLs */
+
+static const char *authority_of(const char *url)
+{
+    if (g_str_has_prefix(url, "http://")) return url + strlen("http://");
+    return g_str_has_prefix(url, "https://") ? url + strlen("https://") : NULL;
+}
+
+bool expose_url_is_valid(const char *url)
+{
+    const char *authority = authority_of(url);
+    if (authority == NULL) return false;
+    size_t size = strcspn(authority, ":");
+    /* Nothing can precede an IP address. */
+    if (!is_host_name(authority, size) || strspn(authority, G_CSET_DIGITS ".") == size)
+        return false;
+    return authority[size] == '\0' || address_read_port(authority + size + 1) != 0;
+}
+
+char *expose_url_domain(const char *url)
+{
+    const char *authority = authority_of(url);
+    return g_strndup(authority, strcspn(authority, ":"));
+}
+
+char *expose_child_url(const Brood__Expose *expose, const char *proxy_url, const char *workload,
+                       const char *key)
+{
+    const char *authority = authority_of(proxy_url);
+    const char *port = authority + strcspn(authority, ":");
+    int scheme_size = (int)(authority - proxy_url);
+    /* Other keys are reached through a key header, and so by the name of their service. */
+    if (key != NULL && !expose_key_fits_label(workload, key)) key = NULL;
+    EACH_REPEATED (const char, host, expose, hosts) {
+        bool is_wildcard = g_str_has_prefix(host, EXPOSE_WILDCARD);
+        if (is_wildcard && key == NULL) continue;
+        return g_strdup_printf("%.*s%s%s%s", scheme_size, proxy_url, is_wildcard ? key : "",
+                               host + is_wildcard, port);
+    }
+    return g_strdup_printf("%.*s%s%s%s.%s", scheme_size, proxy_url, key != NULL ? key : "",
+                           key != NULL ? EXPOSE_KEY_SEPARATOR : "", workload, authority);
+}
+
+/* ---------------------------------------------------------------- the spec */
+
+static bool declares_port(const Brood__ChildSpec *spec, const char *label)
+{
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (strcmp(port->key, label) == 0) return true;
+    return false;
+}
+
+void expose_imply_port(Brood__ChildSpec *spec)
+{
+    if (spec->expose == NULL || spec->expose->port != NULL) return;
+    spec->expose->port = g_strdup(spec->n_ports == 1 ? spec->ports[0]->key : PORT_DEFAULT);
+    if (spec->n_ports > 0) return;
+    Brood__PortEntry *port = message_new(&brood__port_entry__descriptor);
+    port->key = g_strdup(PORT_DEFAULT);
+    MESSAGE_APPEND(spec, ports, port);
+}
+
+bool expose_has_port(const Brood__ChildSpec *spec, const char *label)
+{
+    return spec->expose != NULL && g_strcmp0(spec->expose->port, label) == 0;
+}
+
+uint64_t expose_drain_ms(const Brood__ChildSpec *spec)
+{
+    if (spec->expose == NULL) return 0;
+    return (uint64_t)MAX(spec->expose->timeout_ms, DRAIN_DEFAULT_MS);
+}
+
+static bool check_hosts(const Brood__Expose *expose, const struct json_path *at,
+                        struct fault *fault)
+{
+    struct json_path list = json_path_key(at, "hosts");
+    for (size_t i = 0; i < expose->n_hosts; i++) {
+        struct json_path item = json_path_index(&list, i);
+        const char *host = expose->hosts[i], *name = host;
+        if (g_str_has_prefix(host, EXPOSE_WILDCARD)) name += strlen(EXPOSE_WILDCARD);
+        if (!is_host_name(name, strlen(name)))
+            return json_path_refuse(&item, fault,
+                                    "invalid host '%.64s': expected a name in lower case, such as "
+                                    "shop.example.com or *.notes.example.com, without a port",
+                                    host);
+    }
+    return true;
+}
+
+bool expose_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
+{
+    const Brood__Expose *expose = spec->expose;
+    if (expose == NULL) return true;
+    struct json_path path = json_path_key(at, "expose");
+    const char *workload = spec->service != NULL ? spec->service : spec->name;
+    if (strchr(workload, '.') != NULL || strstr(workload, EXPOSE_KEY_SEPARATOR) != NULL)
+        return json_path_refuse(&path, fault,
+                                "'expose' requires a name without '.' and '--', because the proxy "
+                                "would read '%.64s' as a key and a service",
+                                workload);
+    if (expose->port == NULL || !declares_port(spec, expose->port))
+        return json_path_refuse(&path, fault, "cannot expose '%.64s': must be a label from 'ports'",
+                                expose->port != NULL ? expose->port : "");
+    EACH_REPEATED (const char, label, spec, local_ports)
+        if (expose->publish && strcmp(label, expose->port) == 0)
+            return json_path_refuse_key(&path, "publish", fault,
+                                        "cannot publish '%.64s': it is in 'local_ports'", label);
+    return check_hosts(expose, &path, fault);
+}

@@ -1,0 +1,42 @@
+/* expose.h — the spec's `expose`, and the host names by which the proxy knows a workload
+ * (docs/guides/proxy.md). Pure; any thread. */
+#ifndef BROOD_MODEL_SPEC_EXPOSE_H
+#define BROOD_MODEL_SPEC_EXPOSE_H
+
+#include "lib/model/json/json_path.h"
+#include "lib/model/schema/spec.pb-c.h"
+
+#define EXPOSE_KEY_SEPARATOR "--"
+#define EXPOSE_WILDCARD "*."
+/* Unless the cluster has a proxy_url. */
+#define EXPOSE_URL_DEFAULT "http://localhost:4780"
+
+/* Sets an omitted `expose.port`, and declares that port if the spec has none. The spec must own its
+ * parts. This precedes validation, because other fields may refer to the port. */
+void expose_imply_port(Brood__ChildSpec *spec);
+/* The part of spec_check that concerns `expose`. `at` is the path of the spec. */
+bool expose_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault);
+/* Whether `label` is the exposed port. */
+bool expose_has_port(const Brood__ChildSpec *spec, const char *label);
+/* How long a planned stop keeps serving for the requests in progress; 0 without `expose`. */
+uint64_t expose_drain_ms(const Brood__ChildSpec *spec);
+
+/* Whether KEY--WORKLOAD is one label of a host name, which a wildcard certificate covers. */
+bool expose_key_fits_label(const char *workload, const char *key);
+/* Returns the wildcard that covers `host`, for g_free; NULL if it has only one label. */
+char *expose_wildcard_of(const char *host);
+/* Splits `host`, which is in lower case and has no port, if it is below `domain`: overwrites its
+ * separators, and sets `*key` to NULL if it has none. Otherwise returns false and changes nothing.
+ */
+bool expose_split_host(char *host, const char *domain, const char **workload, const char **key);
+
+/* Whether `url` is SCHEME://DOMAIN[:PORT] in lower case, with the scheme http or https. */
+bool expose_url_is_valid(const char *url);
+/* The domain of such a URL, for g_free. */
+char *expose_url_domain(const char *url);
+/* The value of BROOD_URL, for g_free. `proxy_url` is valid; `key` is NULL unless the child is a
+ * worker. */
+char *expose_child_url(const Brood__Expose *expose, const char *proxy_url, const char *workload,
+                       const char *key);
+
+#endif

@@ -1,0 +1,214 @@
+#include "proxy/relay.h"
+#include "lib/base/each.h"
+#include "lib/base/error.h"
+#include "lib/base/files/descriptor_passing.h"
+#include "lib/base/handles.h"
+#include "lib/base/threshold.h"
+#include "lib/httpd/relay_protocol.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/dynamic_user.h"
+#include "proxy/tunnel.h"
+#include <errno.h>
+#include <grp.h>
+#include <poll.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define TUNNELS_MAX (4 * LIMIT_NODES)
+#define CONNECT_MS 3000 /* less than the proxy waits, so that it learns the reason */
+/* No child has the first of these. A user namespace may have only the second. */
+#define RELAY_UID (DYNAMIC_UID_FIRST - 1)
+#define NOBODY_UID 65534
+
+struct relay {
+    uv_loop_t loop;
+    uv_poll_t agent;
+    const struct relay_table *table;
+    GQueue proxies; /* struct proxy */
+};
+
+/* One tunnel, while the agent lives. */
+struct proxy {
+    struct relay *relay;
+    struct tunnel *tunnel;
+    char holder[PROXY_TICKET_HOLDER_SIZE + 1];
+    GList link;
+};
+
+/* A channel, and its connection to a program. */
+struct splice {
+    const struct relay *relay;
+    struct tunnel_target target;
+    struct tcp_socket *channel, *program;
+};
+
+/* ------------------------------------------------------------------ connections */
+
+/* The table of an agent that has exited is out of date. */
+static bool is_offered(const struct relay *relay, const struct tunnel_target *target)
+{
+    struct pollfd agent = {.fd = RELAY_SOCKET_FD, .events = POLLRDHUP};
+    return target->pass != 0 && relay->table->ports[target->port].pass == target->pass &&
+           poll(&agent, 1, 0) == 0;
+}
+
+static void splice_close(struct splice *splice, int error)
+{
+    tunnel_refuse(splice->channel, error);
+    tcp_socket_close(splice->program);
+    g_free(splice);
+}
+
+static void forward(struct tcp_socket *from, struct tcp_socket *to)
+{
+    if (to->pending_writes > 0) return;
+    tcp_socket_move_input(from, to->output);
+    tcp_socket_flush(to);
+    if (from->has_ended && !from->has_failed) tcp_socket_shut_down(to);
+}
+
+/* Returns an errno, or 0. The offer is checked after the connection was made: if it is still valid,
+ * the port has belonged to its process throughout. */
+static int finish_connecting(struct splice *splice)
+{
+    const struct tcp_socket *program = splice->program;
+    if (!program->is_connected && !program->has_failed && !program->has_timed_out) return 0;
+    if (!is_offered(splice->relay, &splice->target)) return ESTALE;
+    if (!program->is_connected) return program->error != 0 ? program->error : ETIMEDOUT;
+    tcp_socket_set_timeout(splice->program, 0);
+    tunnel_accept(splice->channel);
+    return 0;
+}
+
+static void advance(void *data)
+{
+    struct splice *splice = data;
+    struct tcp_socket *channel = splice->channel, *program = splice->program;
+    int error = channel->is_connected ? 0 : finish_connecting(splice);
+    if (channel->is_connected) {
+        forward(channel, program);
+        forward(program, channel);
+    }
+    bool is_delivered = program->input->len == 0 && channel->pending_writes == 0;
+    if (error == 0 && program->has_ended && program->has_failed && is_delivered) error = ECONNRESET;
+    if (error != 0 || channel->has_failed) splice_close(splice, error);
+}
+
+static void on_requested(struct tcp_socket *channel, const struct tunnel_target *target, void *data)
+{
+    const struct proxy *proxy = data;
+    struct relay *relay = proxy->relay;
+    if (!is_offered(relay, target)) {
+        tunnel_refuse(channel, ESTALE);
+        return;
+    }
+    struct sockaddr_storage address = tcp_local_address(&relay->table->ports[target->port].address,
+                                                        target->port, target->prefers_ipv6);
+    struct splice *splice = g_new(struct splice, 1);
+    *splice = (struct splice){relay, *target, channel,
+                              tcp_socket_connect(&relay->loop, &address, CONNECT_MS)};
+    channel->changed = splice->program->changed = advance;
+    channel->data = splice->program->data = splice;
+}
+
+/* ------------------------------------------------------------------ tunnels */
+
+static void retire(struct proxy *proxy)
+{
+    g_queue_unlink(&proxy->relay->proxies, &proxy->link);
+    tunnel_retire(proxy->tunnel);
+    g_free(proxy);
+}
+
+static void on_broken(const char *reason, void *proxy)
+{
+    (void)reason; /* the proxy logs it */
+    retire(proxy);
+}
+
+static void adopt(struct relay *relay, const struct relay_request *request)
+{
+    unsigned held = 0;
+    EACH_LINKED (const struct proxy, other, relay->proxies.head)
+        held += strcmp(other->holder, request->holder) == 0;
+    if (!threshold_allows(held, relay->proxies.length, TUNNELS_MAX)) {
+        close(request->socket.fd);
+        return;
+    }
+    struct proxy *proxy = g_new(struct proxy, 1);
+    *proxy = (struct proxy){.relay = relay, .link.data = proxy};
+    memcpy(proxy->holder, request->holder, sizeof proxy->holder);
+    const struct tunnel_hooks hooks = {
+        .data = proxy, .requested = on_requested, .broken = on_broken};
+    proxy->tunnel = tunnel_adopt(&relay->loop, &request->socket, &hooks);
+    g_queue_push_tail_link(&relay->proxies, &proxy->link);
+}
+
+static void drop(struct relay *relay, const char *holder)
+{
+    g_autoptr(GList) proxies = g_list_copy(relay->proxies.head);
+    EACH_LINKED (const struct proxy, proxy, proxies)
+        if (strcmp(proxy->holder, holder) == 0)
+            tunnel_break(proxy->tunnel, "its ticket has expired");
+}
+
+static void on_agent_readable(uv_poll_t *poll, int status, int events)
+{
+    struct relay *relay = poll->data;
+    (void)events;
+    struct relay_request request;
+    int fd;
+    ssize_t size = descriptor_receive(RELAY_SOCKET_FD, &request, sizeof request, &fd);
+    if (status == 0 && size < 0 && errno == EAGAIN) return;
+    if (size != sizeof request) { /* the agent has exited */
+        HANDLES_CLOSE(NULL, NULL, poll);
+        while (relay->proxies.length > 0)
+            retire(g_queue_peek_head(&relay->proxies));
+        return;
+    }
+    request.socket.fd = fd;
+    if (request.kind == RELAY_DROP) drop(relay, request.holder);
+    else if (fd >= 0) adopt(relay, &request);
+}
+
+/* ------------------------------------------------------------------ the process */
+
+static bool become(uid_t id)
+{
+    return setresgid(id, id, id) == 0 && setresuid(id, id, id) == 0;
+}
+
+static void drop_privileges(void)
+{
+    struct rlimit descriptors;
+    if (getrlimit(RLIMIT_NOFILE, &descriptors) == 0)
+        setrlimit(RLIMIT_NOFILE, &(struct rlimit){descriptors.rlim_max, descriptors.rlim_max});
+    if (geteuid() == 0 && (setgroups(0, NULL) != 0 || (!become(RELAY_UID) && !become(NOBODY_UID))))
+        g_warning("cannot change the relay's user: %s", g_strerror(errno));
+    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+    prctl(PR_SET_DUMPABLE, 0);
+}
+
+bool relay_run(GError **error)
+{
+    struct relay relay = {
+        .table = mmap(NULL, sizeof *relay.table, PROT_READ, MAP_SHARED, RELAY_TABLE_FD, 0)};
+    if (relay.table == MAP_FAILED || uv_loop_init(&relay.loop) != 0 ||
+        uv_poll_init(&relay.loop, &relay.agent, RELAY_SOCKET_FD) != 0)
+        return error_set(error, ERROR_INVALID, "the relay must be started by an agent");
+    close(RELAY_TABLE_FD);
+    drop_privileges();
+    prctl(PR_SET_NAME, "brood-relay");
+    /* A service manager may signal all processes at once, but the children's stops need it. */
+    signal(SIGTERM, SIG_IGN);
+    signal(SIGPIPE, SIG_IGN);
+    relay.agent.data = &relay;
+    uv_poll_start(&relay.agent, UV_READABLE, on_agent_readable);
+    uv_run(&relay.loop, UV_RUN_DEFAULT);
+    uv_loop_close(&relay.loop);
+    return true;
+}

@@ -1,0 +1,84 @@
+/* route.h — one process that an agent has offered to this proxy, and the requests that use it
+ * (docs/design/proxy.md#links). Loop thread only. Callbacks come from the loop, never from one of
+ * these functions. */
+#ifndef BROOD_PROXY_ROUTE_H
+#define BROOD_PROXY_ROUTE_H
+
+#include "lib/model/limits.h"
+#include "proxy/decide/cause.h"
+#include "proxy/tcp_socket.h"
+
+/* It stays valid while it is used or not withdrawn. */
+struct route {
+    char name[LIMIT_CHILD_NAME_SIZE + 1]; /* of the child */
+    bool is_withdrawn;       /* it gets no further requests, so its connections must not be kept */
+    bool is_stopping;        /* it should get requests only if no other process can take them */
+    bool is_durable;         /* its responses need route_await_save */
+    GQueue idle_connections; /* see upstream_pool.h */
+};
+
+enum route_outcome {
+    ROUTE_MAY_CONNECT,
+    ROUTE_CONFIRMED,
+    ROUTE_TRY_AGAIN, /* with routes_acquire */
+    ROUTE_SAVED,
+    ROUTE_FAILED, /* for the request's `cause` */
+};
+
+/* What a request is doing with routes. The owner sets the first two fields, zeroes the others, and
+ * has its own timeout. It waits for one thing at a time. While it has a route, `done` may be called
+ * at any time with CAUSE_REVOKED. */
+struct route_request {
+    void (*done)(enum route_outcome outcome, void *data);
+    void *data;
+    struct route *route; /* NULL: it has none */
+    enum cause cause;
+    bool has_turn; /* see route_await_turn */
+    /* Set by the owner while the request is safe and has no response. If a planned stop would have
+     * to wait long for it with a closed gate, it gets ROUTE_TRY_AGAIN. */
+    bool may_repeat;
+
+    /* Private. */
+    GQueue *queue; /* in which it waits, or NULL */
+    GList wait, use;
+    enum route_outcome outcome;
+    uint64_t ping, acquired_ms;
+    enum route_use { USE_REQUEST, USE_EVENTS, USE_STREAM } kind;
+    bool tried_ipv6;
+};
+
+/* Does nothing unless it is waiting. */
+void route_cancel_wait(struct route_request *request);
+
+/* The following functions need a request that has a route. */
+
+/* Before connecting: waits until few of the route's connections are new, so that a burst does not
+ * overflow the listen backlog. Ends with ROUTE_MAY_CONNECT or ROUTE_TRY_AGAIN. */
+void route_await_turn(struct route_request *request);
+/* Lets the next request connect, if this one has a turn. */
+void route_end_turn(struct route_request *request);
+/* After ROUTE_MAY_CONNECT: like tcp_socket_connect, directly or through the node's relay. Returns
+ * NULL if the route has been withdrawn meanwhile. */
+struct tcp_socket *route_connect(struct route_request *request, uint64_t timeout_ms);
+/* That connection has failed with this errno, so the route is not chosen for a moment. Returns
+ * false if that is routine, as for a program that listens only on ::1. */
+bool route_record_failure(struct route_request *request, int error);
+/* That connection is established, and nothing is sent on it yet: makes sure that the port still
+ * belongs to the process. Ends with ROUTE_CONFIRMED, or with ROUTE_TRY_AGAIN if the connection must
+ * be closed. A confirmed connection can be reused. */
+void route_confirm(struct route_request *request);
+/* Has the agent commit all that the process has written so far. Ends with ROUTE_SAVED or
+ * CAUSE_SAVE_FAILED. It outlasts a restart of that agent. */
+void route_await_save(struct route_request *request);
+
+/* The response is an event stream. A planned stop waits for it only while it is young, because it
+ * may be either an answer or endless. */
+void route_begin_events(struct route_request *request);
+/* The connection has been upgraded. It keeps the process awake, but no stop waits for it. */
+void route_begin_stream(struct route_request *request);
+/* Whether it is one of these two, and a stop would not wait for it. */
+bool route_is_endless(const struct route_request *request);
+/* Gives up the route and the turn, and cancels a wait. */
+void route_return(struct route_request *request);
+
+#endif
