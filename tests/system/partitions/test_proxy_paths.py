@@ -273,3 +273,21 @@ def test_revoking_a_token_or_a_node_ends_its_traffic(cluster):
     assert echoes(usual)
     run(cluster, "node", "revoke", "n2")
     wait_until("the proxy ends the stream", lambda: not echoes(usual))
+
+
+@pytest.mark.cluster(kind=JoinedMachines, servers=3, agents=2, lease_ms=None)
+def test_without_a_majority_a_proxy_finds_a_running_worker_that_it_has_not_used(cluster):
+    go_public(cluster)
+    deploy(cluster)
+    assert get(cluster, "bob").status == get(cluster, machine="n2").status == 200
+    epoch = cluster.child("notes/alice")["epoch"]
+    wait_until(
+        "the remaining server knows the worker",
+        lambda: cluster.api("GET", "/v1/children/notes%2Falice?stale")["epoch"] == epoch,
+    )
+    for number in (2, 3):
+        cluster.server(number).stop()
+    assert get(cluster).status == 200
+    for machine in ("s2", "s3"):
+        cluster.boot(machine)
+    wait_until("the servers are back", cluster.ready)
