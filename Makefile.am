@@ -2,6 +2,7 @@
 ACLOCAL_AMFLAGS = -I build-aux/m4
 # The same flags for every file, so that each is compiled once; tests/lint/check_arrows says who may use what.
 LIBRARY_CFLAGS = $(RAFT_CFLAGS) $(GLIB_CFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLAGS) $(UV_CFLAGS) $(CURL_CFLAGS) $(ARCHIVE_CFLAGS) \
+	$(SECCOMP_CFLAGS) $(SLIRP_CFLAGS) \
 	$(ZSTD_CFLAGS) $(XXHASH_CFLAGS) $(MHD_CFLAGS) $(GNUTLS_CFLAGS) $(NETTLE_CFLAGS) $(YAML_CFLAGS) $(LDNS_CFLAGS) $(CHECK_CFLAGS)
 AM_CPPFLAGS = -MMD -MP -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \
 	-DGLIB_VERSION_MIN_REQUIRED=GLIB_VERSION_2_70 -DGLIB_VERSION_MAX_ALLOWED=GLIB_VERSION_2_70 \
@@ -62,6 +63,7 @@ include agent/warden/local.mk
 include agent/unpack/local.mk
 include agent/local.mk
 include agent/runner/local.mk
+include agent/gateway/local.mk
 include controlplane/local.mk
 include controlplane/blobs/local.mk
 include controlplane/objects/local.mk

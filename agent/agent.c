@@ -144,7 +144,8 @@ static Brood__AgentRegistration *agent_describe(void *data)
     registration->http_key = g_strdup(agent_http_key(agent->http));
     registration->token_key = api_files_public_key(agent->api_files);
     registration->version = g_strdup(agent->options->version);
-    registration->default_user = g_strdup(launch_default_user(agent->launch));
+    registration->user = g_strdup(launch_own_user(agent->launch));
+    node_isolation_describe(registration);
     MESSAGE_SET(registration, spec_level, SPEC_LEVEL);
     registration->has_containment = TRUE;
     registration->containment = agent->weak ? BROOD__CONTAINMENT__WEAK : BROOD__CONTAINMENT__CGROUP;
@@ -222,6 +223,7 @@ static void on_granted(const Brood__LeaseGrant *grant, void *data)
 {
     const struct agent *agent = data;
     exposure_record_grant(agent->exposure, grant);
+    node_isolation_record_grant(agent->isolation, grant);
 }
 
 static void on_certificate_due(void *data)
@@ -526,12 +528,31 @@ static void open_channels(struct agent *agent)
                                     feed_event, agent);
 }
 
+static void record_exceeded_limit(const char *name, const char *text, void *data)
+{
+    const struct agent *agent = data;
+    exceeded_limits_record(agent->exceeded_limits, name, text);
+}
+
+static void report_exceeded_limit(const char *name, void *data)
+{
+    struct agent *agent = data;
+    if (!agent->warden_lost) agent_report(agent, name);
+}
+
+static void open_isolation(struct agent *agent)
+{
+    agent->isolation = node_isolation_open(&agent->loop, agent->options->data_dir);
+    agent->exceeded_limits = exceeded_limits_open(&agent->loop, report_exceeded_limit, agent);
+}
+
 static void open_checks(struct agent *agent)
 {
     struct child_checks_hooks hooks = {.data = agent,
                                        .watched = watched_child,
                                        .feed = feed_event,
-                                       .leaves_port_open = leaves_port_open};
+                                       .leaves_port_open = leaves_port_open,
+                                       .exceeded_limit = record_exceeded_limit};
     g_autofree char *address = agent_address(agent);
     agent->checks = child_checks_open(&agent->loop, agent->launch, &hooks);
     agent->freezes = freezes_new();
@@ -663,9 +684,9 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
         data_watch_open(&agent->loop, options->data_dir, agent->manager, on_files_found, agent);
     agent->files = child_directories_open(agent);
     open_usage(agent);
+    open_isolation(agent);
     notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir, options->ports);
-    launch_set_default_user(agent->launch, options->default_user);
     launch_set_runtime_dir(agent->launch, options->runtime_dir);
     if (options->tls != NULL) launch_set_secured(agent->launch);
     if (options->warden_argv != NULL) runner_request_locate(options->warden_argv[0]);
@@ -689,6 +710,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (agent->saves == NULL) return false;
     agent->logs = logs_open(&agent->loop, logs_dir, options->logs, error);
     if (agent->logs == NULL) return false;
+    logs_on_exceeded_limit(agent->logs, record_exceeded_limit, agent);
     open_cleanups(agent);
     if (!open_http(agent, error)) return false;
     if (!open_session(agent, error)) return false;
@@ -729,6 +751,8 @@ void agent_close(struct agent *agent)
     channels_close(agent->channels);
     exposure_close(agent->exposure);
     port_filter_free(agent->port_filter);
+    node_isolation_close(agent->isolation);
+    exceeded_limits_close(agent->exceeded_limits);
     eviction_close(agent->eviction);
     deadline_close(&agent->timer);
     deadline_close(&agent->leave_limit);

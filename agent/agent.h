@@ -19,7 +19,6 @@ struct agent_options {
     const char *advertise;     /* host of the children's ports; NULL: the host of `http` */
     const char *const *labels; /* "key=value", NULL-terminated; may be NULL */
     struct port_range ports;   /* for dynamic ports */
-    const char *default_user;  /* for specs without a user; NULL: the agent's user */
     unsigned weight;           /* of the node, 1 … LIMIT_NODE_WEIGHT */
     int64_t stop_within_ms;    /* how long a child may take to stop when the agent leaves */
     uint64_t artifact_cache_bytes; /* see artifact_cache_options */

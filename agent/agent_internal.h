@@ -16,6 +16,8 @@
 #include "agent/decide/manager/manager.h"
 #include "agent/decide/reports.h"
 #include "agent/exposure/port_filter.h"
+#include "agent/isolation/exceeded_limits.h"
+#include "agent/isolation/node_isolation.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/handoff.h"
 #include "agent/messages/outbound.h"
@@ -70,6 +72,8 @@ struct agent {
     struct states *states;
     struct exposed_ports *exposure;
     struct port_filter *port_filter;
+    struct node_isolation *isolation;
+    struct exceeded_limits *exceeded_limits;
     struct eviction *eviction;
     struct handoffs *handoffs;
     struct agent_http *http;

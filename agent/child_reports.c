@@ -23,6 +23,18 @@ static bool may_report(struct agent *agent, const Brood__ChildStatus *status)
     return agent_save_or_retry(agent, status->name);
 }
 
+/* The limit is also the likely cause of a crash. New strings are added to `texts`. */
+static void add_exceeded_limit(const struct agent *agent, Brood__ChildStatus *report,
+                               GPtrArray *texts)
+{
+    report->exceeded_limit = (char *)exceeded_limits_find(agent->exceeded_limits, report->name);
+    if (report->exceeded_limit == NULL || report->reason == NULL ||
+        report->failure != BROOD__CHILD_STATUS__FAILURE__CRASH)
+        return;
+    report->reason = g_strdup_printf("%s; it has %s", report->reason, report->exceeded_limit);
+    g_ptr_array_add(texts, report->reason);
+}
+
 /* A start that has not reached the warden may still release its incarnation. Reporting that number
  * now would make later reports look stale. */
 static void put_report(struct agent *agent, const Brood__ChildStatus *status)
@@ -49,8 +61,9 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
     g_autoptr(GPtrArray) texts = g_ptr_array_new_with_free_func(g_free);
     if (assignment != NULL)
-        user_report_fill(&reported, assignment->spec, launch_default_user(agent->launch),
-                         agent->options->default_user != NULL, texts);
+        user_report_fill(&reported, assignment->spec, launch_own_user(agent->launch),
+                         launch_has_dynamic_user(agent->launch, assignment->spec), texts);
+    add_exceeded_limit(agent, &reported, texts);
     reports_put(agent->reports, &reported);
 }
 

@@ -113,6 +113,7 @@ static void carry_out_forget(struct agent *agent, const char *name, uint64_t epo
     g_hash_table_remove(agent->worker_uses, name);
     api_files_forget(agent->api_files, name);
     data_watch_forget(agent->data_watch, name);
+    exceeded_limits_forget(agent->exceeded_limits, name);
     saves_forget_child(agent->saves, name);
     child_directories_sweep_soon(agent->files);
     artifact_refs_update(agent->artifacts, name);

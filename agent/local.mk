@@ -106,14 +106,23 @@ agent_libagent_a_SOURCES = \
 	agent/decide/vouch_log.c agent/decide/vouch_log.h \
 	agent/decide/use_order.c agent/decide/use_order.h \
 	agent/decide/vouches.c agent/decide/vouches.h \
+	agent/decide/output_meter.c agent/decide/output_meter.h \
+	agent/decide/packet_filter.c agent/decide/packet_filter.h \
+	agent/decide/formats/resolv_conf.c agent/decide/formats/resolv_conf.h \
+	agent/decide/formats/gateway_program.h \
 	agent/decide/formats/runner_program.h \
 	agent/decide/formats/witness_packet.c agent/decide/formats/witness_packet.h \
+	agent/isolation/exceeded_limits.c agent/isolation/exceeded_limits.h \
+	agent/isolation/node_isolation.c agent/isolation/node_isolation.h \
+	agent/isolation/own_addresses.c agent/isolation/own_addresses.h \
+	agent/isolation/syscall_filter.c agent/isolation/syscall_filter.h \
 	agent/session/certificate.c agent/session/certificate.h \
 	agent/session/renewer.c agent/session/renewer.h \
 	agent/session/session.c agent/session/session.h \
 	agent/session/waits.c agent/session/waits.h \
 	agent/start/account.c agent/start/account.h \
 	agent/start/uid_claims.c agent/start/uid_claims.h \
+	agent/start/user_records.c agent/start/user_records.h \
 	agent/start/api_files.c agent/start/api_files.h \
 	agent/start/cleanups.c agent/start/cleanups.h \
 	agent/start/launch.c agent/start/launch.h \
@@ -136,4 +145,4 @@ agent_libagent_a_SOURCES += agent/warden/kernel/spawn.c agent/warden/kernel/proc
 agent_libagent_a_SOURCES += agent/warden/kernel/node_memory.c
 # So that a program need list only libagent.a among its dependencies.
 EXTRA_agent_libagent_a_DEPENDENCIES = lib/pack/libpack.a
-AGENT_LIBS = agent/libagent.a lib/pack/libpack.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(ZSTD_LIBS) $(XXHASH_LIBS)
+AGENT_LIBS = agent/libagent.a lib/pack/libpack.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(SECCOMP_LIBS) $(ZSTD_LIBS) $(XXHASH_LIBS)

@@ -2,9 +2,11 @@
 #include "agent/agent_internal.h"
 #include "agent/start/owner_change.h"
 #include "agent/start/runner_request.h"
+#include "agent/start/user_records.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <inttypes.h>
 
@@ -19,7 +21,7 @@ struct start {
         struct account_lookup *user;     /* in START_AWAITS_USER */
         struct owner_change *owner;      /* in START_AWAITS_OWNER */
     } job;
-    struct account *account; /* from START_AWAITS_FILES on; else NULL */
+    struct account *account; /* in START_AWAITS_FILES and START_AWAITS_BATCH */
     GList link;              /* in starts->queue, while start_state_is_queued */
 };
 
@@ -36,6 +38,10 @@ struct starts {
         uv_work_t work;
         struct start_failure failure;
     } default_lookup;
+    /* A dynamic user's owner → struct account, so that a restart need not wait for a thread. It has
+     * no isolated children, and is emptied before the users' records could expire. */
+    GHashTable *known_users;
+    uint64_t known_users_until_ms;
 };
 
 /* ---------------------------------------------------------------- states */
@@ -50,12 +56,31 @@ static void enter(struct start *start, enum start_state next)
     start->state = next;
 }
 
+static struct account *account_new(const struct account *account)
+{
+    struct account *copy = g_new(struct account, 1);
+    account_copy(copy, account);
+    return copy;
+}
+
+static void account_free(void *account)
+{
+    if (account != NULL) account_clear(account);
+    g_free(account);
+}
+
+/* The same as enter, for a state in which the start keeps its account. */
+static void enter_with(struct start *start, enum start_state next, const struct account *account)
+{
+    enter(start, next);
+    if (start->account == NULL) start->account = account_new(account);
+}
+
 static void start_free(void *data)
 {
     struct start *start = data;
     if (start_state_is_queued(start->state)) g_queue_unlink(&start->starts->queue, &start->link);
-    if (start->account != NULL) account_clear(start->account);
-    g_free(start->account);
+    account_free(start->account);
     g_free(start->name);
     g_free(start);
 }
@@ -248,7 +273,6 @@ static bool is_batch_due(const struct starts *starts)
 void starts_send_batch(struct starts *starts)
 {
     if (!is_batch_due(starts)) return;
-    const struct account *account = launch_known_default(starts->agent->launch);
     bool is_prepared[STARTS_PER_BATCH];
     const char *prepared_names[STARTS_PER_BATCH] = {NULL};
     size_t count = 0, prepared = 0;
@@ -256,7 +280,7 @@ void starts_send_batch(struct starts *starts)
         if (count == STARTS_PER_BATCH) break;
         g_assert(start->state == START_AWAITS_BATCH);
         struct start_failure failure;
-        is_prepared[count] = prepare_start(starts->agent, start->name, account, &failure);
+        is_prepared[count] = prepare_start(starts->agent, start->name, start->account, &failure);
         if (is_prepared[count]) prepared_names[prepared++] = start->name;
         count++;
     }
@@ -266,9 +290,10 @@ void starts_send_batch(struct starts *starts)
     for (size_t i = 0; i < count; i++) {
         struct start *start = g_queue_peek_head(&starts->queue);
         if (!is_prepared[i] || saved == 0) {
-            finish_alone(start, account); /* repeats the failed step, and reports its error */
+            finish_alone(start,
+                         start->account); /* repeats the failed step, and reports its error */
         } else if (sent < saved) {
-            finish_recorded(start, account);
+            finish_recorded(start, start->account);
             sent++;
         } else { /* the disk is slow, so the rest stays queued */
             starts->next_batch_ms = clock_boot_ms() + STARTS_POLL_MS;
@@ -288,10 +313,8 @@ static bool is_part_of_burst(const struct start *start)
 
 static void continue_after_files(struct start *start, const struct account *account)
 {
-    bool may_share_batch = spec_uses_default_user(assignment_of(start)->spec) &&
-                           launch_known_default(start->starts->agent->launch) != NULL;
     if (needs_owner_change(start, account)) await_owner(start, account);
-    else if (may_share_batch && is_part_of_burst(start)) enter(start, START_AWAITS_BATCH);
+    else if (is_part_of_burst(start)) enter_with(start, START_AWAITS_BATCH, account);
     else finish_alone(start, account);
 }
 
@@ -310,9 +333,7 @@ static bool await_files(struct start *start, const struct account *account)
 {
     if (!saves_prepare(start->starts->agent->saves, start->name, account, on_files, start))
         return false;
-    enter(start, START_AWAITS_FILES);
-    start->account = g_new(struct account, 1);
-    account_copy(start->account, account);
+    enter_with(start, START_AWAITS_FILES, account);
     return true;
 }
 
@@ -340,10 +361,11 @@ static void on_default_user(uv_work_t *work, int status)
     for (GList *link = starts->queue.head; link != NULL;) {
         struct start *start = link->data;
         link = link->next;
+        if (start->state != START_AWAITS_DEFAULT_USER) continue;
         if (account == NULL) finish_with_failure(start, &starts->default_lookup.failure);
         else if (await_files(start, account)) continue;
         else if (needs_owner_change(start, account)) await_owner(start, account);
-        else enter(start, START_AWAITS_BATCH);
+        else enter_with(start, START_AWAITS_BATCH, account);
     }
     starts->on_progress(agent);
 }
@@ -359,12 +381,34 @@ static void await_default_user(struct start *start)
                   on_default_user);
 }
 
+/* The key of the start's user in `known_users`, or NULL if that user is never there. */
+static const char *known_user_key(const struct start *start)
+{
+    const Brood__Assignment *assignment = assignment_of(start);
+    if (assignment->spec->user != NULL || spec_is_isolated(assignment->spec)) return NULL;
+    return assignment->dynamic_user != NULL ? assignment->dynamic_user->owner : NULL;
+}
+
+static const struct account *find_known_user(const struct start *start)
+{
+    struct starts *starts = start->starts;
+    if (clock_boot_ms() >= starts->known_users_until_ms) {
+        g_hash_table_remove_all(starts->known_users);
+        starts->known_users_until_ms = clock_boot_ms() + USER_RECORD_KEPT_MS / 2;
+    }
+    const char *key = known_user_key(start);
+    return key != NULL ? g_hash_table_lookup(starts->known_users, key) : NULL;
+}
+
 static void on_user(const struct account *account, const struct start_failure *failure, void *data)
 {
     struct start *start = data;
     struct starts *starts = start->starts;
     g_assert(start->state == START_AWAITS_USER);
     if (starts->agent->warden_lost) return;
+    if (account != NULL && known_user_key(start) != NULL)
+        g_hash_table_insert(starts->known_users, g_strdup(known_user_key(start)),
+                            account_new(account));
     if (account == NULL) finish_with_failure(start, failure);
     else continue_after_user(start, account);
     starts->on_progress(starts->agent);
@@ -380,13 +424,13 @@ static void await_user(struct start *start)
 
 static void continue_after_artifacts(struct start *start)
 {
-    if (!spec_uses_default_user(assignment_of(start)->spec)) {
-        await_user(start);
-        return;
-    }
-    const struct account *account = launch_known_default(start->starts->agent->launch);
-    if (account == NULL) await_default_user(start);
-    else continue_after_user(start, account);
+    const struct launch *launch = start->starts->agent->launch;
+    bool keeps_own_user = launch_keeps_own_user(launch, assignment_of(start)->spec);
+    const struct account *account =
+        keeps_own_user ? launch_known_default(launch) : find_known_user(start);
+    if (account != NULL) continue_after_user(start, account);
+    else if (keeps_own_user) await_default_user(start);
+    else await_user(start);
 }
 
 /* ---------------------------------------------------------------- artifacts */
@@ -519,6 +563,7 @@ struct starts *starts_new(struct agent *agent, void (*on_progress)(struct agent 
     starts->on_progress = on_progress;
     starts->waiting = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, start_free);
     starts->failed_names = g_hash_table_new(g_str_hash, g_str_equal);
+    starts->known_users = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, account_free);
     return starts;
 }
 
@@ -527,6 +572,7 @@ void starts_free(struct starts *starts)
     if (starts == NULL) return;
     g_hash_table_unref(starts->waiting);
     g_hash_table_unref(starts->failed_names);
+    g_hash_table_unref(starts->known_users);
     g_queue_clear_full(&starts->failures, (GDestroyNotify)failed_start_free);
     g_free(starts);
 }

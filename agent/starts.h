@@ -17,9 +17,9 @@ enum start_state {
     START_AWAITS_CLEANUP, /* of an earlier start, or the removal of the child's files */
     START_AWAITS_ARTIFACTS,
     START_AWAITS_USER,         /* the lookup of the user in its spec */
-    START_AWAITS_DEFAULT_USER, /* one lookup, shared by all starts whose spec has no user */
+    START_AWAITS_DEFAULT_USER, /* one lookup, shared by all starts as the agent's user */
     START_AWAITS_FILES,        /* its saved files are being verified or restored */
-    START_AWAITS_BATCH,        /* it is part of a burst of starts as the default user */
+    START_AWAITS_BATCH,        /* it is part of a burst of starts */
     START_AWAITS_OWNER,        /* its data directory is being given to its new user */
 };
 

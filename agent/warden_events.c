@@ -1,11 +1,13 @@
 /* warden_events.c — turns the warden's messages into events for the manager, and cleans up
  * after a warden that has died. */
 #include "agent/agent_internal.h"
+#include "agent/decide/exit_reason.h"
 #include "agent/freeze.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/interpreter.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -258,12 +260,26 @@ static struct child_exit exit_of(const struct warden_exited *message)
     };
 }
 
+/* A tenant's restart repairs the crash, but the operator should still learn of it. */
+static void record_memory_limit(struct agent *agent, const struct warden_exited *message)
+{
+    const Brood__Assignment *assignment =
+        manager_assignment(agent->manager, message->identity.name);
+    if (message->oom != WARDEN_OOM_LIMIT || assignment == NULL ||
+        !spec_is_isolated(assignment->spec))
+        return;
+    Brood__Limits limits = spec_limits(assignment->spec);
+    g_autofree char *text = limits.memory_bytes > 0 ? exit_reason_of_memory_limit(&limits) : NULL;
+    if (text != NULL) exceeded_limits_record(agent->exceeded_limits, message->identity.name, text);
+}
+
 static void on_exited(const struct warden_exited *message, void *data)
 {
     struct agent *agent = data;
     if (warden_is_cleanup(&message->identity)) return;
     struct manager_event event = event_about(EVENT_EXITED, &message->identity);
     event.exit = exit_of(message);
+    record_memory_limit(agent, message);
     child_checks_drain(agent->checks, &message->identity);
     channels_end(agent->channels, message->identity.name, message->identity.epoch,
                  message->identity.incarnation);

@@ -100,7 +100,6 @@ brood_SOURCES = cli/main.c \
 	cli/commands/token.c \
 	cli/setup/host.c cli/setup/host.h \
 	cli/setup/local_address.c cli/setup/local_address.h \
-	cli/setup/default_account.c cli/setup/default_account.h \
 	cli/setup/host_context.c cli/setup/host_context.h \
 	cli/options/node_labels.c cli/options/node_labels.h \
 	cli/setup/host_probe.c cli/setup/host_probe.h \

@@ -10,6 +10,7 @@
 #include "lib/model/arena.h"
 #include "lib/model/limits.h"
 #include "lib/model/message_check.h"
+#include "raft_fsm/commands/command_table.h"
 #include <pthread.h>
 #include <sys/random.h>
 
@@ -79,6 +80,7 @@ static void enqueue(struct proposals *proposals, struct operation *operation)
 static void record_command(struct operation *operation, const Brood__Command *command)
 {
     operation->command_kind = command->kind_case;
+    operation->may_use_disk_reserve = command_may_use_disk_reserve(command);
     operation->server_id = operation->replaces_id = 0;
     if (command->kind_case == BROOD__COMMAND__KIND_ADD_SERVER) {
         operation->server_id = command->add_server->id;
@@ -233,7 +235,7 @@ static void collect_one(struct proposals *proposals, const struct server_status 
     } else if (operation->kind == OPERATION_PRECHECK || removed_server(operation) != 0) {
         operation->raft_index = raft_node_last_raft_index(proposals->node) + 1;
         g_queue_push_tail_link(&proposals->prechecks, &operation->link);
-    } else if (!disk_level_admits(status->disk.level, operation->command_kind)) {
+    } else if (status->disk.level != DISK_ENOUGH && !operation->may_use_disk_reserve) {
         char why[256];
         server_status_describe_disk(&status->disk, why, sizeof why);
         g_strlcat(why, "; nothing was changed", sizeof why);

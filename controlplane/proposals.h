@@ -25,6 +25,7 @@ struct operation {
     size_t entry_size;
     size_t weight; /* see command_own_weight */
     Brood__Command__KindCase command_kind;
+    bool may_use_disk_reserve;       /* see command_may_use_disk_reserve */
     uint64_t server_id, replaces_id; /* that it adds or removes; 0: none */
     uint64_t raft_index;             /* of the first entry after it came, if it is a precheck */
     /* Of a renewal: */

@@ -4749,7 +4749,9 @@ components:
         arch: {"type": "string", "description": "The value of the label `arch`, such as `amd64` or `arm64`."}
         os: {"type": "string", "description": "The value of the label `os`."}
         unenforced_limits: {"type": "array", "items": {"type": "string"}, "description": "The limits for which the node has no cgroup controller: any of `memory`, `cpu` and `pids`."}
-        default_user: {"type": "string", "maxLength": 256, "description": "The user of children whose spec names none."}
+        user: {"type": "string", "maxLength": 256, "description": "The agent's own user."}
+        isolation_obstacle: {"type": "string", "maxLength": 1024, "description": "Why the agent cannot isolate children. Absent if it can."}
+        ip_addresses: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 64}, "description": "The IP addresses of the machine, except loopback and link-local ones. Isolated children cannot connect to them."}
     AgentReport:
       type: "object"
       required: ["session"]
@@ -4998,7 +5000,6 @@ components:
         per_node: {"type": "boolean", "nullable": true}
         order_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With `ordered`: siblings start in the order of this index, then of `order_place`, then of their names."}
         order_place: {"type": "integer", "format": "int64", "nullable": true}
-        forbids_root: {"type": "boolean", "nullable": true, "description": "A spec without `user` may come from a token that lacks the root right, so the node must not run it as root."}
         files: {"$ref": "#/components/schemas/FilesAssignment"}
     Assignments:
       type: "object"
@@ -5175,9 +5176,9 @@ components:
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
-        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user.", "example": "www-data:adm"}
-        dynamic_user: {"type": "boolean", "x-default": false, "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
-        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same application, which requires the right to deploy that workload. `brood run --like` sets it."}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user.", "example": "www-data:adm"}
+        user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
+        isolation: {"x-one-of": [{"type": "boolean"}, {"$ref": "#/components/schemas/Isolation"}], "description": "Isolates the workload, or each key of an on-demand service. `true` and `false` are short for `enabled`. In a secured cluster, the keys of a service with `expose` are isolated by default."}
         umask: {"type": "string", "x-default": "0022", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
@@ -5258,6 +5259,7 @@ components:
         unkillable: {"type": "boolean", "x-default": false}
         limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "The mechanism that enforces each limit while it runs: \"memory:cgroup1\", \"cpu:cgroup2\", \"pids:none\"."}
         replaced_file: {"type": "string", "description": "A program or library that one of its processes still runs, although the file has been replaced."}
+        exceeded_limit: {"type": "string", "description": "Says which of its limits the child has reached in the last five minutes."}
         failures: {"type": "integer", "format": "int64", "description": "The exits and failed starts of this epoch that count as failures and call for a restart."}
         streak: {"type": "integer", "format": "int64", "description": "The consecutive failures, including those of earlier epochs."}
         fetched: {"type": "integer", "format": "int64"}
@@ -5319,6 +5321,7 @@ components:
             missing_data: {"type": "string"}
             data_wait_round: {"type": "integer", "format": "int64"}
             storage_warning: {"type": "string"}
+            exceeded_limit: {"type": "string"}
         leftovers: {"type": "string"}
         reloaded_index: {"type": "integer", "format": "int64"}
         reload_error: {"type": "string"}
@@ -5565,9 +5568,9 @@ components:
     DynamicUser:
       type: "object"
       nullable: true
-      description: "The user of a child whose spec has `dynamic_user`."
+      description: "The user that the servers assign to a child whose spec names none."
       properties:
-        owner: {"type": "string", "nullable": true, "description": "Whose user it is: `APPLICATION/WORKLOAD`, or `WORKER@KEY_INDEX` for a key."}
+        owner: {"type": "string", "nullable": true, "description": "Whose user it is: `APPLICATION/`, `APPLICATION/WORKLOAD`, or `WORKER@KEY_INDEX` for a key."}
         uid: {"type": "integer", "format": "int64", "nullable": true, "description": "The uid and gid that the node uses, unless they belong to someone else there."}
         key_number: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a key: its serial number. The agent returns it when it registers."}
     Event:
@@ -5755,6 +5758,14 @@ components:
         after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after the readiness check. A failure fails the start."}
         stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
         after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after all processes have exited, even in a crash."}
+    Isolation:
+      type: "object"
+      nullable: true
+      additionalProperties: false
+      properties:
+        enabled: {"type": "boolean", "nullable": true, "description": "It is true unless it is given."}
+        network: {"type": "string", "enum": ["outbound", "none", "host"], "x-default": "outbound", "description": "With `outbound`, the child can connect to other hosts, but not to the cluster's nodes or to link-local addresses. With `host`, it shares the node's network."}
+        allow_ports: {"type": "array", "maxItems": 16, "items": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}, "description": "Ports that the child may connect to on the cluster's nodes, including the loopback interface of its own node."}
     IssuedCertificate:
       type: "object"
       required: ["certificate", "bundle"]
@@ -5810,7 +5821,7 @@ components:
         pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a given value must match."}
     LeaseGrant:
       type: "object"
-      required: ["duration_ms", "parameters", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate", "ticket_key", "ticket_time_ms"]
+      required: ["duration_ms", "parameters", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate", "ticket_key", "ticket_time_ms", "addresses_digest", "node_addresses"]
       properties:
         duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent."}
         parameters: {"$ref": "#/components/schemas/LeaseParameters"}
@@ -5824,6 +5835,8 @@ components:
         renew_certificate: {"type": "boolean", "nullable": true, "description": "The agent should now request a new certificate."}
         ticket_key: {"type": "string", "nullable": true, "description": "Verifies the tickets of proxies for this node."}
         ticket_time_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The time that such a ticket would have if it were issued now."}
+        addresses_digest: {"type": "integer", "format": "int64", "nullable": true, "description": "Present if it differs from the request's."}
+        node_addresses: {"type": "array", "items": {"type": "string"}, "description": "With `addresses_digest`: the `ip_addresses` of all nodes."}
     LeaseParameters:
       type: "object"
       nullable: true
@@ -5895,6 +5908,7 @@ components:
             agent_replaced_file: {"type": "string", "description": "A program or library that the agent still runs, although the file has been replaced."}
             warden_replaced_file: {"type": "string", "description": "The same for the warden."}
             unkillable_child: {"type": "string", "description": "A child with a process that has survived SIGKILL. It may no longer be assigned to the node."}
+        addresses_digest: {"type": "integer", "format": "int64", "description": "The digest of the last `node_addresses` that the agent has received."}
     Limits:
       type: "object"
       nullable: true
@@ -5905,6 +5919,8 @@ components:
         cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
         pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
+        disk_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The space for the files of an isolated child on its node."}
+        output_rate_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 1099511627776, "nullable": true, "description": "How much output is read per second from stdout, and from stderr. A child that writes more has to wait."}
     ListedChild:
       type: "object"
       required: ["spec", "desired", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
@@ -6041,9 +6057,9 @@ components:
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
-        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user."}
-        dynamic_user: {"type": "boolean", "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
-        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same application, which requires the right to deploy that workload. `brood run --like` sets it."}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user."}
+        user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
+        isolation: {"$ref": "#/components/schemas/StoredIsolation"}
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
@@ -6099,7 +6115,7 @@ components:
         stopping: {"type": "boolean", "nullable": true, "description": "It has been told to stop."}
         failed_exits: {"type": "integer", "format": "int64", "nullable": true, "description": "How many processes of this epoch have failed."}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Its memory limit."}
-        key_number: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker with a dynamic user: the serial number of its key."}
+        key_number: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker with a user of its own: the serial number of its key."}
         key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker: the index at which its key was created."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}}
         files: {"$ref": "#/components/schemas/FilesAssignment"}
@@ -6128,7 +6144,7 @@ components:
       properties:
         type: {"type": "string", "enum": ["runtime", "state", "cache", "logs", "configuration"], "x-default": "runtime", "description": "Selects the parent directory: `/run`, `/var/lib`, `/var/cache`, `/var/log` or `/etc`."}
         path: {"type": "string", "description": "A relative path, such as `db-${BROOD_REPLICA}`. Required.", "example": "redis"}
-        mode: {"type": "string", "nullable": true, "description": "The permissions, in octal. The default is `0700` for a `state` directory and for those of a dynamic user, and otherwise `0755`.", "example": "0750"}
+        mode: {"type": "string", "nullable": true, "description": "The permissions, in octal. The default is `0700` for a `state` directory and for those of an isolated child, and otherwise `0755`.", "example": "0750"}
         preserve: {"type": "boolean", "x-default": false, "description": "Keeps a `runtime` directory after a stop. Other types are never deleted."}
         shared: {"type": "boolean", "x-default": false, "description": "This `state` directory is on storage that several nodes mount."}
         confined: {"type": "boolean", "nullable": true, "description": "The directory takes nothing from the system or from other users. It is set for a directory that is added by a token that may not deploy as root, and later specs inherit it."}
@@ -7096,7 +7112,7 @@ components:
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
-      required: ["name", "application", "description", "groups", "meta", "service", "command", "cwd", "user", "dynamic_user", "dynamic_user_of", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
+      required: ["name", "application", "description", "groups", "meta", "service", "command", "cwd", "user", "user_of", "isolation", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
         name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
         application: {"type": "string", "nullable": true, "description": "The workloads of an application share their releases, secrets and restart strategy. A workload without one is its own application."}
@@ -7106,9 +7122,9 @@ components:
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
-        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user."}
-        dynamic_user: {"type": "boolean", "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
-        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same application, which requires the right to deploy that workload. `brood run --like` sets it."}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user."}
+        user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
+        isolation: {"$ref": "#/components/schemas/StoredIsolation"}
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
@@ -7220,6 +7236,14 @@ components:
         after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after the readiness check. A failure fails the start."}
         stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
         after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after all processes have exited, even in a crash."}
+    StoredIsolation:
+      type: "object"
+      nullable: true
+      required: ["enabled", "network", "allow_ports"]
+      properties:
+        enabled: {"type": "boolean", "nullable": true, "description": "It is true unless it is given."}
+        network: {"type": "string", "enum": ["outbound", "none", "host"], "description": "With `outbound`, the child can connect to other hosts, but not to the cluster's nodes or to link-local addresses. With `host`, it shares the node's network."}
+        allow_ports: {"type": "array", "maxItems": 16, "items": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}, "description": "Ports that the child may connect to on the cluster's nodes, including the loopback interface of its own node."}
     StoredKeyParameter:
       type: "object"
       required: ["name", "default", "pattern"]
@@ -7231,12 +7255,14 @@ components:
       type: "object"
       nullable: true
       description: "Each limit is enforced by the best mechanism that the node has; see the child's limits_in_force."
-      required: ["memory_bytes", "cpu_millis", "pids", "nofile"]
+      required: ["memory_bytes", "cpu_millis", "pids", "nofile", "disk_bytes", "output_rate_bytes"]
       properties:
         memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The memory limit. The child is placed only on a node that has this much memory uncommitted."}
         cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
         pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
+        disk_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The space for the files of an isolated child on its node."}
+        output_rate_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 1099511627776, "nullable": true, "description": "How much output is read per second from stdout, and from stderr. A child that writes more has to wait."}
     StoredLogLimits:
       type: "object"
       required: ["max_bytes", "keep"]
@@ -7263,7 +7289,7 @@ components:
       properties:
         type: {"type": "string", "enum": ["runtime", "state", "cache", "logs", "configuration"], "description": "Selects the parent directory: `/run`, `/var/lib`, `/var/cache`, `/var/log` or `/etc`."}
         path: {"type": "string", "description": "A relative path, such as `db-${BROOD_REPLICA}`. Required."}
-        mode: {"type": "string", "nullable": true, "description": "The permissions, in octal. The default is `0700` for a `state` directory and for those of a dynamic user, and otherwise `0755`."}
+        mode: {"type": "string", "nullable": true, "description": "The permissions, in octal. The default is `0700` for a `state` directory and for those of an isolated child, and otherwise `0755`."}
         preserve: {"type": "boolean", "description": "Keeps a `runtime` directory after a stop. Other types are never deleted."}
         shared: {"type": "boolean", "description": "This `state` directory is on storage that several nodes mount."}
         confined: {"type": "boolean", "nullable": true, "description": "The directory takes nothing from the system or from other users. It is set for a directory that is added by a token that may not deploy as root, and later specs inherit it."}

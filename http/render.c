@@ -249,7 +249,7 @@ static const char *effective_user(const struct child_record *child, const struct
         spec = spec_unpack_in(child_assigned_spec(child), &arena->allocator);
     if (spec_process(spec)->privileges != BROOD__PRIVILEGES__USER) return "root";
     if (child->assigned->user != NULL) return child->assigned->user;
-    if (node != NULL && spec_uses_default_user(spec)) return node->registration->default_user;
+    if (node != NULL && spec->user == NULL) return node->registration->user;
     return spec->user;
 }
 

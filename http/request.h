@@ -69,6 +69,7 @@ struct request_write {
     uint64_t taken_index;        /* with a key: the index at which it first arrived */
     Brood__Condition condition;  /* see request_condition */
     write_done done;
+    uint32_t addresses_digest; /* of a LeaseRequest */
 };
 
 /* See response.h. */

@@ -3,13 +3,13 @@
 #include "lib/base/error.h"
 #include "lib/base/files/descriptor_passing.h"
 #include "lib/base/handles.h"
+#include "lib/base/proc/helper_user.h"
 #include "lib/base/threshold.h"
 #include "lib/httpd/relay_protocol.h"
 #include "lib/model/limits.h"
-#include "lib/model/spec/dynamic_user.h"
+#include "lib/model/spec/isolation.h"
 #include "proxy/tunnel.h"
 #include <errno.h>
-#include <grp.h>
 #include <poll.h>
 #include <signal.h>
 #include <string.h>
@@ -20,9 +20,6 @@
 
 #define TUNNELS_MAX (4 * LIMIT_NODES)
 #define CONNECT_MS 3000 /* less than the proxy waits, so that it learns the reason */
-/* No child has the first of these. A user namespace may have only the second. */
-#define RELAY_UID (DYNAMIC_UID_FIRST - 1)
-#define NOBODY_UID 65534
 
 struct relay {
     uv_loop_t loop;
@@ -177,17 +174,12 @@ static void on_agent_readable(uv_poll_t *poll, int status, int events)
 
 /* ------------------------------------------------------------------ the process */
 
-static bool become(uid_t id)
-{
-    return setresgid(id, id, id) == 0 && setresuid(id, id, id) == 0;
-}
-
 static void drop_privileges(void)
 {
     struct rlimit descriptors;
     if (getrlimit(RLIMIT_NOFILE, &descriptors) == 0)
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){descriptors.rlim_max, descriptors.rlim_max});
-    if (geteuid() == 0 && (setgroups(0, NULL) != 0 || (!become(RELAY_UID) && !become(NOBODY_UID))))
+    if (geteuid() == 0 && !helper_user_become(RELAY_UID))
         g_warning("cannot change the relay's user: %s", g_strerror(errno));
     prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
     prctl(PR_SET_DUMPABLE, 0);

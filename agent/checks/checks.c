@@ -10,10 +10,12 @@
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
+#include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/resolver.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/expose.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include <inttypes.h>
@@ -289,6 +291,11 @@ static void on_report(const Brood__RunnerReport *report, void *data)
 {
     const struct subject *subject = data;
     struct warden_identity identity = subject->identity;
+    const struct child_checks_hooks *hooks = &subject->checks->hooks;
+    if (report->exceeded_limit != NULL) {
+        hooks->exceeded_limit(identity.name, report->exceeded_limit, hooks->data);
+        return;
+    }
     message_autofree Brood__RunnerReport *shown = message_copy(&report->base);
     mask_secrets(subject, shown->reason);
     mask_secrets(subject, shown->reload_error);
@@ -340,11 +347,21 @@ static uint32_t port_of(const struct manager_watched *watched, const char *port)
     return port != NULL ? address_read_port(port) : 0;
 }
 
+/* A private network has the node's address only if the child publishes a port. */
+static const char *address_of(const struct child_checks *checks, const Brood__ChildSpec *spec)
+{
+    if (!spec_has_private_network(spec)) return checks->address;
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (!spec_port_is_local(spec, port->key)) return checks->address;
+    return NULL;
+}
+
 /* A check may name a declared port by its number. */
 static enum probe_scope scope_of(const struct child_checks *checks,
                                  const struct manager_watched *watched, uint32_t number)
 {
     const Brood__ChildSpec *spec = watched->assignment->spec;
+    if (spec_has_private_network(spec)) return PROBE_PRIVATE;
     enum probe_scope scope = PROBE_UNDECLARED;
     for (size_t i = 0; i < watched->status->n_ports; i++) {
         const Brood__PortEntry *port = watched->status->ports[i];
@@ -421,9 +438,10 @@ static void begin_probe(struct subject *subject)
     bool checks_owner = !subject->owns_port && !watched.assignment->spec->may_run_twice;
     uint32_t port = port_of(&watched, readiness ? ready->port : health->port);
     struct probe_options options = {
-        .address = checks->address,
+        .address = address_of(checks, watched.assignment->spec),
         .port = port,
         .scope = scope_of(checks, &watched, port),
+        .runner = watched.status->pid,
         .skips_diagnosis = check_is_early(&subject->policy, clock_boot_ms()),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
         .headers = readiness ? ready->headers : health->headers,
@@ -458,9 +476,10 @@ void child_checks_ask_busy(struct child_checks *checks, const char *name)
     }
     uint32_t port = port_of(&watched, busy->port);
     struct probe_options options = {
-        .address = checks->address,
+        .address = address_of(checks, watched.assignment->spec),
         .port = port,
         .scope = scope_of(checks, &watched, port),
+        .runner = watched.status->pid,
         .path = busy->path,
         .child = spec->may_run_twice ? NULL : &subject->process_owner,
         .owners = checks->owners,

@@ -3,7 +3,12 @@
 #include "agent/decide/formats/http_response.h"
 #include "lib/base/deadline.h"
 #include "lib/base/threads/resolver.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
 #include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #define WORDS_MS 200 /* to wait for the body of an error */
 /* The rest of a response is read within these limits: many servers log each client that hangs up.
@@ -21,6 +26,7 @@ struct probe {
     char *address;        /* the node's, numeric; or NULL */
     const char *hosts[4]; /* one for each attempt; NULL-terminated */
     enum probe_scope scope;
+    pid_t runner;
     bool explains_refusal;
     bool is_published;        /* only the first of `hosts` can pass */
     unsigned expected_status; /* 0: any 2xx */
@@ -227,6 +233,7 @@ static bool is_foreign(struct probe *probe)
  * has failed, clients cannot reach it, for example because the port is forwarded elsewhere. */
 static bool hides_ip4_failure(const struct probe *probe)
 {
+    if (probe->scope == PROBE_PRIVATE) return false;
     if (probe->is_published || probe->attempt != 1 || probe->refusal == 0) return false;
     struct sockaddr_storage address;
     uv_ip4_addr("127.0.0.1", (int)probe->port, (struct sockaddr_in *)&address);
@@ -293,6 +300,25 @@ static void report_no_connection(struct probe *probe)
     report(probe, PROBE_NOT_RUN, "the port is in use by %s, not by this child", who);
 }
 
+/* Gives the probe a socket in the child's network. Returns 0 or an error of libuv. */
+static int open_private_socket(struct probe *probe, int family)
+{
+    static int node_network = -1;
+    if (node_network < 0) node_network = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
+    int runner = node_network >= 0 ? (int)syscall(SYS_pidfd_open, probe->runner, 0) : -1;
+    if (runner < 0) return -errno;
+    int fd = -1;
+    bool has_entered = setns(runner, CLONE_NEWNET) == 0;
+    if (has_entered) fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int failed = fd < 0 ? -errno : 0;
+    if (has_entered && setns(node_network, CLONE_NEWNET) != 0)
+        g_error("cannot return to the node's network: %s", g_strerror(errno));
+    close(runner);
+    if (failed == 0) failed = uv_tcp_open(&probe->tcp, fd);
+    if (failed != 0 && fd >= 0) close(fd);
+    return failed;
+}
+
 static void attempt(struct probe *probe)
 {
     struct sockaddr_storage address;
@@ -302,7 +328,9 @@ static void attempt(struct probe *probe)
         report_no_connection(probe);
         return;
     }
-    int failed = uv_tcp_connect(&probe->connect, &probe->tcp, (const struct sockaddr *)&address,
+    int failed = probe->scope == PROBE_PRIVATE ? open_private_socket(probe, address.ss_family) : 0;
+    if (failed == 0)
+        failed = uv_tcp_connect(&probe->connect, &probe->tcp, (const struct sockaddr *)&address,
                                 on_connected);
     if (failed != 0) fail_attempt(probe, failed);
 }
@@ -342,6 +370,7 @@ static void choose_hosts(struct probe *probe, const struct probe_options *option
 {
     bool is_local = options->scope == PROBE_LOCAL || options->scope == PROBE_ONLY_LOCAL;
     probe->scope = options->scope;
+    probe->runner = options->runner;
     probe->explains_refusal = is_local && !options->skips_diagnosis;
     if (!is_local) probe->address = resolver_peek_one(options->address);
     probe->is_published = options->scope == PROBE_PUBLISHED && probe->address != NULL;
@@ -362,7 +391,7 @@ struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options, 
     choose_hosts(probe, options);
     probe->path = g_strdup(options->path);
     if (options->path != NULL) probe->request = request_of(options);
-    probe->checks_owner = options->child != NULL;
+    probe->checks_owner = options->child != NULL && options->scope != PROBE_PRIVATE;
     if (options->child != NULL) probe->child = *options->child;
     probe->owners = options->owners;
     probe->done = done;

@@ -1,6 +1,7 @@
 #include "agent/decide/exit_reason.h"
 #include "lib/base/exit_text.h"
 #include "lib/model/spec/daemon_client.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
@@ -20,14 +21,21 @@ static char *size_text(uint64_t bytes)
     return g_strdup_printf("%" G_GUINT64_FORMAT " %s", bytes, units[unit]);
 }
 
+char *exit_reason_of_memory_limit(const Brood__Limits *limits)
+{
+    g_autofree char *limit = size_text(limits->memory_bytes);
+    return g_strdup_printf("reached its memory limit of %s (limits.memory)", limit);
+}
+
 static char *out_of_memory(const Brood__ChildSpec *spec, enum warden_oom oom)
 {
-    if (spec->limits == NULL || spec->limits->memory_bytes == 0)
+    uint64_t limit_bytes = spec_limits(spec).memory_bytes;
+    if (limit_bytes == 0)
         return g_strdup(
             oom == WARDEN_OOM_LIMIT
                 ? "out of memory: reached a cgroup limit that is not set in the spec"
                 : "out of memory: the node ran out of memory (the child has no memory limit)");
-    g_autofree char *limit = size_text(spec->limits->memory_bytes);
+    g_autofree char *limit = size_text(limit_bytes);
     return oom == WARDEN_OOM_LIMIT
                ? g_strdup_printf("out of memory: reached the limit of %s", limit)
                : g_strdup_printf(

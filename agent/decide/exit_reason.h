@@ -18,4 +18,7 @@ char *stop_reason_of_kill(const Brood__ChildSpec *spec, const struct child_exit 
 /* Describes a program that daemonised, which counts as an exit. For g_free; NULL if it did not. */
 char *stop_reason_of_background(const struct child_exit *exit);
 
+/* The text of ChildStatus.exceeded_limit after an OOM kill, for g_free. */
+char *exit_reason_of_memory_limit(const Brood__Limits *limits);
+
 #endif

@@ -1,5 +1,6 @@
 #include "agent/decide/start_failure.h"
 #include "lib/model/spec/artifact.h"
+#include "lib/model/spec/isolation.h"
 #include <errno.h>
 #include <glib.h>
 #include <inttypes.h>
@@ -113,14 +114,16 @@ static bool runs_artifact(const Brood__ChildSpec *spec)
     return spec->n_command > 0 && artifacts_hold_path(spec, spec->command[0]);
 }
 
-#define PRIVATE_TMP_HINT                                                                           \
-    "; with 'dynamic_user' or 'private_tmp', a child has its own /tmp and /var/tmp"
-
-/* Whether a file may be missing only for the child. `path` may be NULL. */
-static bool is_in_private_tmp(const Brood__ChildSpec *spec, const char *path)
+/* Says why a file may be missing only for the child, or is empty. `path` may be NULL. */
+static const char *hint_at_sandbox(const Brood__ChildSpec *spec, const char *path)
 {
-    if (path == NULL || spec->sandbox == NULL || !spec->sandbox->private_tmp) return false;
-    return g_str_has_prefix(path, "/tmp/") || g_str_has_prefix(path, "/var/tmp/");
+    if (path == NULL) return "";
+    bool is_temporary = g_str_has_prefix(path, "/tmp/") || g_str_has_prefix(path, "/var/tmp/");
+    if (spec_is_isolated(spec) && (is_temporary || g_str_has_prefix(path, "/run/")))
+        return "; an isolated child has its own /tmp, /var/tmp and /run, but sees the paths in "
+               "'sandbox.read_only'";
+    if (spec->sandbox == NULL || !spec->sandbox->private_tmp || !is_temporary) return "";
+    return "; with 'private_tmp', a child has its own /tmp and /var/tmp";
 }
 
 struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enum warden_step step,
@@ -140,8 +143,11 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
                 spec->command[0]);
         }
         if (error_number == ENOENT && spec->n_command > 0 &&
-            is_in_private_tmp(spec, spec->command[0]))
-            return start_failure_of_missing(spec, "not found" PRIVATE_TMP_HINT);
+            *hint_at_sandbox(spec, spec->command[0]) != '\0') {
+            g_autofree char *text =
+                g_strconcat("not found", hint_at_sandbox(spec, spec->command[0]), NULL);
+            return start_failure_of_missing(spec, text);
+        }
         return from_exec(spec->n_command > 0 ? spec->command[0] : "", spec->cwd, error_number);
     case WARDEN_STEP_USER:
         if (spec->user == NULL)
@@ -153,7 +159,7 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
                                 "cannot enter the working directory '%s': %s%s",
                                 spec->cwd != NULL ? spec->cwd : "/", why,
-                                is_in_private_tmp(spec, spec->cwd) ? PRIVATE_TMP_HINT : "");
+                                hint_at_sandbox(spec, spec->cwd));
     case WARDEN_STEP_LIMITS: return from_limits(spec->limits, why);
     case WARDEN_STEP_CGROUP:
         return start_failure_of(other, true, "cannot create the cgroup: %s", why);

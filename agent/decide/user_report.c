@@ -37,16 +37,15 @@ static void name_user(char **text, bool always, const char *user, const Brood__C
 }
 
 void user_report_fill(Brood__ChildStatus *report, const Brood__ChildSpec *spec,
-                      const char *default_user, bool is_configured, GPtrArray *texts)
+                      const char *own_user, bool is_dynamic, GPtrArray *texts)
 {
     const char *user = report->user;
     if (user == NULL) return;
-    if (spec->user != NULL || strcmp(user, default_user) == 0) report->user = NULL;
+    if (spec->user != NULL || strcmp(user, own_user) == 0) report->user = NULL;
     if (strcmp(user, "root") == 0) return;
     /* A program may describe its error in other words, or only in its log. If its author has not
      * chosen the user, that user is a likely cause of any error exit. */
-    bool is_suspect = is_configured && spec_uses_default_user(spec) && report->last_exit != NULL &&
-                      report->last_exit->code > 0;
+    bool is_suspect = is_dynamic && report->last_exit != NULL && report->last_exit->code > 0;
     bool has_crashed = report->failure == BROOD__CHILD_STATUS__FAILURE__CRASH;
     name_user(&report->reason, is_suspect && has_crashed, user, spec, texts);
     name_user(&report->last_failure, is_suspect, user, spec, texts);

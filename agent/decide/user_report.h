@@ -8,10 +8,10 @@
 
 /* Completes `report`, a shallow copy of a child's status. Names the user in each failure that may
  * be due to a lack of permission. Omits `user` if the servers can derive it from `spec` or from the
- * node's `default_user`, so that they need not store it for each child. `is_configured` says that
- * the default is a setting, and not the agent's own user. New strings are added to `texts`, which
+ * agent's `own_user`, so that they need not store it for each child. `is_dynamic` says that
+ * the child has a dynamic user. New strings are added to `texts`, which
  * must free them with g_free. */
 void user_report_fill(Brood__ChildStatus *report, const Brood__ChildSpec *spec,
-                      const char *default_user, bool is_configured, GPtrArray *texts);
+                      const char *own_user, bool is_dynamic, GPtrArray *texts);
 
 #endif

@@ -1,6 +1,7 @@
 #include "agent/logs/logs.h"
 #include "agent/decide/error_line.h"
 #include "agent/decide/formats/log_line.h"
+#include "agent/decide/output_meter.h"
 #include "agent/decide/secret_mask.h"
 #include "agent/logs/log_file.h"
 #include "agent/logs/log_journal.h"
@@ -12,6 +13,7 @@
 #include "lib/base/handles.h"
 #include "lib/model/file_name.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/isolation.h"
 #include <errno.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -35,12 +37,14 @@ struct logs {
     struct log_writer *writer;
     struct log_journal *journal; /* NULL: none */
     GHashTable *streams;         /* set of struct stream */
-    GPtrArray *waiting;          /* streams that are paused until their queue has room */
+    GPtrArray *waiting;          /* streams that are paused; see is_paused */
     struct deadline recheck;     /* when to try to resume them */
     GHashTable *words;           /* name → struct words, of its newest process; owned */
     GPtrArray *watches;          /* struct logs_watch */
     GString *text;               /* scratch */
     uint64_t complained_ms;
+    void (*exceeded)(const char *name, const char *text, void *data); /* may be NULL */
+    void *exceeded_data;
 };
 
 struct stream {
@@ -48,6 +52,7 @@ struct stream {
     struct log_queue *queue;
     struct secret_mask *mask;      /* NULL: its child has no secrets */
     struct journal_source *source; /* NULL: there is no journal */
+    struct output_meter meter;
     int fd;
     bool waits;           /* it is among `logs->waiting` */
     uint64_t lost;        /* bytes, since its last line that was kept */
@@ -165,6 +170,7 @@ static enum stream_read stream_read(struct stream *stream, enum log_capacity roo
     ssize_t size = read(stream->fd, buffer, most);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return STREAM_EMPTY;
     if (size <= 0) return STREAM_ENDED;
+    output_meter_charge(&stream->meter, buffer, (size_t)size, clock_boot_ms());
     if (stream->mask == NULL) append(stream, room, buffer, (size_t)size);
     else append_masked(stream, room, buffer, (size_t)size);
     return STREAM_READ;
@@ -200,13 +206,32 @@ static void stream_close(struct stream *stream)
     g_free(stream);
 }
 
+/* A child whose pipe is not read has to wait, so that costs nothing and loses nothing. */
+static bool is_paused(const struct stream *stream, enum log_capacity room)
+{
+    return room == LOG_CAPACITY_SOON || !output_meter_allows(&stream->meter, clock_boot_ms());
+}
+
+static void report_rate(const struct stream *stream)
+{
+    const struct logs *logs = stream->logs;
+    if (logs->exceeded == NULL || output_meter_allows(&stream->meter, clock_boot_ms())) return;
+    g_autofree char *text =
+        g_strdup_printf("reached its limit of %" G_GUINT64_FORMAT
+                        " KiB of output per second (limits.output_rate), and is slowed down",
+                        stream->meter.bytes_per_second / 1024);
+    logs->exceeded(log_queue_name(stream->queue), text, logs->exceeded_data);
+}
+
 static void stream_serve(struct stream *stream)
 {
     struct logs *logs = stream->logs;
     enum log_capacity room = log_queue_capacity(stream->queue);
     /* Line prefixes can make short lines up to thirty times larger. */
     size_t most = room == LOG_CAPACITY_LOW ? LIMIT_OUTPUT_SHARE_BYTES / 32 : READ_BYTES;
-    if (room == LOG_CAPACITY_SOON) {
+    if (stream->meter.bytes_per_second > 0) most = MIN(most, OUTPUT_METER_READ_BYTES);
+    if (is_paused(stream, room)) {
+        report_rate(stream);
         stream_unwatch(stream);
         stream->waits = true;
         g_ptr_array_add(logs->waiting, stream);
@@ -232,8 +257,7 @@ static void resume_streams(void *data)
     struct logs *logs = data;
     for (guint i = logs->waiting->len; i > 0; i--) {
         struct stream *stream = g_ptr_array_index(logs->waiting, i - 1);
-        if (log_queue_capacity(stream->queue) == LOG_CAPACITY_SOON || !stream_watch(stream))
-            continue;
+        if (is_paused(stream, log_queue_capacity(stream->queue)) || !stream_watch(stream)) continue;
         stream->waits = false;
         g_ptr_array_remove_index_fast(logs->waiting, i - 1);
     }
@@ -282,6 +306,7 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
         stream->line =
             (struct log_line){.stream = streams[i], .epoch = epoch, .incarnation = incarnation};
         stream->mask = secret_mask_new(spec);
+        if (spec != NULL) stream->meter.bytes_per_second = spec_limits(spec).output_rate_bytes;
         if (logs->journal != NULL) {
             stream->source = journal_source_open(logs->journal, name,
                                                  spec != NULL ? spec->service : NULL, stream->line);
@@ -348,6 +373,14 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_optio
     logs->watches = g_ptr_array_new();
     logs->text = g_string_new(NULL);
     return logs;
+}
+
+void logs_on_exceeded_limit(struct logs *logs,
+                            void (*exceeded)(const char *name, const char *text, void *data),
+                            void *data)
+{
+    logs->exceeded = exceeded;
+    logs->exceeded_data = data;
 }
 
 void logs_detach_all(struct logs *logs)

@@ -27,6 +27,11 @@ void logs_close(struct logs *logs);
  * would keep the loop running. Accepts NULL. */
 void logs_detach_all(struct logs *logs);
 
+/* Sets what is called, with a borrowed text, whenever a child has to wait for its output rate. */
+void logs_on_exceeded_limit(struct logs *logs,
+                            void (*exceeded)(const char *name, const char *text, void *data),
+                            void *data);
+
 /* Takes ownership of `output` (stdout, stderr; -1: none) and reads it until end of file. `spec`,
  * which may be NULL, gives the limits and the secrets to mask. */
 void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,

@@ -19,6 +19,7 @@
 #include "lib/base/hash.h"
 #include "lib/model/file_name.h"
 #include "lib/model/manifest/key_files.h"
+#include "lib/model/spec/isolation.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -80,8 +81,8 @@ static bool claim_for_key(const struct exec_context *context, const Brood__Direc
 /* Lets the agent list the directory after the servers have forgotten the key. False with errno. */
 static bool add_to_inventory(const struct exec_context *context, const char *path)
 {
-    const char *data_dir = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
-    g_autofree char *inventory = g_canonicalize_filename("../../" KEY_DIRECTORIES, data_dir);
+    g_autofree char *agent = exec_context_agent_directory(context);
+    g_autofree char *inventory = g_build_filename(agent, KEY_DIRECTORIES, NULL);
     g_autofree char *entry =
         g_strdup_printf("%s/%s@%" G_GUINT64_FORMAT "+%" G_GINT64_MODIFIER "x", inventory,
                         file_name_of(context->spec->name).text, context->request->key_index,
@@ -273,8 +274,7 @@ static bool give_contents(const struct making *making, const struct ownership *w
     return true;
 }
 
-/* A backup job whose spec merely lacks `user` must not give a database's files to the default user,
- * under which any deploy token can run programs. */
+/* A backup job whose spec merely lacks `user` must not take a database's files from their owner. */
 static bool is_job_on_foreign_data(const struct making *making)
 {
     const struct exec_context *context = making->context;
@@ -317,7 +317,7 @@ static mode_t wanted_mode(const Brood__ChildSpec *spec, const Brood__Directory *
 {
     if (directory->mode != NULL) return (mode_t)g_ascii_strtoull(directory->mode, NULL, 8);
     if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION) return 0755;
-    return directory->type == BROOD__DIRECTORY__TYPE__STATE || spec->dynamic_user ? 0700 : 0755;
+    return directory->type == BROOD__DIRECTORY__TYPE__STATE || spec_is_isolated(spec) ? 0700 : 0755;
 }
 
 static bool set_mode(const struct making *making)

@@ -12,7 +12,10 @@ void exec_context_open(struct exec_context *context, const Brood__RunnerRequest 
                                      .spec = request->spec,
                                      .variables = variables_new(),
                                      .outside = {-1, -1},
-                                     .directory_locks = -1};
+                                     .directory_locks = -1,
+                                     .warden = -1,
+                                     .mount_changes = -1,
+                                     .file_size_limit = UINT64_MAX};
     for (size_t i = 0; i < request->n_variables; i++) {
         g_auto(GStrv) pair = g_strsplit(request->variables[i], "=", 2);
         g_hash_table_replace(context->variables, g_strdup(pair[0]), g_strdup(pair[1]));
@@ -39,6 +42,12 @@ bool exec_context_fail(struct start_failure *failure, const char *format, ...)
     *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false, "%.350s: %s",
                                 text, why);
     return false;
+}
+
+char *exec_context_agent_directory(const struct exec_context *context)
+{
+    return g_canonicalize_filename("../..",
+                                   g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"));
 }
 
 char *exec_context_read_file(const char *path, size_t size_max)

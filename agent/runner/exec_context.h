@@ -6,6 +6,10 @@
 #include "agent/decide/start_failure.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
+#include <sys/resource.h>
+
+/* In the sandbox of an isolated child. Only root can enter it. */
+#define ISOLATION_DIRECTORY "/run/brood-isolation"
 
 /* A mount namespace and a root directory in it, as descriptors. */
 struct view {
@@ -30,6 +34,12 @@ struct exec_context {
     struct private_tmp tmps[PRIVATE_TMPS];
     bool is_made;        /* the directories and the sandbox have been created */
     bool is_cleaning_up; /* commands run even without their working directory or env_files */
+
+    /* These are set only in the runner of an isolated child. */
+    int warden;               /* a pidfd, for the node's namespaces; else -1 */
+    int mount_changes;        /* has POLLPRI when etc_files_cover may have work; else -1 */
+    struct rlimit open_files; /* of the child, with `warden` */
+    uint64_t file_size_limit; /* its RLIMIT_FSIZE; UINT64_MAX: none */
 };
 
 /* exec_context.c. Borrows `request`, and lasts as long as the process. */
@@ -39,6 +49,8 @@ void exec_context_log(const char *format, ...) G_GNUC_PRINTF(1, 2);
 /* Sets a failure that a retry on this node would not fix. The reason is the text followed by the
  * description of errno. Returns false. */
 bool exec_context_fail(struct start_failure *failure, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* The agent's data directory, for g_free. */
+char *exec_context_agent_directory(const struct exec_context *context);
 /* The text of a regular file of at most `size_max` bytes, for g_free. NULL with errno. */
 char *exec_context_read_file(const char *path, size_t size_max);
 
@@ -67,6 +79,23 @@ bool sandbox_join(const struct exec_context *context, pid_t runner, struct start
 bool sandbox_leave(const struct exec_context *context, struct start_failure *failure);
 /* Removes its private directories. Call it last, after sandbox_leave. */
 void sandbox_remove(const struct exec_context *context);
+
+/* isolation.c, for an isolated child. Its runner calls isolation_begin, private_network_open and
+ * sandbox_make, in this order. */
+bool isolation_begin(struct exec_context *context, struct start_failure *failure);
+/* The last step of sandbox_make. */
+bool isolation_finish(struct exec_context *context, struct start_failure *failure);
+/* The first step of sandbox_join. `view` is that of `runner`. */
+bool isolation_join(const struct view *view, pid_t runner, struct start_failure *failure);
+/* Like sandbox_leave, but returns to all of the node's namespaces. It accepts any child. Only a new
+ * process may call it, because others enter the namespaces that the runner is in. */
+bool isolation_leave(const struct exec_context *context, struct start_failure *failure);
+/* In a new process in the sandbox: the first as root, and the second with no_new_privs. */
+bool isolation_limit_files(const struct exec_context *context, struct start_failure *failure);
+bool isolation_filter_calls(const struct exec_context *context, struct start_failure *failure);
+
+/* etc_files.c. Covers those of the files that are not covered. Call it in the sandbox. */
+bool etc_files_cover(const struct exec_context *context, struct start_failure *failure);
 
 /* execute.c. Turns the calling process into `hook`, or into the spec's command if that is NULL. It
  * dies with `parent`. `main_pid` is 0 while there is no main process. Returns only if it fails. */

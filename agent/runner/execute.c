@@ -9,6 +9,7 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/attributes.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/variables.h"
 #include <errno.h>
@@ -175,16 +176,18 @@ static bool raise_ambient(int number)
            prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, number, 0, 0) == 0;
 }
 
-static bool set_privileges(const Brood__ChildSpec *spec, struct start_failure *failure)
+static bool set_privileges(const struct exec_context *context, struct start_failure *failure)
 {
+    const Brood__ChildSpec *spec = context->spec;
     for (size_t i = 0; i < spec_process(spec)->n_ambient_capabilities; i++) {
         const char *name = spec->process->ambient_capabilities[i];
         if (!raise_ambient(capability_from_name(name)))
             return exec_context_fail(failure, "cannot grant capability %s", name);
     }
-    if (!spec_sandbox(spec)->no_new_privileges) return true;
-    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0) return true;
-    return exec_context_fail(failure, "cannot set no_new_privileges");
+    if (!spec_sandbox(spec)->no_new_privileges && !spec_is_isolated(spec)) return true;
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
+        return exec_context_fail(failure, "cannot set no_new_privileges");
+    return !spec_is_isolated(spec) || isolation_filter_calls(context, failure);
 }
 
 static bool enter_as_user(const struct exec_context *context, const struct warden_start *start,
@@ -207,10 +210,14 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
     Brood__Privileges privileges = hook != NULL ? hook->privileges : process->privileges;
     struct warden_start start = {.set_user = 0};
     enum warden_step step;
-    if (privileges == BROOD__PRIVILEGES__FULL && !sandbox_leave(context, failure)) return false;
+    if (privileges == BROOD__PRIVILEGES__FULL && !isolation_leave(context, failure)) return false;
     if (privileges == BROOD__PRIVILEGES__USER && !find_user(context->request, &start, failure))
         return false;
+    if (context->warden >= 0) setrlimit(RLIMIT_NOFILE, &context->open_files);
     if (!set_attributes(process, hook == NULL, failure)) return false;
+    if (privileges != BROOD__PRIVILEGES__FULL && spec_is_isolated(spec)) {
+        if (!isolation_limit_files(context, failure)) return false;
+    }
     /* Keep capabilities across the change of user. exec drops all but the ambient ones. */
     if (process->n_ambient_capabilities > 0) prctl(PR_SET_KEEPCAPS, 1);
     if (!enter_as_user(context, &start, parent, &step)) {
@@ -218,7 +225,7 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
         return false;
     }
     if (privileges == BROOD__PRIVILEGES__FULL) return true;
-    return set_privileges(spec, failure);
+    return set_privileges(context, failure);
 }
 
 struct start_failure exec_context_execute(struct exec_context *context, const Brood__Hook *hook,

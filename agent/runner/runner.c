@@ -209,26 +209,77 @@ void runner_report(struct runner *runner)
     runner->report_unsent = !runner_send(runner, &runner->report);
 }
 
+/* A text that the socket has no room for is dropped. One about a lasting condition is repeated. */
+static void enforce_limits(struct runner *runner)
+{
+    g_autofree char *exceeded = NULL;
+    enum limit_action action = limit_watch_run(runner->limits, &exceeded);
+    Brood__RunnerReport envelope = BROOD__RUNNER_REPORT__INIT;
+    envelope.exceeded_limit = exceeded;
+    if (exceeded != NULL) runner_send(runner, &envelope);
+    if (action == LIMIT_KILL) descendants_signal(getpid(), SIGKILL);
+    if (action == LIMIT_STOP)
+        task_signal(&runner->main, signal_from_name(runner->context.spec->stop_signal));
+}
+
+static void cover_etc_files(const struct runner *runner)
+{
+    struct start_failure failure;
+    if (!etc_files_cover(&runner->context, &failure)) exec_context_log("%s", failure.reason);
+}
+
+enum source {
+    ADOPTED_MAIN,
+    OUTCOME,
+    SIGNALS,
+    HOOK_ERRORS,
+    NOTIFICATIONS,
+    ROOM_FOR_REPORTS,
+    MOUNT_CHANGES,
+    NETWORK_SOURCES, /* PRIVATE_NETWORK_SOURCES of them */
+    SOURCES = NETWORK_SOURCES + PRIVATE_NETWORK_SOURCES
+};
+
+/* Serves the private network and the limits, until another source is ready or `until_ms` has come.
+ */
+static void await_sources(struct runner *runner, struct pollfd sources[static SOURCES],
+                          uint64_t until_ms)
+{
+    struct pollfd *of_network = sources + NETWORK_SOURCES;
+    for (uint64_t now_ms = clock_boot_ms(); now_ms < until_ms; now_ms = clock_boot_ms()) {
+        uint64_t due_ms = runner->limits != NULL ? limit_watch_due_ms(runner->limits) : UINT64_MAX;
+        uint64_t wait_ms = MIN(until_ms, MAX(due_ms, now_ms)) - now_ms;
+        if (runner->network != NULL) private_network_sources(runner->network, of_network);
+        poll(sources, runner->network != NULL ? SOURCES : NETWORK_SOURCES,
+             (int)MIN(wait_ms, INT_MAX));
+        if (runner->network != NULL) private_network_run(runner->network, of_network);
+        if (clock_boot_ms() >= due_ms) enforce_limits(runner);
+        for (unsigned i = 0; i < NETWORK_SOURCES; i++)
+            if (sources[i].revents != 0) return;
+    }
+}
+
 bool runner_wait(struct runner *runner, uint64_t until_ms)
 {
-    uint64_t now_ms = clock_boot_ms();
-    if (now_ms >= until_ms) return false;
+    if (clock_boot_ms() >= until_ms) return false;
     pid_t main_pid = runner->main.pid;
     bool has_unsent = runner->report_unsent || runner->has_unforwarded;
-    struct pollfd sources[] = {
-        {.fd = runner->main.pidfd, .events = POLLIN},
-        {.fd = runner->main.outcome, .events = POLLIN},
-        {.fd = runner->signals, .events = POLLIN},
-        {.fd = runner->hook_errors[0], .events = POLLIN},
-        {.fd = runner->relay, .events = POLLIN},
-        {.fd = has_unsent ? runner->socket : -1, .events = POLLOUT},
+    struct pollfd sources[SOURCES] = {
+        [ADOPTED_MAIN] = {.fd = runner->main.pidfd, .events = POLLIN},
+        [OUTCOME] = {.fd = runner->main.outcome, .events = POLLIN},
+        [SIGNALS] = {.fd = runner->signals, .events = POLLIN},
+        [HOOK_ERRORS] = {.fd = runner->hook_errors[0], .events = POLLIN},
+        [NOTIFICATIONS] = {.fd = runner->relay, .events = POLLIN},
+        [ROOM_FOR_REPORTS] = {.fd = has_unsent ? runner->socket : -1, .events = POLLOUT},
+        [MOUNT_CHANGES] = {.fd = runner->context.mount_changes, .events = POLLPRI},
     };
-    poll(sources, G_N_ELEMENTS(sources), (int)MIN(until_ms - now_ms, INT_MAX));
+    await_sources(runner, sources, until_ms);
+    if (sources[MOUNT_CHANGES].revents != 0) cover_etc_files(runner);
     read_signals(runner);
     read_outcome(&runner->main);
     reap(runner);
     /* An adopted process may have another parent, which alone learns how it ended. */
-    if (sources[0].revents != 0 && runner->main.pid > 0)
+    if (sources[ADOPTED_MAIN].revents != 0 && runner->main.pid > 0)
         task_end(&runner->main, W_EXITCODE(runner->stop_signal != 0 ? 0 : 1, 0));
     copy_hook_errors(runner);
     if (runner->report_unsent) runner_report(runner);

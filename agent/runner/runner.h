@@ -7,6 +7,8 @@
 #include "agent/decide/error_line.h"
 #include "agent/decide/formats/notify_message.h"
 #include "agent/runner/exec_context.h"
+#include "agent/runner/limit_watch.h"
+#include "agent/runner/private_network.h"
 
 #define RUNNER_FOREVER UINT64_MAX
 #define RUNNER_EXIT_NOT_EXECUTED 127 /* as a shell reports it */
@@ -42,6 +44,9 @@ struct runner {
     int relay; /* the program's NOTIFY_SOCKET, with process.accept_main_pid; else -1 */
     struct notify_message unforwarded; /* received on the relay but not yet forwarded */
     bool has_unforwarded;
+
+    struct private_network *network; /* NULL: the child has none */
+    struct limit_watch *limits;      /* NULL unless it is isolated */
 };
 
 /* Blocks all signals. False with errno. */

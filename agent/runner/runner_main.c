@@ -18,6 +18,7 @@
 #include "lib/base/message.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/own_cgroup.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -184,10 +185,23 @@ static void remove_cleanup_file(const struct runner *runner)
 
 /* ---------------------------------------------------------------- the start */
 
+static bool prepare_isolation(struct runner *runner, struct start_failure *failure)
+{
+    struct exec_context *context = &runner->context;
+    if (!isolation_begin(context, failure)) return false;
+    if (spec_has_private_network(context->spec)) {
+        runner->network = private_network_open(context, failure);
+        if (runner->network == NULL) return false;
+    }
+    runner->limits = limit_watch_open(context, failure);
+    return runner->limits != NULL;
+}
+
 static bool make_context(struct runner *runner, struct start_failure *failure)
 {
     runner->context.is_made = false;
     if (!directories_make(&runner->context, failure)) return false;
+    if (spec_is_isolated(runner->context.spec) && !prepare_isolation(runner, failure)) return false;
     runner->context.is_made = sandbox_make(&runner->context, failure);
     return runner->context.is_made;
 }
@@ -471,6 +485,7 @@ static void stop_processes(struct runner *runner, bool started)
         runner->report.hook_error =
             run_hooks(runner, HOOKS(spec_hooks(runner->context.spec), stop), has_time_to_stop);
     stop_main(runner, &stop);
+    if (runner->network != NULL) private_network_close_ports(runner->network);
     if (runner->main.pid == 0) stop_leftovers(runner, &stop);
     MESSAGE_SET(&runner->report, late, runner->has_children);
     runner_kill_all(runner);
@@ -496,6 +511,7 @@ static void clean_up(struct runner *runner)
         if (runner->report.hook_error == NULL) runner->report.hook_error = g_steal_pointer(&why);
     }
     runner_kill_all(runner);
+    if (runner->network != NULL) private_network_finish(runner->network);
     state_marks_refresh(&runner->context, &runner->report, runner->ended_well);
     if (sandbox_leave(&runner->context, &failure)) directories_remove(&runner->context);
     sandbox_remove(&runner->context);

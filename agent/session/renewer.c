@@ -59,6 +59,7 @@ struct renewer {
     struct attempt attempts[LEASE_REQUESTS_MAX];
     struct attempt *newest;      /* the one that was sent last */
     uint64_t switched_ms;        /* since when attempts have gone to its server */
+    uint32_t addresses_digest;   /* of the last node_addresses that the owner was given */
     uint64_t round_trip_ms;      /* of the last grant */
     struct deadline next;        /* of the next renewal, hedge or retry */
     struct lease_holder *holder; /* NULL before the start and after the leave */
@@ -205,6 +206,7 @@ static void handle_grant(struct attempt *attempt, Brood__LeaseGrant *grant, cons
     if (!g_str_equal(current, endpoints_current(renewer->servers)))
         next_ms -= MIN(next_ms, lease_limits(lease).hedge_ms);
     if (is_awaited(renewer->newest)) next_ms = MAX(next_ms, renewer->next.due_ms);
+    if (grant->has_addresses_digest) renewer->addresses_digest = grant->addresses_digest;
     if (grant->parameters != NULL) next_ms = now_ms + ACKNOWLEDGE_MS;
     deadline_set(&renewer->next, next_ms);
     notify_owner(renewer, (struct result){.grant = grant, .server = current});
@@ -327,6 +329,7 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     request.credentials_error = credentials_error;
     request.renewal_error = certificate_error;
     request.findings = findings;
+    MESSAGE_SET(&request, addresses_digest, renewer->addresses_digest);
     lease_holder_fill_request(renewer->holder, &request, &report);
     attempt->is_overdue = is_overdue(renewer);
     attempt->is_superseded = false;

@@ -1,9 +1,12 @@
 #include "agent/start/account.h"
+#include "agent/isolation/node_isolation.h"
 #include "agent/session/waits.h"
 #include "agent/start/uid_claims.h"
+#include "agent/start/user_records.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
-#include "lib/model/spec/dynamic_user.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <grp.h>
@@ -85,14 +88,6 @@ static bool find(const char *user, struct account *account, struct start_failure
     uint32_t uid = geteuid(), gid;
     bool by_number = name == NULL || read_number(name, &uid);
     int result = find_entry(by_number ? NULL : name, uid, &entry, &buffer, &found);
-    bool is_missing = found == NULL && (result == 0 || is_absent(result));
-    /* `brood init --dir` creates no account, but specs and tokens may still use its name. */
-    if (is_missing && g_strcmp0(name, DEFAULT_USER_NAME) == 0) {
-        uid = DEFAULT_USER_ID;
-        by_number = true;
-        result = find_entry(NULL, uid, &entry, &buffer, &found);
-        if (found != NULL) return refuse(failure, "user", name, 0); /* the id is someone else's */
-    }
     if (found == NULL && user != NULL && (!by_number || (result != 0 && !is_absent(result))))
         return refuse(failure, "user", name, result);
     if (found != NULL) gid = found->pw_gid;
@@ -111,9 +106,6 @@ static bool find(const char *user, struct account *account, struct start_failure
         .groups = {gid},
         .group_count = 1,
     };
-    /* Its children must not share a home, but many programs need a writable one. */
-    if (account->uid == DEFAULT_USER_ID || g_strcmp0(name, DEFAULT_USER_NAME) == 0)
-        g_clear_pointer(&account->home, g_free);
     if (found != NULL && user != NULL) find_groups(account);
     return true;
 }
@@ -172,17 +164,35 @@ static bool is_subordinate(const char *path, uint32_t id)
     return has_range(path, ":([0-9]+):([0-9]+)$", id);
 }
 
+static bool maps(struct uid_range range)
+{
+    const uint32_t ends[] = {range.first, range.first + range.count - 1};
+    for (size_t i = 0; i < G_N_ELEMENTS(ends); i++)
+        if (!is_mapped("/proc/self/uid_map", ends[i]) || !is_mapped("/proc/self/gid_map", ends[i]))
+            return false;
+    return true;
+}
+
+/* An unprivileged container has only 65,536 ids. Returns NULL if it lacks even those. */
+static void *choose_range(void *unused)
+{
+    static const struct uid_range ranges[] = {{DYNAMIC_UID_FIRST, DYNAMIC_UID_COUNT},
+                                              {30000, 30000}};
+    (void)unused;
+    EACH_IN (const struct uid_range, range, ranges, G_N_ELEMENTS(ranges))
+        if (maps(*range)) return (void *)range;
+    return NULL;
+}
+
 static bool check_usage(uint32_t id, bool *is_used, GError **error)
 {
-    if (!is_mapped("/proc/self/uid_map", id) || !is_mapped("/proc/self/gid_map", id)) {
-        return error_set(error, ERROR_INVALID,
-                         "the agent's user namespace (container) does not map the ids %u to %u",
-                         DYNAMIC_UID_FIRST, DYNAMIC_UID_FIRST + DYNAMIC_UID_COUNT - 1);
-    }
     struct passwd user, *found_user = NULL;
     struct group group, *found_group = NULL;
     g_autofree char *buffer = NULL;
     int result = find_entry(NULL, id, &user, &buffer, &found_user);
+    /* Another agent on this machine has published it. */
+    g_autofree char *own_name = dynamic_user_name(id);
+    if (found_user != NULL && strcmp(user.pw_name, own_name) == 0) return true;
     if (result == 0 || is_absent(result))
         result = getgrgid_r(id, &group, buffer, ENTRY_BYTES, &found_group);
     for (size_t size = 2 * ENTRY_BYTES; result == ERANGE && size <= ENTRY_BYTES_MAX; size *= 2) {
@@ -191,6 +201,7 @@ static bool check_usage(uint32_t id, bool *is_used, GError **error)
     }
     if (result != 0 && !is_absent(result))
         return error_set(error, ERROR_AGAIN, "cannot look up id %u: %s", id, g_strerror(result));
+    if (found_group != NULL && strcmp(group.gr_name, own_name) == 0) found_group = NULL;
     *is_used = found_user != NULL || found_group != NULL || is_subordinate("/etc/subuid", id) ||
                is_subordinate("/etc/subgid", id);
     return true;
@@ -199,13 +210,18 @@ static bool check_usage(uint32_t id, bool *is_used, GError **error)
 static bool claim_dynamic(const char *data_dir, const Brood__DynamicUser *user, uint32_t *uid,
                           GError **error)
 {
-    if (geteuid() != 0) return error_set(error, ERROR_INVALID, "the agent is not running as root");
+    static GOnce choice = G_ONCE_INIT;
+    const struct uid_range *range = g_once(&choice, choose_range, NULL);
+    if (range == NULL)
+        return error_set(error, ERROR_INVALID, "the agent's user namespace maps too few ids");
     if (user == NULL || user->owner == NULL)
         return error_set(error, ERROR_INVALID, "the servers have not assigned a user");
     g_autofree char *directory = g_build_filename(data_dir, "users", NULL);
-    *uid = user->uid;
+    if (user->uid - DYNAMIC_UID_FIRST >= DYNAMIC_UID_COUNT)
+        return error_set(error, ERROR_INVALID, "uid %u is outside the dynamic range", user->uid);
+    *uid = range->first + (user->uid - DYNAMIC_UID_FIRST) % range->count;
     unsigned wait = waits_begin("reserving a uid for '%s'", user->owner);
-    bool claimed = uid_claim(directory, user->owner, check_usage, uid, error);
+    bool claimed = uid_claim(directory, *range, user->owner, check_usage, uid, error);
     waits_end(wait);
     return claimed;
 }
@@ -218,7 +234,7 @@ static bool find_dynamic(const char *data_dir, const Brood__DynamicUser *user,
     if (!claim_dynamic(data_dir, user, &id, &error)) {
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER,
                                     !error_is(error, ERROR_INVALID),
-                                    "cannot use 'dynamic_user': %s", error->message);
+                                    "cannot give the child a user of its own: %s", error->message);
         return false;
     }
     *account = (struct account){
@@ -235,9 +251,10 @@ static bool find_dynamic(const char *data_dir, const Brood__DynamicUser *user,
 /* ---------------------------------------------------------------- in other threads */
 
 struct account_lookup {
-    char *user;
-    char *data_dir; /* set only for a dynamic user */
+    char *user; /* NULL: a dynamic one */
+    char *data_dir;
     Brood__DynamicUser *dynamic;
+    bool is_isolated;
     struct account account;
     struct start_failure failure;
     bool is_found;
@@ -249,10 +266,22 @@ struct account_lookup {
 static void look_up(void *data)
 {
     struct account_lookup *lookup = data;
-    if (lookup->data_dir != NULL)
-        lookup->is_found =
-            find_dynamic(lookup->data_dir, lookup->dynamic, &lookup->account, &lookup->failure);
-    else lookup->is_found = account_find(lookup->user, &lookup->account, &lookup->failure);
+    if (lookup->user != NULL) {
+        lookup->is_found = account_find(lookup->user, &lookup->account, &lookup->failure);
+        return;
+    }
+    const char *obstacle = lookup->is_isolated ? node_isolation_obstacle() : NULL;
+    if (obstacle != NULL) {
+        lookup->failure = start_failure_of(
+            BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
+            "cannot isolate the child, because %s; to run it unprotected, set 'isolation: false'",
+            obstacle);
+        return;
+    }
+    lookup->is_found =
+        find_dynamic(lookup->data_dir, lookup->dynamic, &lookup->account, &lookup->failure);
+    /* An isolated child has its own /etc/passwd. */
+    if (lookup->is_found && !lookup->is_isolated) user_records_publish(lookup->account.uid);
 }
 
 static void on_done(void *data, bool abandoned)
@@ -274,7 +303,8 @@ struct account_lookup *account_lookup_begin(
 {
     struct account_lookup *lookup = g_new0(struct account_lookup, 1);
     lookup->user = g_strdup(assignment->spec->user);
-    if (assignment->spec->dynamic_user) lookup->data_dir = g_strdup(data_dir);
+    lookup->data_dir = g_strdup(data_dir);
+    lookup->is_isolated = spec_is_isolated(assignment->spec);
     if (assignment->dynamic_user != NULL)
         lookup->dynamic = message_copy(&assignment->dynamic_user->base);
     lookup->found = found;

@@ -13,7 +13,7 @@
 #include <uv.h>
 
 struct account {
-    char *name, *home, *shell; /* `home` is NULL for a dynamic user and for DEFAULT_USER_NAME */
+    char *name, *home, *shell; /* `home` is NULL for a dynamic user */
     uint32_t uid, gid, group_count;
     uint32_t groups[WARDEN_GROUPS_MAX];
 };
@@ -28,9 +28,9 @@ void account_clear(struct account *account);
 #define ACCOUNT_LOOKUP_THREADS 4
 
 struct account_lookup;
-/* Finds the user of `assignment`. The uid of a dynamic user is claimed in the agent's `data_dir`.
- * Calls `found` once, from the pool's loop, unless the pool is closed first. If `account` is NULL,
- * `failure` says why. */
+/* Finds the user that the spec of `assignment` names, or else its dynamic user, whose uid is
+ * claimed in the agent's `data_dir`. Calls `found` once, from the pool's loop, unless the pool is
+ * closed first. If `account` is NULL, `failure` says why. */
 struct account_lookup *account_lookup_begin(
     struct job_pool *pool, const Brood__Assignment *assignment, const char *data_dir,
     void (*found)(const struct account *account, const struct start_failure *failure, void *data),

@@ -9,7 +9,7 @@ struct command_launch {
     uv_work_t work;
     struct launch *launch;
     struct account_lookup *lookup; /* NULL: none is in progress */
-    struct account account;        /* no name: the default user */
+    struct account account;        /* no name: the agent's user */
     Brood__Assignment *assignment; /* the request borrows from it */
     Brood__ChildStatus *status;
     struct launch_request launch_request;
@@ -117,7 +117,7 @@ struct command_launch *command_launch_begin(uv_loop_t *loop, struct launch *laun
     launch_request->found = found;
     launch_request->data = data;
     launch_request->work.data = launch_request;
-    if (!spec_uses_default_user(assignment->spec))
+    if (!launch_keeps_own_user(launch, assignment->spec))
         launch_request->lookup = account_lookup_begin(
             accounts, assignment, launch_agent_directory(launch), on_account, launch_request);
     else uv_queue_work(loop, &launch_request->work, request_prepare, on_request_prepared);

@@ -16,6 +16,7 @@
 #include "lib/model/manifest/worker_key.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/artifact.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -37,9 +38,8 @@ struct launch {
     bool secured;
     struct port_pool *ports; /* the owners are "CHILD/LABEL" */
     struct port_owners *owners;
-    char *default_user; /* NULL: the agent's user */
-    char *own_name;     /* of the agent's user, as far as it is known without a lookup */
-    GMutex mutex;       /* held while `default_account` is looked up */
+    char *own_name; /* of the agent's user, as far as it is known without a lookup */
+    GMutex mutex;   /* held while `default_account` is looked up */
     struct account default_account;
     int knows_default; /* atomic; once it is set, `default_account` does not change */
 };
@@ -74,14 +74,19 @@ void launch_set_secured(struct launch *launch)
     launch->secured = true;
 }
 
-void launch_set_default_user(struct launch *launch, const char *user)
+const char *launch_own_user(const struct launch *launch)
 {
-    launch->default_user = g_strdup(user);
+    return launch->own_name;
 }
 
-const char *launch_default_user(const struct launch *launch)
+bool launch_has_dynamic_user(const struct launch *launch, const Brood__ChildSpec *spec)
 {
-    return launch->default_user != NULL ? launch->default_user : launch->own_name;
+    return spec->user == NULL && (spec_is_isolated(spec) || launch_guards_owners(launch));
+}
+
+bool launch_keeps_own_user(const struct launch *launch, const Brood__ChildSpec *spec)
+{
+    return spec->user == NULL && !launch_has_dynamic_user(launch, spec);
 }
 
 void launch_free(struct launch *launch)
@@ -94,7 +99,6 @@ void launch_free(struct launch *launch)
     g_free(launch->node);
     g_free(launch->address);
     g_free(launch->data_dir);
-    g_free(launch->default_user);
     g_free(launch->own_name);
     account_clear(&launch->default_account);
     g_mutex_clear(&launch->mutex);
@@ -417,20 +421,18 @@ static enum warden_fence fence_of(const Brood__ChildSpec *spec)
 
 void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec)
 {
-    const Brood__Limits *limits = spec->limits;
+    const Brood__Limits limits = spec_limits(spec);
     start->umask = spec->umask != NULL ? (uint32_t)g_ascii_strtoull(spec->umask, NULL, 8) : 022;
     start->umask &= 0777; /* as umask(2) does; the warden refuses more */
-    if (spec->dynamic_user && start->umask == 022) start->umask = 077;
     start->ends_with_lease = fence_of(spec);
     start->shutdown_ms = spec->shutdown_ms;
     start->stop_signal = signal_from_name(spec->stop_signal);
     start->channel = spec->channel;
-    if (limits == NULL) return;
-    start->has_nofile = limits->has_nofile;
-    start->nofile = limits->has_nofile ? limits->nofile : 0;
-    start->limits[WARDEN_MEMORY] = limits->memory_bytes;
-    start->limits[WARDEN_CPU] = limits->cpu_millis;
-    start->limits[WARDEN_PIDS] = limits->pids;
+    start->has_nofile = limits.has_nofile;
+    start->nofile = limits.has_nofile ? limits.nofile : 0;
+    start->limits[WARDEN_MEMORY] = limits.memory_bytes;
+    start->limits[WARDEN_CPU] = limits.cpu_millis;
+    start->limits[WARDEN_PIDS] = limits.pids;
 }
 
 /* Must the process change its user? Not if an unprivileged agent is that user already. */
@@ -447,10 +449,7 @@ const struct account *launch_find_default(struct launch *launch, struct start_fa
     LOCK_SCOPE(&launch->mutex);
     struct account *account = &launch->default_account;
     if (g_atomic_int_get(&launch->knows_default)) return account;
-    if (!account_find(launch->default_user, account, failure)) {
-        g_strlcat(failure->reason, " (the agent's default-user)", sizeof failure->reason);
-        return NULL;
-    }
+    if (!account_find(NULL, account, failure)) return NULL;
     account->group_count = 0;
     g_atomic_int_set(&launch->knows_default, true);
     return account;
@@ -459,19 +458,6 @@ const struct account *launch_find_default(struct launch *launch, struct start_fa
 const struct account *launch_known_default(const struct launch *launch)
 {
     return g_atomic_int_get(&launch->knows_default) ? &launch->default_account : NULL;
-}
-
-/* Only the node knows which uid its default user has, so the servers cannot make this check. */
-static bool check_root(const Brood__Assignment *assignment, const struct account *account,
-                       struct start_failure *failure)
-{
-    if (!assignment->forbids_root || assignment->spec->user != NULL || account->uid != 0)
-        return true;
-    *failure = start_failure_of(
-        BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
-        "the node's default user is root, which this cluster does not allow: "
-        "set the agent's default-user to another account, or set 'user' in the spec");
-    return false;
 }
 
 /* A retry may succeed: the next epoch fetches the values again, perhaps from another server. */
@@ -543,13 +529,12 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_request *request, struct start_failure *failure)
 {
-    g_assert(account != NULL || spec_uses_default_user(assignment->spec));
+    g_assert(account != NULL || launch_keeps_own_user(launch, assignment->spec));
     const Brood__ChildSpec *spec = assignment->spec;
     if (!check_secrets(spec, failure)) return false;
     if (!check_key(assignment, failure)) return false;
     if (account == NULL) account = launch_find_default(launch, failure);
     if (account == NULL) return false;
-    if (!check_root(assignment, account, failure)) return false;
     g_autofree char *data_dir = launch_data_directory(launch, spec->name);
     g_autofree char *notify_socket = spec_uses_notify(spec) ? notify_path_new() : NULL;
     g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
@@ -592,7 +577,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     start->notify = notify_socket != NULL;
     launch_copy_spec(start, spec);
     request->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
-    if (spec->dynamic_user || is_another(spec->user ?: launch->default_user, account))
+    if (launch_has_dynamic_user(launch, spec) || is_another(spec->user, account))
         copy_account(start, account);
     if (!launch_claim_for_key(data_dir, assignment->key_index, failure)) return false;
     bool made = true;

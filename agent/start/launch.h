@@ -24,14 +24,15 @@ void launch_free(struct launch *launch);
 void launch_set_runtime_dir(struct launch *launch, const char *runtime_dir);
 /* Sets BROOD_ADDRESS to a copy of `address`. Call it once, before launch_prepare. */
 void launch_set_address(struct launch *launch, const char *address);
-/* For a node with TLS: prevents a user from inheriting another user's data directory, and sets
- * BROOD_CACERT. Call it before launch_prepare. */
+/* For a node with TLS: gives applications their own users, prevents a user from inheriting another
+ * user's data directory, and sets BROOD_CACERT. Call it before launch_prepare. */
 void launch_set_secured(struct launch *launch);
-/* Sets the USER[:GROUP] of specs without a user to a copy of `user`. NULL means the agent's user.
- * Call it at most once, before any lookup. */
-void launch_set_default_user(struct launch *launch, const char *user);
-/* Returns a borrowed name or number for the default user, without consulting the name service. */
-const char *launch_default_user(const struct launch *launch);
+/* Returns a borrowed name or number for the agent's user, without consulting the name service. */
+const char *launch_own_user(const struct launch *launch);
+/* A child runs as the user that its spec names, as a dynamic user, or else as the agent's user.
+ * These tell the last two cases. Any thread. */
+bool launch_has_dynamic_user(const struct launch *launch, const Brood__ChildSpec *spec);
+bool launch_keeps_own_user(const struct launch *launch, const Brood__ChildSpec *spec);
 
 /* Allocates the ports of a spec. A fixed port is used as given. A dynamic port keeps its number
  * from `status` if possible, and otherwise gets the number that has been free longest.
@@ -70,13 +71,13 @@ bool launch_needs_owner_change(const struct launch *launch, const Brood__Assignm
                                const struct account *account);
 
 /* Fills `request`, for launch_request_clear, and makes the child's directory. `status` gives
- * incarnation and ports; `account` may be NULL for the default user. Any thread. */
+ * incarnation and ports; `account` may be NULL for the agent's user. Any thread. */
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_request *request, struct start_failure *failure);
 /* Fills in the fields that depend only on the spec: umask, stop, channel and limits. */
 void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec);
-/* Looks up the default user, unless an earlier call has found it. The account has no supplementary
+/* Looks up the agent's user, unless an earlier call has found it. The account has no supplementary
  * groups, and belongs to `launch`. Returns NULL with `failure`. May block. Any thread. */
 const struct account *launch_find_default(struct launch *launch, struct start_failure *failure);
 /* Returns that account, or NULL if it has not been found yet. Never blocks. */

@@ -1,14 +1,17 @@
 #include "agent/start/runner_request.h"
 #include "agent/decide/formats/runner_program.h"
+#include "agent/isolation/syscall_filter.h"
 #include "agent/start/launch.h"
 #include "agent/start/notify_path.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/expansion.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 
 #define CLEANUP_MS 1000 /* to kill what is left, and to remove directories */
+#define NETWORK_MS 2000 /* for private_network_finish */
 
 static char program[PATH_MAX] = RUNNER_PROGRAM;
 
@@ -26,6 +29,7 @@ const char *runner_request_program(void)
 uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec)
 {
     uint32_t sum_ms = CLEANUP_MS; /* cannot overflow: LIMIT_PROCESS_ITEMS days fit */
+    if (spec_has_private_network(spec)) sum_ms += NETWORK_MS;
     for (size_t i = 0; i < spec_hooks(spec)->n_after_stop; i++)
         sum_ms += (uint32_t)spec->hooks->after_stop[i]->timeout_ms;
     return sum_ms;
@@ -40,15 +44,17 @@ static bool has_work_after_start(const Brood__ChildSpec *spec)
     if (process->forking || process->accept_main_pid) return true;
     if (spec->stop_mode != BROOD__CHILD_SPEC__STOP_MODE__MAIN) return true;
     return spec->n_directories > 0 || spec_sandbox(spec)->n_read_only > 0 ||
-           spec_needs_cleanup(spec);
+           spec_is_isolated(spec) || spec_needs_cleanup(spec);
 }
 
-static void imply_sandbox(Brood__ChildSpec *spec)
+/* Without it, the runner fails the start. */
+static void borrow_syscall_filter(Brood__RunnerRequest *request)
 {
-    if (!spec->dynamic_user) return;
-    if (spec->sandbox == NULL) spec->sandbox = message_new(&brood__sandbox__descriptor);
-    MESSAGE_SET(spec->sandbox, private_tmp, true);
-    MESSAGE_SET(spec->sandbox, no_new_privileges, true);
+    GBytes *filter = syscall_filter_of_children();
+    if (filter == NULL) return;
+    request->has_syscall_filter = true;
+    request->syscall_filter.data =
+        (uint8_t *)g_bytes_get_data(filter, &request->syscall_filter.len);
 }
 
 /* The user, directory and variables of `request` with `spec`, for message_free. */
@@ -69,9 +75,9 @@ static Brood__RunnerRequest *inner_request_new(const struct launch_request *requ
     inner.gid = start.gid;
     inner.groups = start.groups;
     inner.n_groups = start.group_count;
+    if (spec_is_isolated(spec)) borrow_syscall_filter(&inner);
     Brood__RunnerRequest *copy = message_copy(&inner.base);
     expansion_apply_names(copy->spec, g_environ_getenv(request->variables, "BROOD_NODE"));
-    imply_sandbox(copy->spec);
     return copy;
 }
 
@@ -100,7 +106,7 @@ static void wrap_for_warden(struct launch_request *request, Brood__RunnerRequest
     inner->cleanup_file = g_strdup(cleanup_file);
     wrap(request, inner, weak);
     request->cleanup_ms = runner_cleanup_ms(inner->spec);
-    if (*pids > 0) *pids += 1;
+    if (*pids > 0) *pids += spec_has_private_network(inner->spec) ? 2 : 1; /* with the gateway */
 }
 
 void runner_request_of_child(struct launch_request *request, const Brood__ChildSpec *spec,

@@ -3,7 +3,6 @@
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/hash.h"
-#include "lib/model/spec/dynamic_user.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -69,11 +68,10 @@ static char *claim_in_file(int file, const char *path, uint32_t uid, const char 
     return g_strdup(claimant);
 }
 
-bool uid_claim(const char *directory, const char *owner, uid_usage_check *check, uint32_t *uid,
-               GError **error)
+bool uid_claim(const char *directory, struct uid_range range, const char *owner,
+               uid_usage_check *check, uint32_t *uid, GError **error)
 {
-    if (*uid < DYNAMIC_UID_FIRST || *uid >= DYNAMIC_UID_FIRST + DYNAMIC_UID_COUNT)
-        return error_set(error, ERROR_INVALID, "uid %u is outside the dynamic range", *uid);
+    g_assert(*uid - range.first < range.count);
     if (g_mkdir_with_parents(directory, 0700) != 0) return fail_errno(error, "create", directory);
     for (unsigned attempt = 0; attempt < ATTEMPTS; attempt++) {
         g_autofree char *path = g_strdup_printf("%s/%u", directory, *uid % FILE_COUNT);
@@ -85,9 +83,9 @@ bool uid_claim(const char *directory, const char *owner, uid_usage_check *check,
         if (strcmp(found, owner) == 0) return true;
         /* The same sequence at every start leads to the same claim. */
         g_autofree char *taken = g_strdup_printf("%u", *uid);
-        *uid = DYNAMIC_UID_FIRST + (uint32_t)(hash_pair(owner, taken) % DYNAMIC_UID_COUNT);
+        *uid = range.first + (uint32_t)(hash_pair(owner, taken) % range.count);
     }
     return error_set(error, ERROR_INVALID,
                      "no free id from %u on: see this node's accounts, /etc/subuid and /etc/subgid",
-                     DYNAMIC_UID_FIRST);
+                     range.first);
 }

@@ -71,6 +71,8 @@ def value_schema(field):
         return schema | {"type": ["object", "string"]}
     if field.message.name == "Expose":
         return schema | {"type": ["object", "string", "boolean"]}
+    if field.message.name == "Isolation":
+        return schema | {"type": ["object", "boolean"]}
     if field.message.name == "Artifact":
         schema["properties"]["from_file"] = {
             "description": "A local file to include as `text`, relative to the manifest.",

@@ -164,6 +164,8 @@ class Components:
         named = reference(self.name(field.message, form, self.is_nullable(field)))
         if field.message.name == "Expose" and form == PARTIAL:
             return {"x-one-of": [{"type": "boolean"}, {"type": "string"}, named]}
+        if field.message.name == "Isolation" and form == PARTIAL:
+            return {"x-one-of": [{"type": "boolean"}, named]}
         is_secret = field.message.name == "Secret" and form == PARTIAL
         return {"x-one-of": [STRING_OR_NULL, named]} if is_secret else named
 

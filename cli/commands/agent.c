@@ -31,7 +31,7 @@
 static struct {
     char *name, *servers, *data_dir, *http, *advertise, *tls_ca, *tls_cert, *tls_key,
         *secrets_key_file, *watchdog, *agent_pid_file, *warden_pid_file, *log_group;
-    char *tls_dir, *ports, *default_user, *address_interface;
+    char *tls_dir, *ports, *address_interface;
     bool insecure, log_journal;
     int weight;
     char **labels;
@@ -63,8 +63,6 @@ static const struct cli_option agent_options[] = {
      "Address at which clients reach the children (default: the host of --http)"},
     {"ports", 0, OPTION_TEXT(&options.ports, "FIRST-LAST"),
      "Range of the children's dynamic ports (default: 20000-31999)"},
-    {"default-user", 0, OPTION_TEXT(&options.default_user, "USER[:GROUP]"),
-     "User of children whose spec names none, if the agent is root (default: the agent's user)"},
     {"tls-dir", 0, OPTION_TEXT(&options.tls_dir, "DIR"),
      "Directory of the credentials from 'brood join', which the agent renews; enables TLS"},
     {"tls-ca", 0, OPTION_TEXT(&options.tls_ca, "FILE"),
@@ -193,12 +191,6 @@ static void warn_of_closed_directories(const char *directory)
     if (strcmp(parent, directory) != 0) warn_of_closed_directories(parent);
 }
 
-static bool is_user(const char *text)
-{
-    if (strlen(text) > LIMIT_USER_BYTES || !g_str_is_ascii(text)) return false;
-    return g_regex_match_simple("^[\\w.@$-]+(:[\\w.@$-]+)?\\z", text, 0, 0);
-}
-
 static bool check_options(void)
 {
     if (options.name == NULL) options.name = g_ascii_strdown(g_get_host_name(), -1);
@@ -222,9 +214,6 @@ static bool check_options(void)
     const char *fault = find_connection_fault();
     if (fault != NULL) return command_reject(EXIT_USAGE, "%s", fault);
     if (options.data_dir == NULL) return command_reject(EXIT_USAGE, "--data-dir is required");
-    if (options.default_user != NULL && !is_user(options.default_user))
-        return command_reject(EXIT_USAGE, "--default-user must be USER or USER:GROUP, not '%s'",
-                              options.default_user);
     port_range = PORT_RANGE_DEFAULT;
     if (options.ports != NULL && !port_range_parse(options.ports, &port_range))
         return command_reject(EXIT_USAGE, "--ports must be a range such as 20000-31999, not '%s'",
@@ -304,7 +293,6 @@ static char **warden_arguments(const char *program, GError **error)
     add(arguments, "--address-interface", options.address_interface);
     add(arguments, "--advertise", options.advertise);
     add(arguments, "--ports", options.ports);
-    add(arguments, "--default-user", options.default_user);
     add(arguments, "--tls-dir", options.tls_dir);
     if (options.tls_dir == NULL) {
         add(arguments, "--tls-ca", options.tls_ca);
@@ -365,9 +353,6 @@ static int run_agent(const struct invocation *call)
         return command_fail(EXIT_FAILED, "cannot create directory %s: %s", options.data_dir,
                             g_strerror(errno));
     log_start("agent");
-    if (options.default_user != NULL && geteuid() != 0)
-        g_warning("--default-user has no effect, because the agent is not root: children run as "
-                  "the agent's user");
     if (options.log_group != NULL) warn_of_closed_directories(options.data_dir);
     g_autoptr(GError) error = NULL;
     g_autofree char *program = started_path(&error);
@@ -570,7 +555,6 @@ static int run_agent_process(const struct invocation *call)
                                      .advertise = options.advertise,
                                      .labels = (const char *const *)options.labels,
                                      .ports = port_range,
-                                     .default_user = geteuid() == 0 ? options.default_user : NULL,
                                      .weight = (unsigned)options.weight,
                                      .stop_within_ms = options.stop_within_ms,
                                      .log_retention_ms = options.log_retention_ms,

@@ -24,9 +24,9 @@
 #define KEPT_FREE_BYTES (4 * 1024 * 1024)
 #define STOP_CHECK_MS 10
 #define SERVICE_NAME "proxy"
-/* Its successor takes over the socket before it stops. Other children cannot read its token. */
+/* Its successor takes over the socket before it stops. */
 #define SERVICE_SPEC                                                                               \
-    "{\"count\": \"per_node\", \"api\": {\"call\": \"all\"}, \"dynamic_user\": true,"              \
+    "{\"count\": \"per_node\", \"api\": {\"call\": \"all\"}, "                                     \
     " \"ready\": {\"type\": \"notify\"}, \"shutdown_ms\": 600000,"                                 \
     " \"update\": {\"start_first\": true, \"stable_ms\": 1000}}"
 

@@ -204,7 +204,7 @@ static Brood__Rule *add_rule(GPtrArray *rules, Brood__Rule__Right right, const c
 /* Brood__Rule *, which borrow their strings from the options. */
 static GPtrArray *rules_of_options(bool *takes_users)
 {
-    static char *default_users[] = {(char *)DEFAULT_USER_NAME, NULL};
+    static char *default_users[] = {(char *)TOKEN_DEFAULT_USER, NULL};
     GPtrArray *rules = g_ptr_array_new_with_free_func(g_free);
     for (int right = BROOD__RULE__RIGHT__READ; right <= BROOD__RULE__RIGHT__CALL; right++) {
         for (char **scope = options.scopes[right]; scope != NULL && *scope != NULL; scope++) {
@@ -238,7 +238,8 @@ static const struct cli_option create_options[] = {
      "May save snapshots if all stored secrets are encrypted; a snapshot contains all specs"},
     {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
      "Allow the token to deploy children that run as this system user (repeatable); 'root' allows "
-     "all users (default: " DEFAULT_USER_NAME ")"},
+     "all users, and '" TOKEN_DEFAULT_USER
+     "' allows specs without a user (default: " TOKEN_DEFAULT_USER ")"},
     {"no-programs", 0, OPTION_FLAG(&options.no_programs),
      "Instead of --user: the token may register names, but may not write service or child specs"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until the token expires (default: never)"},

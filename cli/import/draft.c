@@ -217,13 +217,14 @@ void draft_note_default_user(struct draft *child)
 {
     if (json_member(child->spec, "user") != NULL) return;
     draft_lose(child, LOSS_NOTE, "user",
-               "the program ran as whoever started its supervisor, and now runs as the node's "
-               "default user; set 'user' to keep access to its files");
+               "the program ran as whoever started its supervisor, and now runs as its "
+               "application's user; set 'user' to keep access to its files");
 }
 
 void draft_default_to_root(struct draft *child, const char *why)
 {
-    if (json_member(child->spec, "user") != NULL || json_true(child->spec, "dynamic_user")) return;
+    if (json_member(child->spec, "user") != NULL || json_member(child->spec, "isolation") != NULL)
+        return;
     draft_set_text(child, "user", "root", why);
 }
 

@@ -110,14 +110,13 @@ static void convert_user(struct unit *unit)
     if (unit_flag(unit, "DynamicUser")) {
         /* systemd prefers an existing account of that name. */
         if (user.text == NULL || user_home(unit->import, unit->root, user.text) == NULL) {
-            draft_set_true(child, "dynamic_user", "DynamicUser=");
+            draft_set_text(child, "isolation.network", "host", "DynamicUser=");
             user.text = NULL;
             group.text = NULL;
         }
-        draft_lose(
-            child, LOSS_LOST, "DynamicUser",
-            "move the data out of /var/lib/private, which only root can access; set "
-            "'sandbox.read_only', and 'process.supplementary_groups' for an existing Group=");
+        draft_lose(child, LOSS_LOST, "DynamicUser",
+                   "move the data out of /var/lib/private, which only root can access; set "
+                   "'process.supplementary_groups' for an existing Group=");
     } else if (strstr(child->path, "/systemd/user/") != NULL && user.text == NULL) {
         draft_lose(
             child, LOSS_REFUSED, "User",

@@ -3,7 +3,6 @@
 #include "cli/options/config_file.h"
 #include "cli/options/node_labels.h"
 #include "cli/secret_input.h"
-#include "cli/setup/default_account.h"
 #include "cli/setup/local_address.h"
 #include "controlplane/server/identity_file.h"
 #include "lib/base/address.h"
@@ -420,32 +419,13 @@ static void warn_of_private_parents(const char *path)
     if (strcmp(parent, path) != 0) warn_of_private_parents(parent);
 }
 
-/* Keeps an administrator's choice. If the package's account is missing, --dir uses its number: a
- * process needs no entry in /etc/passwd, and "nobody" is shared with brood-unpack and with root on
- * NFS. */
-static bool set_default_user(struct host *host, GError **error)
+static void warn_about_users(const struct host *host)
 {
-    struct daemon *agent = &host->agent;
-    if (geteuid() != 0)
-        fputs("warning: unless root starts the agent, children run as the agent's user, and can "
-              "read its credentials\n",
+    if (geteuid() == 0) warn_of_private_parents(host->agent.data_dir);
+    else
+        fputs("warning: unless root starts the agent, children run as the agent's user, can read "
+              "its credentials, and cannot be isolated\n",
               stderr);
-    else warn_of_private_parents(agent->data_dir);
-    g_autofree char *former = config_file_get(agent->found, "default-user");
-    if (former != NULL && strcmp(former, DEFAULT_USER_NAME) != 0) return true;
-    if (host->is_system || getpwnam(DEFAULT_USER_NAME) != NULL) {
-        daemon_set(agent, "default-user", DEFAULT_USER_NAME);
-        return true;
-    }
-    if (getpwuid(DEFAULT_USER_ID) != NULL || getgrgid(DEFAULT_USER_ID) != NULL)
-        return error_set(error, ERROR_STALE,
-                         "the user '" DEFAULT_USER_NAME
-                         "' does not exist, and its ID %u is taken; create that user, or set "
-                         "default-user in '%s'",
-                         DEFAULT_USER_ID, agent->config);
-    g_autofree char *number = g_strdup_printf("%u", DEFAULT_USER_ID);
-    daemon_set(agent, "default-user", number);
-    return true;
 }
 
 static bool set_labels(struct host *host, GError **error)
@@ -475,7 +455,7 @@ bool host_configure(struct host *host, bool with_server, const char *peer, GErro
     daemon_set(&host->agent, "name", host->name);
     set_credentials(&host->agent);
     if (!set_labels(host, error)) return false;
-    if (!set_default_user(host, error)) return false;
+    warn_about_users(host);
     if (!with_server) return true;
     daemon_set(&host->server, "name", host->name);
     if (daemon_has(&host->server, "bootstrap-expect") && host->self == NULL)
@@ -533,17 +513,8 @@ static bool provide_agent_key(const struct host *host, GError **error)
     return store_key(&host->agent, host->agent_key_file, text, error);
 }
 
-static bool provide_account(const struct host *host, GError **error)
-{
-    if (!host->is_system || geteuid() != 0) return true;
-    g_autofree char *user = config_file_get(host->agent.wanted, "default-user");
-    if (g_strcmp0(user, DEFAULT_USER_NAME) != 0) return true;
-    return default_account_provide(error);
-}
-
 bool host_commit(const struct host *host, GError **error)
 {
-    if (!provide_account(host, error)) return false;
     if (!provide_agent_key(host, error)) return false;
     return host_store_settings(host, error);
 }

@@ -4,6 +4,7 @@
 #include "lib/model/server_settings.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/expose.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/file_copies.h"
@@ -64,7 +65,7 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->after = index;
     collected->sweep_index = state_sweep_index(state);
     collected->has_changed = state_node_wanted_index(state, name) > index;
-    collected->forbids_root = state_forbids_root_by_default(state);
+    collected->node = node != NULL ? node_ref(node) : NULL;
     collected->uid_key = g_strdup(state_uid_key(state));
     collected->proxy_url = g_strdup(server_settings_proxy_url(state_settings(state).servers));
     collected->children = state_assigned(state, name, index);
@@ -84,6 +85,7 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
 
 void agent_assignments_clear(struct agent_assignments *collected)
 {
+    g_clear_pointer(&collected->node, node_unref);
     g_clear_pointer(&collected->create_indexes, g_free);
     g_clear_pointer(&collected->releases, g_ptr_array_unref);
     g_clear_pointer(&collected->uid_key, g_free);
@@ -166,6 +168,22 @@ static void add_route(Brood__Assignment *assignment, const struct child_record *
                                        assignment->key);
 }
 
+/* Applies the default of `isolation`, so that the agent only has to follow the spec. */
+static void add_user(Brood__Assignment *assignment, const struct child_record *child,
+                     const struct agent_assignments *collected)
+{
+    Brood__ChildSpec *spec = assignment->spec;
+    const Brood__AgentRegistration *node = collected->node->registration;
+    if (!isolation_applies(spec, child->is_worker, node)) {
+        g_clear_pointer(&spec->isolation, message_free);
+    } else if (spec->isolation == NULL) {
+        spec->isolation = message_new(&brood__isolation__descriptor);
+        MESSAGE_SET(spec->isolation, enabled, true);
+    }
+    if (spec->user == NULL && (spec_is_isolated(spec) || registration_is_secured(node)))
+        assignment->dynamic_user = child_dynamic_user(child, spec, collected->uid_key);
+}
+
 static void add_stop(Brood__Assignment *assignment, const struct child_record *child)
 {
     const Brood__PendingStop *stop = child_stop(child);
@@ -185,8 +203,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     spec_fill_defaults(assignment->spec);
     assignment->key = g_strdup(child_key(child));
     if (child->is_worker) MESSAGE_SET(assignment, key_index, child->create_index);
-    if (assignment->spec->dynamic_user)
-        assignment->dynamic_user = child_dynamic_user(child, collected->uid_key);
+    add_user(assignment, child, collected);
     PARAMETERS_SET(assignment, PARAMETERS_OF(child->rare));
     parameters_bind_artifacts(assignment->spec, PARAMETERS_OF(child->rare));
     /* The policy is fixed for the epoch, even if the child is bound or unbound meanwhile. */
@@ -257,8 +274,6 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     EACH_POINTER (const Brood__Stray, stray, collected->strays)
         if (stray->fate != FATE(KILL) && stray->index > collected->after)
             g_ptr_array_add(all, assignment_of_stray(stray));
-    EACH_POINTER (Brood__Assignment, assignment, all)
-        if (collected->forbids_root) MESSAGE_SET(assignment, forbids_root, true);
     Brood__Assignments *response = message_new(&brood__assignments__descriptor);
     /* The response is complete up to our index, so the agent continues from there. If nothing is
      * new it keeps its index, which may be ahead of this server. It must also get past a change

@@ -7,9 +7,9 @@
 /* A node's assignments that changed after `index` (0: all). Collect them under the state's lock;
  * they are references, so the response can be built without it. */
 struct agent_assignments {
-    bool known;        /* there is such a node */
-    bool forbids_root; /* see state_forbids_root_by_default */
-    bool has_changed;  /* an assignment changed after `after`, even if it has ended since */
+    bool known;               /* there is such a node */
+    struct node_record *node; /* a reference; NULL unless `known` */
+    bool has_changed;         /* an assignment changed after `after`, even if it has ended since */
     uint64_t session, index, after;
     uint64_t sweep_index;
     uint64_t *create_indexes; /* for each child: see Assignment */

@@ -1,5 +1,4 @@
 #include "controlplane/decide/disk_reserve.h"
-#include "raft_fsm/commands/command_table.h"
 #include <glib.h>
 
 uint64_t disk_reserve_bytes(int64_t configured, uint64_t total_bytes, uint64_t snapshot_bytes)
@@ -21,9 +20,4 @@ enum disk_level disk_level_next(enum disk_level level, uint64_t reserve_bytes, u
     if (is_below(level == DISK_SCARCE, reserve_bytes / 2, free_bytes)) return DISK_SCARCE;
     if (is_below(level != DISK_ENOUGH, reserve_bytes, free_bytes)) return DISK_LOW;
     return DISK_ENOUGH;
-}
-
-bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
-{
-    return level == DISK_ENOUGH || command_may_use_disk_reserve(kind);
 }

@@ -1,5 +1,4 @@
-/* disk_reserve.h — how much disk space a server keeps free, and which commands it accepts below
- * that. Pure.
+/* disk_reserve.h — how much disk space a server keeps free. Pure.
  *
  * Failover and the agents' reports need log entries too, so users' writes must not fill the disk.
  * libraft preallocates three segments of 8 MiB, takes another at each snapshot, and writes a
@@ -11,7 +10,6 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 #define BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 
-#include "lib/model/schema/storage.pb-c.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -32,7 +30,5 @@ enum disk_level {
 uint64_t disk_reserve_bytes(int64_t configured, uint64_t total_bytes, uint64_t snapshot_bytes);
 /* With hysteresis: leaving a level takes a sixteenth more than its threshold. */
 enum disk_level disk_level_next(enum disk_level level, uint64_t reserve_bytes, uint64_t free_bytes);
-/* Whether a command of this kind is accepted at this level. */
-bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind);
 
 #endif

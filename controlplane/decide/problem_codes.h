@@ -79,6 +79,9 @@ ROW(WORKERS_FAILED, WARNING, SERVICE, "Workers were recently put to sleep after 
 ROW(LIMIT_NOT_ENFORCED, WARNING, CHILD, "A child's limit is not enforced",
     "delegate the cgroup controller to the node's agent, place the child elsewhere, or remove the "
     "limit")
+ROW(LIMIT_EXCEEDED, WARNING, CHILD,
+    "A child has reached one of its limits in the last five minutes",
+    "raise the limit, or stop or remove the child; other children are not affected")
 ROW(OUTDATED_CODE, WARNING, CHILD, "A child runs a replaced program or library", "brood restart {}")
 ROW(OUTDATED_SECRET, WARNING, CHILD, "A child runs with an outdated or discarded secret",
     "brood restart {}")

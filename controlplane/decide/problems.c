@@ -440,6 +440,9 @@ static bool evaluate_impaired_child(const struct child_record *child, struct pro
         problem_raise_child(search->list, PROBLEM_LIMIT_NOT_ENFORCED, child,
                             "limits are not enforced, because '%s' has no cgroup controller for %s",
                             child->node, limits);
+    if (child->assigned->exceeded_limit != NULL)
+        problem_raise_child(search->list, PROBLEM_LIMIT_EXCEEDED, child, "%s",
+                            child->assigned->exceeded_limit);
     if (child->assigned->replaced_file != NULL) {
         Brood__ClusterProblem *problem =
             problem_raise_child(search->list, PROBLEM_OUTDATED_CODE, child,

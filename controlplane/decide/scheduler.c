@@ -526,7 +526,8 @@ Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct chil
         explain(scheduler, child, reason, sizeof reason);
         placing->reason = g_strdup(reason);
     }
-    placement_warnings(&scheduler->survey, spec, &placing->warnings, &placing->n_warnings);
+    placement_warnings(&scheduler->survey, spec, child->is_worker, &placing->warnings,
+                       &placing->n_warnings);
     placing->n_nodes = scheduler->candidates->len;
     placing->nodes = g_new0(Brood__NodeFit *, placing->n_nodes + 1);
     for (guint i = 0; i < scheduler->candidates->len; i++) {

@@ -15,6 +15,7 @@
 #include "http/response.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
+#include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/child_token.h"
 #include "lib/model/auth/secret_sealing.h"
@@ -32,6 +33,7 @@
 
 #include <string.h>
 
+#define ADDRESSES_REUSE_MS 1000
 #define UNENFORCED_LIMITS_MAX 16 /* a later version may know more limits */
 #define KEY_DIGEST_SIZE 44
 #define SWEEP_SKEW_MAX_MS 3600000
@@ -97,6 +99,21 @@ static bool check_platform(const Brood__AgentRegistration *registration, struct 
                      UNENFORCED_LIMITS_MAX);
 }
 
+static bool check_isolation(const Brood__AgentRegistration *registration, struct fault *fault)
+{
+    const char *obstacle = registration->isolation_obstacle;
+    if (obstacle != NULL && strlen(obstacle) > LIMIT_TEXT_BYTES)
+        return fault_set(fault, FAULT_INVALID, "/isolation_obstacle",
+                         "'isolation_obstacle' must not exceed %d bytes", LIMIT_TEXT_BYTES);
+    bool is_valid = registration->n_ip_addresses <= LIMIT_NODE_ADDRESSES;
+    EACH_REPEATED (const char, address, registration, ip_addresses)
+        is_valid =
+            is_valid && g_hostname_is_ip_address(address) && strlen(address) < INET6_ADDRSTRLEN;
+    if (is_valid) return true;
+    return fault_set(fault, FAULT_INVALID, "/ip_addresses",
+                     "'ip_addresses' must list at most %d IP addresses", LIMIT_NODE_ADDRESSES);
+}
+
 static bool check_registration(const char *node, const Brood__AgentRegistration *registration,
                                struct fault *fault)
 {
@@ -124,9 +141,10 @@ static bool check_registration(const char *node, const Brood__AgentRegistration 
                          "'token_key' must be a base64-encoded Ed25519 public key");
     if (registration->witness != NULL && !witness_check(registration->witness, "/witness", fault))
         return false;
-    if (registration->default_user != NULL && strlen(registration->default_user) > LIMIT_USER_BYTES)
-        return fault_set(fault, FAULT_INVALID, "/default_user",
-                         "'default_user' must not exceed %d bytes", LIMIT_USER_BYTES);
+    if (registration->user != NULL && strlen(registration->user) > LIMIT_USER_BYTES)
+        return fault_set(fault, FAULT_INVALID, "/user", "'user' must not exceed %d bytes",
+                         LIMIT_USER_BYTES);
+    if (!check_isolation(registration, fault)) return false;
     if (!check_platform(registration, fault)) return false;
     if (!weight_check(registration->weight, fault)) return false;
     return labels_check(node, registration->labels, registration->n_labels, fault);
@@ -157,6 +175,32 @@ void agents_register(struct request *request)
 
 /* ------------------------------------------------------------------ leases */
 
+/* Adds the addresses of all nodes, unless the agent has them. Returns their list, which
+ * `grant` borrows, for g_strfreev; or NULL. The thread remembers their digest, so that most
+ * renewals scan no nodes. */
+static char **add_node_addresses(struct http_thread *thread, const struct state *state,
+                                 uint32_t agent_digest, Brood__LeaseGrant *grant)
+{
+    uint64_t now_ms = uv_now(&thread->loop);
+    if (now_ms < thread->addresses_until_ms && agent_digest == thread->addresses_digest)
+        return NULL;
+    g_autoptr(GPtrArray) addresses = g_ptr_array_new();
+    uint32_t sum = 0;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        EACH_REPEATED (char, address, at.node->registration, ip_addresses) {
+            g_ptr_array_add(addresses, address);
+            sum += (uint32_t)hash_pair(address, "");
+        }
+    thread->addresses_digest = MAX(sum, 1); /* 0 stands for an agent that has none */
+    thread->addresses_until_ms = now_ms + ADDRESSES_REUSE_MS;
+    if (agent_digest == thread->addresses_digest) return NULL;
+    MESSAGE_SET(grant, addresses_digest, thread->addresses_digest);
+    grant->n_node_addresses = addresses->len;
+    g_ptr_array_add(addresses, NULL);
+    grant->node_addresses = g_strdupv((char **)addresses->pdata);
+    return grant->node_addresses;
+}
+
 static void lease_done(struct request *request, struct operation *operation)
 {
     if (operation->result.fault.code != FAULT_NONE) {
@@ -179,6 +223,8 @@ static void lease_done(struct request *request, struct operation *operation)
         agent_facts_ask_renewal(request->thread->server->agent_facts, request->arguments[0],
                                 authority->version, sender_date_ms(request)))
         MESSAGE_SET(&response, renew_certificate, true);
+    g_auto(GStrv) addresses G_GNUC_UNUSED =
+        add_node_addresses(request->thread, state, request->write.addresses_digest, &response);
     shared_state_done(request->thread->plane->state);
     response_message(request, MHD_HTTP_OK, &response.base);
 }
@@ -191,6 +237,7 @@ void agents_lease(struct request *request)
     if (body == NULL) return;
     agent_facts_record(request->thread->server->agent_facts, request->arguments[0],
                        &request->certificate, body);
+    request->write.addresses_digest = body->addresses_digest;
     if (!body->has_session)
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     else request_renew(request, request->arguments[0], body, lease_done);

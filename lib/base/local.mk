@@ -4,6 +4,7 @@ noinst_LIBRARIES += lib/base/libbase.a
 PROC_SOURCES = \
 	lib/base/proc/kernel_files.c lib/base/proc/kernel_files.h \
 	lib/base/proc/kernel_text.c lib/base/proc/kernel_text.h \
+	lib/base/proc/helper_user.h \
 	lib/base/proc/own_cgroup.c lib/base/proc/own_cgroup.h \
 	lib/base/proc/proc.c lib/base/proc/proc.h
 lib_base_libbase_a_SOURCES = \

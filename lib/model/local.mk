@@ -56,7 +56,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/podman_run.c lib/model/spec/podman_run.h \
 	lib/model/spec/daemon_client.c lib/model/spec/daemon_client.h \
 	lib/model/spec/data_marks.c lib/model/spec/data_marks.h \
-	lib/model/spec/dynamic_user.c lib/model/spec/dynamic_user.h \
+	lib/model/spec/isolation.c lib/model/spec/isolation_check.c lib/model/spec/isolation.h \
 	lib/model/spec/expansion.c lib/model/spec/expansion.h \
 	lib/model/spec/expose.c lib/model/spec/expose.h \
 	lib/model/spec/field_rules.c lib/model/spec/field_rules.h \

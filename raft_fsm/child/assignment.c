@@ -483,6 +483,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     bool unchanged = is_unchanged(child, status);
     if (unchanged && !prefetch_has_changes(child, status) &&
         g_strcmp0(child->assigned->replaced_file, status->replaced_file) == 0 &&
+        g_strcmp0(child->assigned->exceeded_limit, status->exceeded_limit) == 0 &&
         !data_has_changes(child, status) && !data_search_has_changes(child, status) &&
         !copy_has_changes(child, status))
         return has_result;

@@ -314,12 +314,13 @@ void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t
 }
 
 void plan_add_warnings(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
-                       GHashTable *planned, GPtrArray *plan)
+                       const bool *is_on_demand, GHashTable *planned, GPtrArray *plan)
 {
     struct node_survey survey = {.state = state, .planned = planned};
     for (size_t i = 0; i < count; i++) {
         Brood__PlanStep *step = plan->pdata[i];
-        placement_warnings(&survey, specs[i], &step->warnings, &step->n_warnings);
+        placement_warnings(&survey, specs[i], is_on_demand != NULL && is_on_demand[i],
+                           &step->warnings, &step->n_warnings);
         /* For any other workload, the release fails when it cannot place a child. */
         bool starts_nothing = (step->service && step->count == 0) || specs[i]->schedule != NULL;
         if (starts_nothing && placement_matches_no_node(&survey, specs[i]))

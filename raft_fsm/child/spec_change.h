@@ -9,9 +9,10 @@
  * The step of a service is left for the caller to complete. */
 void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
                GPtrArray *plan);
-/* Gives the first `count` steps the warnings about their specs. `planned` is as in node_survey. */
+/* Gives the first `count` steps the warnings about their specs. `is_on_demand` has an element for
+ * each, or is NULL if none is. `planned` is as in node_survey. */
 void plan_add_warnings(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
-                       GHashTable *planned, GPtrArray *plan);
+                       const bool *is_on_demand, GHashTable *planned, GPtrArray *plan);
 /* Plans the update of a single child. Fills in only the fields of the step that have an effect:
  * restarts, moves, reloads, and the reason, which the caller frees. `stored` is the unpacked spec
  * of `old`. */

@@ -152,7 +152,7 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     if (!may_put(state, command, result)) return false;
     result->plan = g_ptr_array_new_with_free_func(message_free);
     plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);
-    plan_add_warnings(state, &command->spec, 1, NULL, result->plan);
+    plan_add_warnings(state, &command->spec, 1, NULL, NULL, result->plan);
     plan_step_add_data(state, result->plan->pdata[0], command->spec->application, COUNT_SINGLE);
     secrets_describe(state, &command->spec, 1, result);
     return true;

@@ -88,11 +88,25 @@ void command_apply(struct state *state, const Brood__Command *command, struct ap
 #undef ROW
 }
 
-bool command_may_use_disk_reserve(Brood__Command__KindCase kind)
+/* What fills a disk can only be stopped or removed by a write. */
+static bool stops_or_removes(const Brood__Command *command)
 {
+    if (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST)
+        return command->child_request->kind == BROOD__CHILD_REQUEST__KIND__STOP ||
+               command->child_request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE;
+    if (command->kind_case == BROOD__COMMAND__KIND_WORKLOAD_REQUEST)
+        return command->workload_request->kind == BROOD__WORKLOAD_REQUEST__KIND__STOP ||
+               command->workload_request->kind == BROOD__WORKLOAD_REQUEST__KIND__REMOVE;
+    return command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST &&
+           command->worker_request->kind == BROOD__WORKER_REQUEST__KIND__REMOVE;
+}
+
+bool command_may_use_disk_reserve(const Brood__Command *command)
+{
+    if (stops_or_removes(command)) return true;
 #define ROW(KIND, member, apply, dry_run, disk, access, secrets)                                   \
     case BROOD__COMMAND__KIND_##KIND: return disk;
-    switch (kind) {
+    switch (command->kind_case) {
         COMMANDS(ROW)
     UNKNOWN_KIND:
         return false;

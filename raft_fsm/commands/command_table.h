@@ -19,7 +19,7 @@
     ROW(PUT_SUPERVISOR, put_supervisor, apply_put_supervisor, check_put_supervisor, NEEDS_SPACE,   \
         permit_put_supervisor, no_specs)                                                           \
     ROW(DELETE_SUPERVISOR, delete_supervisor, apply_delete_supervisor, check_delete_supervisor,    \
-        NEEDS_SPACE, permit_delete_supervisor, no_specs)                                           \
+        USES_RESERVE, permit_delete_supervisor, no_specs)                                          \
     ROW(PUT_CHILD, put_child, apply_put_child, check_put_child, NEEDS_SPACE, permit_put_child,     \
         child_spec)                                                                                \
     ROW(CHILD_REQUEST, child_request, apply_child_request, check_child_request, NEEDS_SPACE,       \
@@ -101,8 +101,8 @@ void command_apply(struct state *state, const Brood__Command *command, struct ap
 /* After each command: takes the steps of the machines' removals that have become possible. Returns
  * whether it removed a node. Cost: O(former servers and machines that are being removed). */
 bool machines_advance(struct state *state);
-/* Whether a server accepts such a command even when its disk is nearly full. */
-bool command_may_use_disk_reserve(Brood__Command__KindCase kind);
+/* Whether a server accepts the command even when its disk is nearly full. */
+bool command_may_use_disk_reserve(const Brood__Command *command);
 /* Who may send the command. Static, and never NULL. */
 const struct permission *command_permission(const Brood__Command *command);
 /* The `*count` specs in the command, which may contain secrets. Borrowed from the command. */

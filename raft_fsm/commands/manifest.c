@@ -235,16 +235,18 @@ static bool plan_entries(struct checking *checking)
                        &checking->result->fault))
         return false;
     plan_puts(checking->state, command->children, command->n_children, checking->result->plan);
+    g_autofree bool *is_on_demand = g_new(bool, command->n_children);
     for (size_t i = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
+        is_on_demand[i] = count_of(checking, spec->name) == COUNT_ON_DEMAND;
         Brood__PlanStep *step = checking->result->plan->pdata[i];
         if (!plan_entry(checking, spec, step)) return false;
         if (strcmp(step->action, "none") != 0)
             plan_step_add_data(checking->state, step, spec->application,
                                count_of(checking, spec->name));
     }
-    plan_add_warnings(checking->state, command->children, command->n_children, checking->named,
-                      checking->result->plan);
+    plan_add_warnings(checking->state, command->children, command->n_children, is_on_demand,
+                      checking->named, checking->result->plan);
     return true;
 }
 

@@ -47,28 +47,20 @@ static bool refuse_field(struct auth_context *auth, const char *field)
     return false;
 }
 
-/* The field for which a spec requires the right to deploy as root, or NULL. */
-static const char *find_root_field(const struct state *state, const Brood__ChildSpec *spec)
-{
-    if (spec_uses_default_user(spec) && !state_forbids_root_by_default(state)) return "/user";
-    return spec_privileged_field(spec);
-}
-
 static bool may_run(struct auth_context *auth, const Brood__ChildSpec *spec,
                     const struct subject *subject)
 {
-    const char *privileged = find_root_field(auth->state, spec);
+    const char *privileged = spec_privileged_field(spec);
     const char *user = privileged != NULL ? "root" : spec->user;
     if (token_allows_user(auth->token, subject, user)) return true;
     const char *why = "";
     if (privileged != NULL && strcmp(privileged, "/user") != 0)
         why = ": this field uses the agent's privileges";
-    else if (privileged != NULL && spec->user == NULL)
-        why = ": without 'user', the child may run as the agent's user";
+    else if (user == NULL) why = ": set 'user' to one that the token allows";
     return fault_set(auth->fault, FAULT_FORBIDDEN, privileged != NULL ? privileged : "/user",
                      "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' "
                      "for the child '%s'%s",
-                     auth->token->name, user ?: DEFAULT_USER_NAME, spec->name, why);
+                     auth->token->name, user ?: TOKEN_DEFAULT_USER, spec->name, why);
 }
 
 /* The change of the active rollout that writes this name, or NULL. */
@@ -210,7 +202,7 @@ static const char *application_beside(const Brood__ChildSpec *spec, const char *
  * files outlast that workload. */
 static bool may_share_user(struct auth_context *auth, const Brood__ChildSpec *spec)
 {
-    const char *name = spec->dynamic_user_of;
+    const char *name = spec->user_of;
     if (name == NULL) return true;
     const struct workload *owner = state_workload(auth->state, name);
     bool exists = owner != NULL;
@@ -243,13 +235,13 @@ static bool may_replace(struct auth_context *auth, const char *name, const struc
     const Brood__ChildSpec *spec = spec_unpack_in(present, &arena.allocator);
     if (!may_delegate_api(auth, name, spec->api)) return false;
     if (!may_share_user(auth, spec)) return false;
-    const char *user = find_root_field(auth->state, spec) != NULL ? "root" : spec->user;
+    const char *user = spec_privileged_field(spec) != NULL ? "root" : spec->user;
     if (token_allows_user(auth->token, &subject, user)) return true;
     return fault_set(
         auth->fault, FAULT_FORBIDDEN, "",
         "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' to "
         "change the child '%s', because its current or pending spec requires that user",
-        auth->token->name, user ?: DEFAULT_USER_NAME, name);
+        auth->token->name, user ?: TOKEN_DEFAULT_USER, name);
 }
 
 /* A write would abort the rollout, and inherit the secrets that the rollout was about to set. */
@@ -402,7 +394,7 @@ static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
         return refuse_field(auth, "/placement/same_node_as");
     if (!may_delegate_calls(auth, spec)) return refuse_field(auth, "/may_call");
     if (!may_delegate_api(auth, spec->name, spec->api)) return refuse_field(auth, "/api");
-    if (!may_share_user(auth, spec)) return refuse_field(auth, "/dynamic_user_of");
+    if (!may_share_user(auth, spec)) return refuse_field(auth, "/user_of");
     if (!may_take_directories(auth, spec, &subject)) return false;
     /* The replicas of a service are found in the group of its name. */
     if (spec->service != NULL && state_service(auth->state, spec->name) == NULL &&

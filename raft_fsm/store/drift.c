@@ -131,7 +131,8 @@ bool child_is_impaired(const struct state *state, const struct child_record *chi
     bool lasts = !child->rare->surge && !spec_is_job(child_assigned_spec(child));
     if (lasts && child_match_secrets(state, child, 0) != SECRETS_CURRENT) return true;
     g_autofree char *limits = child_unenforced_limits(child);
-    return limits != NULL || child->assigned->replaced_file != NULL;
+    return limits != NULL || child->assigned->replaced_file != NULL ||
+           child->assigned->exceeded_limit != NULL;
 }
 
 struct record_walk walk_impaired(const struct state *state, const char *after)

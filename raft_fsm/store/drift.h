@@ -39,7 +39,8 @@ struct record_walk walk_unconverged(const struct state *state, const char *after
 
 /* The limits that the child's node does not enforce, such as "cpu, pids", for g_free; or NULL. */
 char *child_unenforced_limits(const struct child_record *child);
-/* Whether the child runs replaced code, or without one of its limits or committed secrets. */
+/* Whether the child runs replaced code, has reached a limit, or runs without one of its limits or
+ * committed secrets. */
 bool child_is_impaired(const struct state *state, const struct child_record *child);
 /* Those children, by name. They have their own index because one upgrade can affect all children
  * for weeks, which must not slow down the users of walk_unconverged. */

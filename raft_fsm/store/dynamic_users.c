@@ -1,7 +1,7 @@
 #include "raft_fsm/store/dynamic_users.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
-#include "lib/model/spec/dynamic_user.h"
+#include "lib/model/spec/isolation.h"
 #include "raft_fsm/store/state_internal.h"
 
 /* Keys have the first part of the range. Its size divides 2^32, so their numbers may overflow. */
@@ -36,19 +36,20 @@ static uint32_t keyed_hash(const char *uid_key, const char *text)
     return (uint32_t)hash_pair("", digest);
 }
 
-Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const char *uid_key)
+Brood__DynamicUser *child_dynamic_user(const struct child_record *child,
+                                       const Brood__ChildSpec *spec, const char *uid_key)
 {
     Brood__DynamicUser *user = message_new(&brood__dynamic_user__descriptor);
     uint32_t offset;
-    if (child->is_worker) {
+    bool has_own_user = spec_has_own_user(spec);
+    if (child->is_worker) MESSAGE_SET(user, key_number, child->rare->key_number);
+    if (child->is_worker && spec_is_isolated(spec)) {
         user->owner = g_strdup_printf("%s@%" G_GUINT64_FORMAT, child->name, child->create_index);
-        MESSAGE_SET(user, key_number, child->rare->key_number);
         /* Clusters begin at different uids, since they may share a machine or a file server. */
         offset = (keyed_hash(uid_key, "") + user->key_number) % KEY_UIDS;
     } else {
-        message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
-        user->owner = g_strjoin("/", spec->application,
-                                spec->dynamic_user_of ?: child_workload_name(child), NULL);
+        const char *workload = spec->user_of ?: child_workload_name(child);
+        user->owner = g_strjoin("/", spec->application, has_own_user ? workload : "", NULL);
         offset = KEY_UIDS + keyed_hash(uid_key, user->owner) % WORKLOAD_UIDS;
     }
     MESSAGE_SET(user, uid, DYNAMIC_UID_FIRST + offset);

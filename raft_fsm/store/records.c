@@ -300,6 +300,7 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
     child->assigned->awaits_dependents = status->awaits_dependents;
     child->failure = status->failure;
     string_set(&child->assigned->replaced_file, status->replaced_file);
+    string_set(&child->assigned->exceeded_limit, status->exceeded_limit);
     STRINGS_SET(child->assigned, limits_in_force, status->limits_in_force,
                 status->n_limits_in_force);
     if (status->state == BROOD__CHILD_STATE__RUNNING) STRINGS_CLEAR(child->rare, tried_nodes);

@@ -12,11 +12,6 @@ char *const *state_secrets_keys(const struct state *state)
     return state->secrets_keys;
 }
 
-bool state_forbids_root_by_default(const struct state *state)
-{
-    return state->authority != NULL;
-}
-
 const Brood__Authority *state_authority(const struct state *state)
 {
     return state->authority;

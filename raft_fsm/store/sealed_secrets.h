@@ -13,9 +13,6 @@ char *const *state_secrets_keys(const struct state *state);
 /* The cluster's CA, with its sealed key. NULL if the cluster does not issue its certificates.
  * Borrowed until the state changes. */
 const Brood__Authority *state_authority(const struct state *state);
-/* Whether no node may run a spec without `user` as root. This holds in a cluster from `brood init`,
- * and never ceases to hold. Authorization relies on it, and assignments tell the nodes. */
-bool state_forbids_root_by_default(const struct state *state);
 
 /* Visits every secret that the state holds: the CA's key, and those of the object store and the
  * applications. `name` says whose it is; both arguments are valid only during the call. */

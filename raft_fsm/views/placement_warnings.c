@@ -3,6 +3,7 @@
 #include "lib/base/size_text.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/daemon_client.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/data_claims.h"
@@ -17,6 +18,7 @@ void node_survey_clear(struct node_survey *survey)
 {
     g_clear_pointer(&survey->labels, g_hash_table_unref);
     g_clear_pointer(&survey->lacking_limits, g_ptr_array_unref);
+    g_clear_pointer(&survey->lacking_isolation, g_ptr_array_unref);
 }
 
 /* False if there are no nodes. */
@@ -26,6 +28,7 @@ static bool survey_nodes(struct node_survey *survey)
     if (survey->labels != NULL) return true;
     survey->labels = g_hash_table_new(g_str_hash, g_str_equal);
     survey->lacking_limits = g_ptr_array_new();
+    survey->lacking_isolation = g_ptr_array_new();
     for (struct node_cursor at = {0}; state_next_node(survey->state, &at);) {
         const Brood__AgentRegistration *node = at.node->registration;
         for (size_t i = 0; i < node->n_labels; i++)
@@ -33,6 +36,9 @@ static bool survey_nodes(struct node_survey *survey)
         if (node->n_unenforced_limits > 0 && !node_is_gone(at.node) &&
             survey->lacking_limits->len < LACKING_NODES_MAX)
             g_ptr_array_add(survey->lacking_limits, (void *)at.node);
+        if ((node->isolation_obstacle != NULL || !registration_is_secured(node)) &&
+            !node_is_gone(at.node) && survey->lacking_isolation->len < LACKING_NODES_MAX)
+            g_ptr_array_add(survey->lacking_isolation, (void *)at.node);
         survey->most_memory_bytes = MAX(survey->most_memory_bytes,
                                         node->memory_bytes != 0 ? node->memory_bytes : UINT64_MAX);
     }
@@ -167,15 +173,17 @@ static bool has_limit(const Brood__Limits *limits, const char *name)
 }
 
 /* Names the first node on which the spec could run without some of its limits. */
-static void check_enforcement(struct node_survey *survey, const Brood__ChildSpec *spec,
+static void check_enforcement(struct node_survey *survey, const Brood__ChildSpec *spec, bool is_key,
                               GPtrArray *warnings)
 {
-    if (spec->limits == NULL) return;
+    if (spec->limits == NULL && !is_key) return;
     if (!survey_nodes(survey)) return;
     EACH_POINTER (const struct node_record, node, survey->lacking_limits) {
+        Brood__Limits limits =
+            isolation_limits(spec, is_key && isolation_applies(spec, true, node->registration));
         g_autoptr(GString) names = g_string_new(NULL);
         EACH_REPEATED (const char, name, node->registration, unenforced_limits)
-            if (has_limit(spec->limits, name))
+            if (has_limit(&limits, name))
                 g_string_append_printf(names, "%s%s", names->len > 0 ? ", " : "", name);
         if (names->len == 0 || node_unmet_constraint(node, spec) != NULL) continue;
         g_ptr_array_add(
@@ -186,8 +194,36 @@ static void check_enforcement(struct node_survey *survey, const Brood__ChildSpec
     }
 }
 
-void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
-                        size_t *count)
+/* Why the child is not isolated on this node, or does not start there. For g_free; or NULL. */
+static char *describe_lack_of_isolation(const struct node_record *node,
+                                        const Brood__ChildSpec *spec)
+{
+    const char *obstacle = node->registration->isolation_obstacle;
+    if (registration_is_secured(node->registration))
+        return g_strdup_printf("it cannot start on '%s', which cannot isolate it: %s", node->name,
+                               obstacle);
+    if (obstacle != NULL)
+        return g_strdup_printf("it runs without isolation on '%s': %s", node->name, obstacle);
+    if (spec_is_isolated(spec)) return NULL;
+    return g_strdup(
+        "its keys are not isolated in an open cluster, unless you set 'isolation: true'");
+}
+
+static void check_isolation(struct node_survey *survey, const Brood__ChildSpec *spec, bool is_key,
+                            GPtrArray *warnings)
+{
+    if (!isolation_is_wanted(spec, is_key) || !survey_nodes(survey)) return;
+    EACH_POINTER (const struct node_record, node, survey->lacking_isolation) {
+        if (node_unmet_constraint(node, spec) != NULL) continue;
+        char *text = describe_lack_of_isolation(node, spec);
+        if (text == NULL) continue;
+        g_ptr_array_add(warnings, text);
+        return;
+    }
+}
+
+void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, bool is_key,
+                        char ***warnings, size_t *count)
 {
     GPtrArray *found = check_labels(survey, spec->placement);
     const char *target = spec->placement != NULL ? spec->placement->same_node_as : NULL;
@@ -197,12 +233,14 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
                         g_strdup_printf("it needs %s of memory, and no node has more than %s",
                                         size_text(needed).text,
                                         size_text(survey->most_memory_bytes).text));
-    check_enforcement(survey, spec, found);
+    check_enforcement(survey, spec, is_key, found);
+    check_isolation(survey, spec, is_key, found);
     if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
         g_ptr_array_add(found, state_target_absence(survey->state, target));
-    if (spec_uses_default_user(spec) && spec_process(spec)->n_supplementary_groups > 0)
-        add_once(found, g_strdup("other children of the default user can take over this one, and "
-                                 "so gain its supplementary groups; set 'user' or 'dynamic_user'"));
+    if (spec->user == NULL && !spec_has_own_user(spec) &&
+        spec_process(spec)->n_supplementary_groups > 0)
+        add_once(found, g_strdup("other children of its application can take over this one, and so "
+                                 "gain its supplementary groups; set 'user' or 'isolation'"));
     if (spec_has_shared_state(spec) && spec->partition == BROOD__PARTITION_POLICY__FENCE)
         add_once(found, g_strdup("after a failover, delayed writes of the old node can overwrite "
                                  "the shared directory, unless the program locks its files"));

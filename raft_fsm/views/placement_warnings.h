@@ -12,7 +12,8 @@ struct node_survey {
     /* Names that the same request creates: a set of char *, borrowed; or NULL. */
     GHashTable *planned;
     GHashTable *labels;
-    GPtrArray *lacking_limits; /* some of the nodes that cannot enforce every limit */
+    GPtrArray *lacking_limits;    /* some of the nodes that cannot enforce every limit */
+    GPtrArray *lacking_isolation; /* some of those that do not isolate by default */
     uint64_t most_memory_bytes;
 };
 void node_survey_clear(struct node_survey *survey);
@@ -24,9 +25,10 @@ char **placement_unknown_labels(struct node_survey *survey, const Brood__ChildSp
  * constraints. O(nodes). */
 bool placement_matches_no_node(struct node_survey *survey, const Brood__ChildSpec *spec);
 /* The sentences of placement_unknown_labels, and others about a limit above every node's memory or
- * not enforced, a target that does not exist, a shared or dropped state directory, and a container
- * that no node can end. Sets the repeated field of a message, which must be empty. */
-void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
-                        size_t *count);
+ * not enforced, a lack of isolation, a target that does not exist, a shared or dropped state
+ * directory, and a container that no node can end. Sets the repeated field of a message, which must
+ * be empty. `is_key` is as in isolation_is_wanted. */
+void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, bool is_key,
+                        char ***warnings, size_t *count);
 
 #endif

@@ -137,15 +137,16 @@ static void keep_own_spec(const struct manager *manager, Brood__Assignment *assi
     assignment->git_sha = own->git_sha;
 }
 
-/* A process stays exposed until it has ended, although the servers omit its route after a recovery,
- * and may stop it with a spec that exposes another port or none. Borrows from the current
- * assignment, and uses `spec` and `expose` as storage. */
+/* A process stays exposed and isolated until it has ended, although the servers omit its route
+ * after a recovery, and may stop it with a spec that exposes another port or none. Borrows from the
+ * current assignment, and uses `spec` and `expose` as storage. */
 static void keep_own_route(const struct manager *manager, Brood__Assignment *assignment,
                            Brood__ChildSpec *spec, Brood__Expose *expose)
 {
     const Brood__Assignment *own = manager_assignment(manager, assignment->spec->name);
     if (own == NULL || own->epoch != assignment->epoch) return;
     *spec = *assignment->spec;
+    spec->isolation = own->spec->isolation;
     spec->expose = own->spec->expose;
     if (spec->expose != NULL && assignment->spec->expose != NULL) {
         *expose = *own->spec->expose;
@@ -165,7 +166,7 @@ static void keep_own_user(const struct manager *manager, Brood__Assignment *assi
 {
     const Brood__Assignment *own = manager_assignment(manager, assignment->spec->name);
     if (own == NULL || own->epoch != assignment->epoch) return;
-    assignment->dynamic_user = own->dynamic_user;
+    if (own->dynamic_user != NULL) assignment->dynamic_user = own->dynamic_user;
     if (assignment->files == NULL) assignment->files = own->files;
     if (own->has_create_index) MESSAGE_SET(assignment, create_index, own->create_index);
 }

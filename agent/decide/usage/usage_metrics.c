@@ -2,6 +2,7 @@
 #include "agent/decide/environment.h"
 #include "lib/base/each.h"
 #include "lib/base/metric_label.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <inttypes.h>
 
@@ -69,16 +70,17 @@ static const struct metric worker_metrics[] = {
     {0},
 };
 
-/* `sample` and `limits` may be NULL. Takes ownership of `labels`. */
+/* `sample` and `spec` may be NULL. Takes ownership of `labels`. */
 static struct row make_row(char *labels, const struct usage_sample *sample,
-                           const Brood__Limits *limits)
+                           const Brood__ChildSpec *spec)
 {
     struct row row = {.labels = labels};
     for (size_t i = 0; i < ROW_VALUES; i++)
         row.values[i] = sample != NULL && i < USAGE_VALUES ? sample->values[i] : USAGE_UNKNOWN;
-    if (limits != NULL && limits->has_cpu_millis) row.values[CPU_LIMIT_MILLIS] = limits->cpu_millis;
-    if (limits != NULL && limits->has_memory_bytes)
-        row.values[MEMORY_LIMIT_BYTES] = limits->memory_bytes;
+    if (spec == NULL) return row;
+    Brood__Limits limits = spec_limits(spec);
+    if (limits.cpu_millis > 0) row.values[CPU_LIMIT_MILLIS] = limits.cpu_millis;
+    if (limits.memory_bytes > 0) row.values[MEMORY_LIMIT_BYTES] = limits.memory_bytes;
     return row;
 }
 
@@ -124,7 +126,7 @@ static struct row row_of_child(const struct usage_child *child, const struct usa
     g_autofree char *application = environment_application(spec);
     char *labels = g_strdup_printf("{name=\"%s\",service=\"%s\",application=\"%s\"}", name,
                                    spec->service != NULL ? spec->service : "", application);
-    return make_row(labels, sample, spec->limits);
+    return make_row(labels, sample, spec);
 }
 
 /* With the cumulative values of the worker's service. The others are unknown. */

@@ -2,6 +2,7 @@
 #include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/spec/isolation.h"
 
 #define POINT_UNKNOWN UINT32_MAX
 
@@ -248,8 +249,8 @@ static Brood__ChildUsage *report_child(const struct usage_table *table, const ch
     usage->node = g_strdup(node);
     if (limits != NULL && limits->has_cpu_millis)
         MESSAGE_SET(usage, cpu_limit_millis, limits->cpu_millis);
-    if (limits != NULL && limits->has_memory_bytes)
-        MESSAGE_SET(usage, memory_limit_bytes, limits->memory_bytes);
+    uint64_t memory_bytes = spec_limits(child->spec).memory_bytes;
+    if (memory_bytes > 0) MESSAGE_SET(usage, memory_limit_bytes, memory_bytes);
     if (sample == NULL) return usage;
     Brood__UsagePoint point =
         point_of_round(table, find_series(table, &child->subject), table->rounds - 1);

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <limits.h>
+#include <linux/keyctl.h>
 #include <linux/sched.h>
 #include <sched.h>
 #include <signal.h>
@@ -109,6 +110,11 @@ static bool become_user(const struct warden_start *start)
         errno = EINVAL;
         return false;
     }
+    /* A service manager gives the agent a session keyring, which all users would share. The new one
+     * counts towards root's quota of keys, which is large. A sandbox may refuse the call. */
+    if (syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL) < 0 && errno != ENOSYS &&
+        errno != EPERM)
+        return false;
     gid_t groups[WARDEN_GROUPS_MAX];
     for (uint32_t i = 0; i < start->group_count; i++)
         groups[i] = start->groups[i];

@@ -208,9 +208,15 @@ static bool covers(const Brood__Rule *rule, const struct subject *subject)
 /* Compared as text: only a node knows which name has which number, or which groups. */
 static bool has_user(const Brood__Rule *rule, const char *user)
 {
-    if (user == NULL) return rule->n_users > 0;
     return strings_contain(rule->users, rule->n_users, user) ||
            strings_contain(rule->users, rule->n_users, "root");
+}
+
+/* `user` is a spec's, or NULL. A node may have a real account that is named TOKEN_DEFAULT_USER. */
+static bool allows_spec_user(const Brood__Rule *rule, const char *user)
+{
+    if (user == NULL) return has_user(rule, TOKEN_DEFAULT_USER);
+    return has_user(rule, strcmp(user, TOKEN_DEFAULT_USER) == 0 ? "root" : user);
 }
 
 bool token_allows(const Brood__Token *token, Brood__Rule__Right right,
@@ -241,7 +247,7 @@ bool token_allows_user(const Brood__Token *token, const struct subject *subject,
     if (token_allows_all(token, BROOD__RULE__RIGHT__ADMIN)) return true;
     EACH_REPEATED (const Brood__Rule, rule, token, rules) {
         if (token_rule_grants(rule, BROOD__RULE__RIGHT__DEPLOY) && covers(rule, subject) &&
-            has_user(rule, user))
+            allows_spec_user(rule, user))
             return true;
     }
     return false;

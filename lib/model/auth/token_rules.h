@@ -52,8 +52,10 @@ bool token_allows_all(const Brood__Token *token, Brood__Rule__Right right);
 bool token_allows_anywhere(const Brood__Token *token, Brood__Rule__Right right);
 /* Whether the token has the right for everything that `scope` covers, now or later. */
 bool token_allows_scope(const Brood__Token *token, Brood__Rule__Right right, const char *scope);
-/* Whether a single rule allows the token to deploy the subject as this user. NULL stands for an
- * unprivileged user that the node chooses, which every rule allows that lists any user. */
+/* In the users of a rule, this stands for the user that brood assigns to a spec without one. */
+#define TOKEN_DEFAULT_USER "default"
+/* Whether a single rule allows the token to deploy the subject as this user. NULL stands for a spec
+ * without one. */
 bool token_allows_user(const Brood__Token *token, const struct subject *subject, const char *user);
 /* Whether the token may create, view and revoke a token with these rules. Each rule must be covered
  * by one of its admin rules. A token without rules requires admin

@@ -175,6 +175,20 @@ static bool decode_expose(const cJSON *item, const struct json_path *path, Brood
     return true;
 }
 
+/* Accepts a Boolean besides an object. */
+static bool decode_isolation(const cJSON *item, const struct json_path *path,
+                             Brood__Isolation **isolation, struct fault *fault)
+{
+    const ProtobufCMessageDescriptor *type = &brood__isolation__descriptor;
+    if (!cJSON_IsBool(item) && !cJSON_IsObject(item))
+        return refuse_kind(path, fault, "true, false or an object", item);
+    if (cJSON_IsBool(item)) *isolation = message_new(type);
+    else *isolation = (Brood__Isolation *)json_decode_besides(type, item, path, NULL, fault);
+    if (*isolation == NULL) return false;
+    if (!(*isolation)->has_enabled) MESSAGE_SET(*isolation, enabled, !cJSON_IsFalse(item));
+    return true;
+}
+
 /* Reads one value into `member`, which is of the field's type. On failure it is left as it was. */
 static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *item,
                          const struct json_path *path, void *member, struct fault *fault)
@@ -220,6 +234,8 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
             return decode_secret(item, path, member, fault);
         if (field->descriptor == &brood__expose__descriptor)
             return decode_expose(item, path, member, fault);
+        if (field->descriptor == &brood__isolation__descriptor)
+            return decode_isolation(item, path, member, fault);
         if (field->descriptor == &brood__json_value__descriptor) {
             *(Brood__JsonValue **)member = json_value_new(cJSON_PrintUnformatted(item));
             return true;

@@ -33,6 +33,7 @@ static const struct foreign_field entries[] = {
     {SPEC, "execstartpre execstartpost execstop initcontainers lifecycle", NULL, "use 'hooks'"},
     {SPEC, "deploy strategy updateconfig", NULL, "use 'count', 'update' and 'limits'"},
     {SPEC, "expose network networks", "ports", "write 'ports: {http: 8080}'"},
+    {SPEC, "dynamicuser privatenetwork isolate isolated", "isolation", NULL},
     {SPEC, "volumes volumemounts statedirectory", NULL, "use ${BROOD_DATA_DIR} or 'directories'"},
     {SPEC, "image build driver containers template", NULL,
      "brood runs programs: name one in 'command', and deliver its files with 'artifacts'"},

@@ -6,9 +6,9 @@
 #include "lib/model/manifest/manifest_reader.h"
 #include "lib/model/manifest/manifest_rollout.h"
 #include "lib/model/schema/api.pb-c.h"
-#include "lib/model/spec/dynamic_user.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/expose.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 
 #define ENTRY_PREFIX "/children/"
@@ -331,8 +331,7 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (spec->on_demand != NULL && entry.count != COUNT_ON_DEMAND)
         return json_path_refuse_key(&path, "on_demand", fault,
                                     "'on_demand' requires 'count: on_demand'");
-    if (entry.count == COUNT_ON_DEMAND && !dynamic_user_check_keys(spec, &path, fault))
-        return false;
+    if (!isolation_check_workload(spec, entry.count == COUNT_ON_DEMAND, &path, fault)) return false;
     if (entry.count == COUNT_ON_DEMAND && exposes_fixed_port(spec))
         return json_path_refuse_key(&path, "expose", fault,
                                     "workers cannot share a fixed port: set '%s' to 0 in 'ports'",

@@ -15,6 +15,7 @@
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/field_rules.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/pattern.h"
 #include "lib/model/spec/spec_checks.h"
@@ -184,21 +185,6 @@ static bool check_umask(const char *umask, const struct json_path *at, struct fa
         umask);
 }
 
-static bool check_dynamic_user(const Brood__ChildSpec *spec, const struct json_path *at,
-                               struct fault *fault)
-{
-    if (spec->dynamic_user && spec->user != NULL)
-        return json_path_refuse_key(at, "dynamic_user", fault,
-                                    "'dynamic_user' and 'user' cannot be used together");
-    if (spec->dynamic_user_of == NULL) return true;
-    if (!name_is_valid(spec->dynamic_user_of))
-        return json_path_refuse_key(at, "dynamic_user_of", fault, "invalid workload name");
-    if (!spec->dynamic_user)
-        return json_path_refuse_key(at, "dynamic_user_of", fault,
-                                    "'dynamic_user_of' requires 'dynamic_user'");
-    return true;
-}
-
 static bool check_process(const Brood__ChildSpec *spec, const struct json_path *at,
                           struct fault *fault)
 {
@@ -216,12 +202,12 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
             "has artifacts",
             spec->cwd);
     }
-    if (!check_dynamic_user(spec, at, fault)) return false;
+    if (!isolation_check(spec, at, fault)) return false;
     if (spec->user != NULL) {
         if (spec->user[0] == '\0' || has_control_character(spec->user)) {
             return json_path_refuse_key(at, "user", fault,
                                         "'user' must not be empty or contain control characters; "
-                                        "omit it to run as the node's default user");
+                                        "omit it to run as the default user");
         }
         const char *colon = strchr(spec->user, ':');
         if (colon != NULL && (colon == spec->user || colon[1] == '\0' || strchr(colon + 1, ':'))) {
@@ -743,11 +729,6 @@ static unsigned raise_level(unsigned level, const struct field_rule *rules,
             level = raise_level(level, rules[i].fields, field_message_at(&values, j));
     }
     return level;
-}
-
-bool spec_uses_default_user(const Brood__ChildSpec *spec)
-{
-    return spec->user == NULL && !spec->dynamic_user;
 }
 
 unsigned spec_level(const Brood__ChildSpec *spec)

@@ -91,13 +91,6 @@ bool spec_has_fixed_port(const Brood__ChildSpec *spec);
 /* The spec's `saves`, or the defaults. Borrowed. */
 const Brood__Saves *spec_saves(const Brood__ChildSpec *spec);
 
-/* The account that the package creates as a node's default user. Its uid and gid are the same on
- * all machines, for shared storage, and outside the ranges that adduser and systemd assign. */
-#define DEFAULT_USER_NAME "brood-child"
-#define DEFAULT_USER_ID 65530u
-/* Whether the child runs as the default user of its node. */
-bool spec_uses_default_user(const Brood__ChildSpec *spec);
-
 /* These parts of a spec, or their defaults; never NULL. */
 const Brood__Process *spec_process(const Brood__ChildSpec *spec);
 const Brood__Sandbox *spec_sandbox(const Brood__ChildSpec *spec);

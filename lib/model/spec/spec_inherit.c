@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json_internal.h"
 #include "lib/model/spec/expansion.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include <glib.h>
@@ -42,7 +43,7 @@ static Brood__ChildSpec *environment_of(const Brood__ChildSpec *source)
     spec.placement = &placement;
     spec.application = source->application;
     spec.user = source->user;
-    if (source->dynamic_user) MESSAGE_SET(&spec, dynamic_user, true);
+    spec.isolation = source->isolation;
     spec.cwd = source->cwd;
     spec.umask = source->umask;
     spec.sandbox = source->sandbox;
@@ -79,13 +80,23 @@ static void drop_overridden(void *map, size_t *count)
     *count = kept;
 }
 
+/* Whether the job must name the workload to get its user. The members of an application have a
+ * common user already, unless they are isolated. */
+static bool needs_user_of(const Brood__ChildSpec *job, const Brood__ChildSpec *source)
+{
+    if (job->user != NULL || job->user_of != NULL || source->user != NULL) return false;
+    if (strcmp(job->application, source->application) != 0) return false;
+    return spec_has_own_user(source);
+}
+
 Brood__ChildSpec *spec_inherit(const Brood__ChildSpec *own, const Brood__ChildSpec *source,
                                struct fault *fault)
 {
     /* In protobuf, the concatenation of two messages decodes as their merge. */
     message_autofree Brood__ChildSpec *base = environment_of(source);
-    if (own->user != NULL) base->has_dynamic_user = false;
-    if (own->dynamic_user) g_clear_pointer(&base->user, g_free);
+    if (own->user != NULL || (own->isolation != NULL && !own->isolation->enabled))
+        g_clear_pointer(&base->isolation, message_free);
+    if (spec_is_isolated(own)) g_clear_pointer(&base->user, g_free);
     size_t size =
         brood__child_spec__get_packed_size(base) + brood__child_spec__get_packed_size(own);
     g_autofree uint8_t *packed = g_malloc(size);
@@ -94,10 +105,7 @@ Brood__ChildSpec *spec_inherit(const Brood__ChildSpec *own, const Brood__ChildSp
     drop_overridden(spec->env, &spec->n_env);
     drop_overridden(spec->ports, &spec->n_ports);
     if (spec->process != NULL) drop_overridden(spec->process->rlimits, &spec->process->n_rlimits);
-    bool shares_user = spec->dynamic_user && source->dynamic_user &&
-                       strcmp(spec->application, source->application) == 0;
-    if (shares_user && spec->dynamic_user_of == NULL)
-        spec->dynamic_user_of = g_strdup(source->dynamic_user_of ?: source->name);
+    if (needs_user_of(spec, source)) spec->user_of = g_strdup(source->user_of ?: source->name);
     if (!spec_check(spec, "", fault)) return NULL;
     spec_canonicalise(spec);
     return g_steal_pointer(&spec);

@@ -1,6 +1,7 @@
 #include "lib/model/spec/spec_privilege.h"
 #include "lib/model/json/json_internal.h"
 #include "lib/model/spec/field_rules.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 
@@ -12,7 +13,7 @@ static bool is_privileged(const Brood__ChildSpec *spec, const struct field_rule 
     case PRIVILEGED_IF_USED: return field_is_used(values);
     case PRIVILEGED_IF_NEW_PRIVILEGES:
         return field_is_used(values) && !spec_sandbox(spec)->no_new_privileges &&
-               !spec->dynamic_user;
+               !spec_is_isolated(spec);
     case PRIVILEGED_IF_NEGATIVE:
         for (size_t i = 0; i < values->count; i++)
             if (field_number_at(values, i) < 0) return true;

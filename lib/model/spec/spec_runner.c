@@ -2,6 +2,7 @@
  * environment files, directories, process attributes, the sandbox, hooks and reloads. */
 #include "lib/model/limits.h"
 #include "lib/model/spec/attributes.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_helpers.h"
 #include <glib.h>
@@ -58,7 +59,7 @@ bool spec_needs_runner(const Brood__ChildSpec *spec)
     return spec->n_env_files > 0 || spec->n_directories > 0 || spec->process != NULL ||
            spec->sandbox != NULL || spec->hooks != NULL || spec_reload(spec)->n_commands > 0 ||
            spec->stop_mode != BROOD__CHILD_SPEC__STOP_MODE__MAIN || spec_is_bound(spec) ||
-           spec->dynamic_user;
+           spec_is_isolated(spec);
 }
 
 bool spec_needs_cleanup(const Brood__ChildSpec *spec)
@@ -67,8 +68,9 @@ bool spec_needs_cleanup(const Brood__ChildSpec *spec)
         if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__RUNTIME &&
             !spec->directories[i]->preserve)
             return true;
-    return spec_hooks(spec)->n_after_stop > 0 || spec_sandbox(spec)->private_tmp ||
-           spec->dynamic_user;
+    /* The temporary files of an isolated child are in memory, and end with it. */
+    return spec_hooks(spec)->n_after_stop > 0 ||
+           (spec_sandbox(spec)->private_tmp && !spec_is_isolated(spec));
 }
 
 bool directory_is_local_state(const Brood__Directory *directory)
@@ -121,10 +123,10 @@ const Brood__Saves *spec_saves(const Brood__ChildSpec *spec)
 
 bool spec_same_user(const Brood__ChildSpec *one, const Brood__ChildSpec *other)
 {
-    if (one->dynamic_user != other->dynamic_user) return false;
-    if (g_strcmp0(one->dynamic_user_of, other->dynamic_user_of) != 0) return false;
-    if (one->dynamic_user) return strcmp(one->application, other->application) == 0;
-    return g_strcmp0(one->user, other->user) == 0;
+    if (one->user != NULL || other->user != NULL) return g_strcmp0(one->user, other->user) == 0;
+    if (spec_is_isolated(one) != spec_is_isolated(other)) return false;
+    if (g_strcmp0(one->user_of, other->user_of) != 0) return false;
+    return strcmp(one->application, other->application) == 0;
 }
 
 bool spec_can_reload(const Brood__ChildSpec *spec)

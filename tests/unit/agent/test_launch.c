@@ -2,7 +2,7 @@
 #include "agent/start/launch.h"
 #include "agent/start/uid_claims.h"
 #include "lib/base/files/folder.h"
-#include "lib/model/spec/dynamic_user.h"
+#include "lib/model/spec/isolation.h"
 #include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>

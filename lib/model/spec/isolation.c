@@ -1,0 +1,75 @@
+#include "lib/model/spec/isolation.h"
+#include "lib/model/spec/spec.h"
+#include <glib.h>
+#include <string.h>
+
+#define KEY_MEMORY_BYTES (512ull << 20)
+#define KEY_PIDS 512
+#define KEY_DISK_BYTES (1ull << 30)
+#define KEY_OUTPUT_RATE_BYTES (256ull << 10)
+
+char *dynamic_user_name(uint32_t uid)
+{
+    return g_strdup_printf("brood-%u", uid);
+}
+
+bool spec_has_own_user(const Brood__ChildSpec *spec)
+{
+    return spec_is_isolated(spec) || spec->user_of != NULL ||
+           !application_is_named(spec->application);
+}
+
+/* ---------------------------------------------------------------- who is isolated */
+
+bool spec_is_isolated(const Brood__ChildSpec *spec)
+{
+    return spec->isolation != NULL && spec->isolation->enabled;
+}
+
+bool spec_has_private_network(const Brood__ChildSpec *spec)
+{
+    return spec_is_isolated(spec) && spec->isolation->network != NETWORK(HOST);
+}
+
+bool isolation_is_wanted(const Brood__ChildSpec *spec, bool is_key)
+{
+    if (spec->isolation != NULL) return spec->isolation->enabled;
+    return is_key && spec->expose != NULL;
+}
+
+bool registration_is_secured(const Brood__AgentRegistration *node)
+{
+    return node->http_key != NULL;
+}
+
+bool isolation_applies(const Brood__ChildSpec *spec, bool is_key,
+                       const Brood__AgentRegistration *node)
+{
+    if (registration_is_secured(node)) return isolation_is_wanted(spec, is_key);
+    return spec_is_isolated(spec) && node->isolation_obstacle == NULL;
+}
+
+/* ---------------------------------------------------------------- limits */
+
+Brood__Limits isolation_limits(const Brood__ChildSpec *spec, bool is_isolated_key)
+{
+    Brood__Limits limits = BROOD__LIMITS__INIT;
+    if (spec->limits != NULL) limits = *spec->limits;
+    if (!is_isolated_key) return limits;
+    if (!limits.has_memory_bytes) limits.memory_bytes = KEY_MEMORY_BYTES;
+    if (!limits.has_pids) limits.pids = KEY_PIDS;
+    if (!limits.has_disk_bytes)
+        limits.disk_bytes = MAX(KEY_DISK_BYTES, spec_saves(spec)->max_size_bytes);
+    if (!limits.has_output_rate_bytes) limits.output_rate_bytes = KEY_OUTPUT_RATE_BYTES;
+    return limits;
+}
+
+bool spec_is_isolated_key(const Brood__ChildSpec *spec)
+{
+    return spec_is_isolated(spec) && strchr(spec->name, '/') != NULL; /* SERVICE/KEY */
+}
+
+Brood__Limits spec_limits(const Brood__ChildSpec *spec)
+{
+    return isolation_limits(spec, spec_is_isolated_key(spec));
+}

@@ -1,0 +1,81 @@
+/* isolation_check.c — the rules of isolation.h for valid specs. They have their own file, because
+ * brood-runner needs only the rest. */
+#include "lib/base/each.h"
+#include "lib/model/spec/isolation.h"
+#include "lib/model/spec/spec.h"
+#include <string.h>
+
+static bool check_allowed_ports(const Brood__ChildSpec *spec, const struct json_path *at,
+                                struct fault *fault)
+{
+    const Brood__Isolation *isolation = spec->isolation;
+    if (isolation->n_allow_ports > 0 && isolation->network == NETWORK(HOST))
+        return json_path_refuse_key(at, "allow_ports", fault,
+                                    "'allow_ports' has no effect with 'network: host'");
+    for (size_t i = 0; i < isolation->n_allow_ports; i++)
+        EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+            if (port->value == isolation->allow_ports[i])
+                return json_path_refuse_key(at, "allow_ports", fault,
+                                            "port %u is the child's own port '%s'", port->value,
+                                            port->key);
+    return true;
+}
+
+bool isolation_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
+{
+    if (spec->user_of != NULL && !name_is_valid(spec->user_of))
+        return json_path_refuse_key(at, "user_of", fault, "invalid workload name");
+    if (spec->user_of != NULL && spec->user != NULL)
+        return json_path_refuse_key(at, "user_of", fault,
+                                    "'user_of' and 'user' cannot be used together");
+    const Brood__Isolation *isolation = spec->isolation;
+    if (isolation == NULL) return true;
+    struct json_path path = json_path_key(at, "isolation");
+    if (!isolation->enabled) {
+        if (isolation->network == NETWORK(OUTBOUND) && isolation->n_allow_ports == 0) return true;
+        return json_path_refuse(&path, fault, "'network' and 'allow_ports' require isolation");
+    }
+    if (spec->user != NULL)
+        return json_path_refuse_key(at, "user", fault,
+                                    "'user' and 'isolation' cannot be used together, because an "
+                                    "isolated child has a user of its own");
+    if (isolation->network == NETWORK(NONE) && spec->api != NULL)
+        return json_path_refuse_key(&path, "network", fault,
+                                    "a child with 'api' needs a network to reach the servers");
+    return check_allowed_ports(spec, &path, fault);
+}
+
+/* Each key has its own user, and only one of them could own a common directory. */
+static bool check_key_directories(const Brood__ChildSpec *spec, const struct json_path *at,
+                                  struct fault *fault)
+{
+    struct json_path list = json_path_key(at, "directories");
+    for (size_t i = 0; i < spec->n_directories; i++) {
+        const Brood__Directory *directory = spec->directories[i];
+        if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION) continue;
+        if (strstr(directory->path, "${BROOD_NAME}") != NULL) continue;
+        if (strstr(directory->path, "${BROOD_REPLICA}") != NULL) continue;
+        struct json_path item = json_path_index(&list, i);
+        return json_path_refuse_key(&item, "path", fault,
+                                    "isolated keys cannot share a directory: add ${BROOD_NAME} or "
+                                    "${BROOD_REPLICA} to the path, or set 'isolation: false'");
+    }
+    return true;
+}
+
+bool isolation_check_workload(const Brood__ChildSpec *spec, bool is_on_demand,
+                              const struct json_path *at, struct fault *fault)
+{
+    if (!isolation_is_wanted(spec, is_on_demand)) {
+        if (spec->limits == NULL || !spec->limits->has_disk_bytes) return true;
+        struct json_path limits = json_path_key(at, "limits");
+        return json_path_refuse_key(&limits, "disk_bytes", fault,
+                                    "a disk limit requires 'isolation'");
+    }
+    if (!is_on_demand) return true;
+    if (spec->user != NULL || spec->user_of != NULL)
+        return json_path_refuse_key(at, spec->user != NULL ? "user" : "user_of", fault,
+                                    "isolated keys cannot share a user: remove this field, or set "
+                                    "'isolation: false'");
+    return check_key_directories(spec, at, fault);
+}
