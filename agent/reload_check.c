@@ -1,6 +1,7 @@
 /* reload_check.c — tests everything that a new agent needs, while the old agent is still running.
  */
 #include "agent/agent_internal.h"
+#include "agent/decide/formats/gateway_program.h"
 #include "agent/session/request_slot.h"
 #include "agent/start/runner_request.h"
 #include "agent/store/store.h"
@@ -68,7 +69,9 @@ static bool check_program(const char *path, int usage_code, GError **error)
 static bool check_installation(const struct agent_options *options, GError **error)
 {
     if (options->warden_argv != NULL) runner_request_locate(options->warden_argv[0]);
-    return check_program(runner_request_program(), 1, error) &&
+    g_autofree char *directory = g_path_get_dirname(runner_request_program());
+    g_autofree char *gateway = g_build_filename(directory, GATEWAY_PROGRAM, NULL);
+    return check_program(runner_request_program(), 1, error) && check_program(gateway, 1, error) &&
            check_program(options->unpacker, 2, error);
 }
 

@@ -56,6 +56,7 @@ struct launch_request {
     uint64_t key_index;    /* for the runner of a agent: see Assignment; otherwise 0 */
     uint64_t create_index; /* for a runner: see Assignment */
     uint64_t tag;          /* for a check command: the child's process tag, or 0 */
+    pid_t isolated_runner; /* for `brood exec`: the runner of the child, if that is isolated */
 };
 /* While the socket is full, these messages are queued in order. A lease skips the queue, so that a
  * warden that is busy with starts does not fence. They return false with an error if the message is

@@ -6764,7 +6764,7 @@ components:
       properties:
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`."}
         scope: {"type": "string", "pattern": "^(all|(application|group|prefix):[a-z0-9._-]+)$"}
-        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `root` allows any spec."}
+        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `default` allows specs without one, and `root` allows any spec."}
     Run:
       type: "object"
       description: "One execution of a non-permanent child, or due times that did not start one."
@@ -7386,7 +7386,7 @@ components:
       properties:
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`."}
         scope: {"type": "string"}
-        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `root` allows any spec."}
+        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `default` allows specs without one, and `root` allows any spec."}
     StoredSandbox:
       type: "object"
       nullable: true

@@ -1,7 +1,6 @@
 # Posts the cluster's problems to an incoming webhook of Slack or Mattermost. See docs/guides/monitoring.md.
 #   WEBHOOK_URL=... brood apply -f notify-chat.yaml
 name: notify-chat
-dynamic_user: true  # other children cannot read its token
 secrets:
   WEBHOOK_URL: {from_env: WEBHOOK_URL}
 command: [brood, cluster, notify]

@@ -1,7 +1,6 @@
 # Mails the cluster's problems. Every node needs a working sendmail. See docs/guides/monitoring.md.
 #   brood apply -f notify-mail.yaml
 name: notify-mail
-user: nobody  # with dynamic_user, a set-user-ID sendmail would not work
 env:
   MAIL_TO: oncall@example.com
 command:

@@ -361,13 +361,12 @@ static enum probe_scope scope_of(const struct child_checks *checks,
                                  const struct manager_watched *watched, uint32_t number)
 {
     const Brood__ChildSpec *spec = watched->assignment->spec;
-    if (spec_has_private_network(spec)) return PROBE_PRIVATE;
     enum probe_scope scope = PROBE_UNDECLARED;
     for (size_t i = 0; i < watched->status->n_ports; i++) {
         const Brood__PortEntry *port = watched->status->ports[i];
         if (port->value != number) continue;
         if (!spec_port_is_local(spec, port->key)) return PROBE_PUBLISHED;
-        if (expose_has_port(spec, port->key) &&
+        if (expose_has_port(spec, port->key) && !spec_has_private_network(spec) &&
             checks->hooks.leaves_port_open(spec, checks->hooks.data))
             return PROBE_ONLY_LOCAL;
         scope = PROBE_LOCAL;
@@ -441,7 +440,7 @@ static void begin_probe(struct subject *subject)
         .address = address_of(checks, watched.assignment->spec),
         .port = port,
         .scope = scope_of(checks, &watched, port),
-        .runner = watched.status->pid,
+        .runner = spec_has_private_network(watched.assignment->spec) ? watched.status->pid : 0,
         .skips_diagnosis = check_is_early(&subject->policy, clock_boot_ms()),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
         .headers = readiness ? ready->headers : health->headers,
@@ -479,7 +478,7 @@ void child_checks_ask_busy(struct child_checks *checks, const char *name)
         .address = address_of(checks, watched.assignment->spec),
         .port = port,
         .scope = scope_of(checks, &watched, port),
-        .runner = watched.status->pid,
+        .runner = spec_has_private_network(watched.assignment->spec) ? watched.status->pid : 0,
         .path = busy->path,
         .child = spec->may_run_twice ? NULL : &subject->process_owner,
         .owners = checks->owners,

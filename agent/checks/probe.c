@@ -233,7 +233,7 @@ static bool is_foreign(struct probe *probe)
  * has failed, clients cannot reach it, for example because the port is forwarded elsewhere. */
 static bool hides_ip4_failure(const struct probe *probe)
 {
-    if (probe->scope == PROBE_PRIVATE) return false;
+    if (probe->runner != 0) return false;
     if (probe->is_published || probe->attempt != 1 || probe->refusal == 0) return false;
     struct sockaddr_storage address;
     uv_ip4_addr("127.0.0.1", (int)probe->port, (struct sockaddr_in *)&address);
@@ -328,7 +328,7 @@ static void attempt(struct probe *probe)
         report_no_connection(probe);
         return;
     }
-    int failed = probe->scope == PROBE_PRIVATE ? open_private_socket(probe, address.ss_family) : 0;
+    int failed = probe->runner != 0 ? open_private_socket(probe, address.ss_family) : 0;
     if (failed == 0)
         failed = uv_tcp_connect(&probe->connect, &probe->tcp, (const struct sockaddr *)&address,
                                 on_connected);
@@ -371,7 +371,7 @@ static void choose_hosts(struct probe *probe, const struct probe_options *option
     bool is_local = options->scope == PROBE_LOCAL || options->scope == PROBE_ONLY_LOCAL;
     probe->scope = options->scope;
     probe->runner = options->runner;
-    probe->explains_refusal = is_local && !options->skips_diagnosis;
+    probe->explains_refusal = is_local && !options->skips_diagnosis && options->runner == 0;
     if (!is_local) probe->address = resolver_peek_one(options->address);
     probe->is_published = options->scope == PROBE_PUBLISHED && probe->address != NULL;
     if (probe->is_published) add_host(probe, probe->address);
@@ -391,7 +391,7 @@ struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options, 
     choose_hosts(probe, options);
     probe->path = g_strdup(options->path);
     if (options->path != NULL) probe->request = request_of(options);
-    probe->checks_owner = options->child != NULL && options->scope != PROBE_PRIVATE;
+    probe->checks_owner = options->child != NULL && options->runner == 0;
     if (options->child != NULL) probe->child = *options->child;
     probe->owners = options->owners;
     probe->done = done;

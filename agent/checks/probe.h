@@ -15,7 +15,6 @@ enum probe_scope {
     PROBE_LOCAL,      /* at 127.0.0.1 or ::1 */
     PROBE_ONLY_LOCAL, /* the same, and nowhere else */
     PROBE_UNDECLARED, /* at any of the three */
-    PROBE_PRIVATE,    /* the same in its private network, where no other program can answer */
 };
 
 struct probe_options {
@@ -24,9 +23,9 @@ struct probe_options {
     const char *address;
     uint32_t port;
     enum probe_scope scope;
-    pid_t runner;                       /* for PROBE_PRIVATE: a process in that network */
-    bool skips_diagnosis;               /* of a refusal: does the child listen elsewhere? */
-    const char *path;                   /* GET it; NULL: a connection is enough */
+    pid_t runner;         /* if not 0, the probe is made in the private network of this process */
+    bool skips_diagnosis; /* of a refusal: does the child listen elsewhere? */
+    const char *path;     /* GET it; NULL: a connection is enough */
     Brood__StringEntry *const *headers; /* validated by spec_check */
     size_t header_count;
     unsigned status; /* the one that passes; 0: any 2xx */

@@ -11,8 +11,9 @@
 #include <string.h>
 
 #define DNS_PORT 53
-#define TRANSPORT_HEADER_SIZE 8 /* the least that TCP and UDP have, and what an ICMP error quotes  \
-                                 */
+#define TRANSPORT_HEADER_SIZE                                                                      \
+    8 /* the least that TCP and UDP have, and what an ICMP error quotes                            \
+       */
 #define ICMP_HEADER_SIZE 8
 #define HOP_LIMIT 255
 #define IP4(a, b, c, d)                                                                            \

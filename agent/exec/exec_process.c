@@ -1,6 +1,7 @@
 #include "agent/exec/exec_process.h"
 #include "agent/decide/formats/runner_program.h"
 #include "agent/start/command_spawn.h"
+#include "lib/base/proc/proc.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -249,10 +250,13 @@ static bool open_pipes(struct exec_process *process, int *given)
     return open_pipe(&process->sources[ERRORS].fd, &given[ERRORS]);
 }
 
-static bool open_terminal(struct exec_process *process, const struct winsize *size, int *given)
+static bool open_terminal(struct exec_process *process, pid_t isolated_runner,
+                          const struct winsize *size, int *given)
 {
     const int flags = O_RDWR | O_NOCTTY | O_CLOEXEC;
-    int master = posix_openpt(flags);
+    /* An isolated child has terminals of its own, and could not find the name of another. */
+    int master = isolated_runner != 0 ? proc_open(isolated_runner, "root/dev/pts/ptmx", flags)
+                                      : posix_openpt(flags);
     if (master < 0) return false;
     process->sources[INPUT].fd = master;
     if (unlockpt(master) != 0) return false;
@@ -293,7 +297,8 @@ static bool start(struct exec_process *process, const struct launch_request *req
                   const struct winsize *terminal, int *given)
 {
     bool is_open;
-    if (terminal != NULL) is_open = open_terminal(process, terminal, given);
+    if (terminal != NULL)
+        is_open = open_terminal(process, request->isolated_runner, terminal, given);
     else is_open = open_pipes(process, given);
     if (!is_open) return false;
     if (!open_pipe(&given[RUNNER_CONTROL_FD], &process->control)) return false;

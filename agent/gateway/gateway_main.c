@@ -18,6 +18,7 @@
 #include <net/ethernet.h>
 #include <net/if_arp.h>
 #include <netinet/if_ether.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <sys/resource.h>
@@ -26,7 +27,7 @@
 #define PACKETS_PER_TURN 64
 #define RULES_REUSE_MS 1000
 #define END_SILENCE_MS 20 /* after the child's end, until nothing seems to be left */
-#define END_MS 1000
+#define END_MS 1500       /* the runner waits longer */
 
 enum { TUN_SOURCE, CONTROL_SOURCE, OWN_SOURCES };
 
@@ -36,7 +37,8 @@ struct gateway {
     GArray *nodes; /* struct in6_addr; NULL while they are unknown */
     GArray *ports; /* uint16_t */
     uint64_t nodes_until_ms;
-    GArray *sources; /* struct pollfd: ours, and then those of libslirp */
+    GHashTable *sockets; /* the set of libslirp's descriptors */
+    GArray *sources;     /* struct pollfd: ours, and then those of libslirp */
 };
 
 /* libslirp speaks Ethernet, and the TUN device only IP. */
@@ -73,13 +75,15 @@ static GArray *read_nodes(int directory)
     return nodes;
 }
 
-/* Reading can fail because the child has used up all descriptors. */
+/* Reading fails while the child has used up all descriptors, and its connections must go on. */
 static void refresh_nodes(struct gateway *gateway)
 {
-    if (clock_boot_ms() < gateway->nodes_until_ms) return;
-    g_clear_pointer(&gateway->nodes, g_array_unref);
-    gateway->nodes = read_nodes(gateway->directory);
-    if (gateway->nodes != NULL) gateway->nodes_until_ms = clock_boot_ms() + RULES_REUSE_MS;
+    GArray *nodes =
+        clock_boot_ms() >= gateway->nodes_until_ms ? read_nodes(gateway->directory) : NULL;
+    if (nodes == NULL) return;
+    if (gateway->nodes != NULL) g_array_unref(gateway->nodes);
+    gateway->nodes = nodes;
+    gateway->nodes_until_ms = clock_boot_ms() + RULES_REUSE_MS;
 }
 
 /* ---------------------------------------------------------------- packets */
@@ -208,8 +212,16 @@ static void ignore_error(const char *message G_GNUC_UNUSED, void *data G_GNUC_UN
 {
 }
 
-static void ignore_socket(int fd G_GNUC_UNUSED, void *data G_GNUC_UNUSED)
+static void add_socket(int fd, void *data)
 {
+    const struct gateway *gateway = data;
+    g_hash_table_add(gateway->sockets, GINT_TO_POINTER(fd));
+}
+
+static void remove_socket(int fd, void *data)
+{
+    const struct gateway *gateway = data;
+    g_hash_table_remove(gateway->sockets, GINT_TO_POINTER(fd));
 }
 
 static void ignore_change(void *data G_GNUC_UNUSED)
@@ -223,8 +235,8 @@ static Slirp *open_slirp(struct gateway *gateway)
                                       .clock_get_ns = now_ns,
                                       .timer_new = create_no_timer,
                                       .timer_mod = ignore_timer,
-                                      .register_poll_fd = ignore_socket,
-                                      .unregister_poll_fd = ignore_socket,
+                                      .register_poll_fd = add_socket,
+                                      .unregister_poll_fd = remove_socket,
                                       .notify = ignore_change};
     SlirpConfig config = {.version = 4,
                           .in_enabled = true,
@@ -266,6 +278,31 @@ static bool run_turn(struct gateway *gateway, bool *has_ended)
     return count > 0;
 }
 
+/* Whether the child's end of the connection has not been passed on, so that more data may come. */
+static bool is_unfinished(int socket)
+{
+    struct tcp_info info;
+    if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) != 0)
+        return false;
+    return info.tcpi_state == TCP_ESTABLISHED || info.tcpi_state == TCP_CLOSE_WAIT;
+}
+
+static bool has_unfinished_connection(const struct gateway *gateway)
+{
+    EACH_HASH_KEY (const void, socket, gateway->sockets)
+        if (is_unfinished(GPOINTER_TO_INT(socket))) return true;
+    return false;
+}
+
+/* Their peers must not take the end of this process for the end of the data. */
+static void reset_unfinished_connections(const struct gateway *gateway)
+{
+    const struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
+    EACH_HASH_KEY (const void, socket, gateway->sockets)
+        if (is_unfinished(GPOINTER_TO_INT(socket)))
+            (void)connect(GPOINTER_TO_INT(socket), &nowhere, sizeof nowhere);
+}
+
 static void drop_privileges(void)
 {
     struct rlimit files;
@@ -278,7 +315,8 @@ static void drop_privileges(void)
 
 int main(int count, char **arguments)
 {
-    struct gateway gateway = {.ports = g_array_new(FALSE, FALSE, sizeof(uint16_t)),
+    struct gateway gateway = {.sockets = g_hash_table_new(NULL, NULL),
+                              .ports = g_array_new(FALSE, FALSE, sizeof(uint16_t)),
                               .sources = g_array_new(FALSE, FALSE, sizeof(struct pollfd))};
     errno = EINVAL;
     if (count < 2 || fcntl(GATEWAY_TUN_FD, F_GETFD) < 0) fail("run without brood-runner");
@@ -296,6 +334,9 @@ int main(int count, char **arguments)
     while (!has_ended)
         run_turn(&gateway, &has_ended);
     uint64_t end_ms = clock_boot_ms() + END_MS;
-    while (run_turn(&gateway, &has_ended) && clock_boot_ms() < end_ms) {}
+    bool is_active = true;
+    while ((is_active || has_unfinished_connection(&gateway)) && clock_boot_ms() < end_ms)
+        is_active = run_turn(&gateway, &has_ended);
+    reset_unfinished_connections(&gateway);
     _exit(EXIT_SUCCESS);
 }

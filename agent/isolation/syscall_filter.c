@@ -9,11 +9,13 @@
 #include <seccomp.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 /* The kernel ignores the upper half of an argument of type int, so the filter must too. */
 #define INT_IS(argument, value) SCMP_CMP64(argument, SCMP_CMP_MASKED_EQ, UINT32_MAX, value)
 #define BITS_ARE(argument, mask, value) SCMP_CMP64(argument, SCMP_CMP_MASKED_EQ, mask, value)
+#define IS_NULL(argument) SCMP_CMP64(argument, SCMP_CMP_EQ, 0, 0)
 #define ABOVE(argument, value) SCMP_CMP64(argument, SCMP_CMP_GT, value, 0)
 #define RULE(call, error, ...)                                                                     \
     {                                                                                              \
@@ -28,6 +30,8 @@
 #else
 #define CLONE_FLAGS 0
 #endif
+/* libseccomp 2.5 does not know it. New calls are numbered alike on all architectures. */
+#define SETXATTRAT (SYS_openat2 + 26)
 /* The type and number of an ioctl(2) request, without its size. */
 #define IOCTL_IS(type, number) BITS_ARE(1, UINT16_MAX, _IO(type, number))
 
@@ -74,6 +78,9 @@ static const char *const forbidden[] = {
  * clone3, or the operations of an io_uring. */
 static const char *const missing[] = {"clone3", "io_uring_setup", "socketcall"};
 
+/* RLIMIT_FSIZE does not bound extended attributes, and saved files do not keep them. */
+static const char *const unsupported[] = {"fsetxattr", "lsetxattr", "setxattr"};
+
 static const char *const forbidden_to_gateway[] = {
     "execve",
     "execveat",
@@ -118,6 +125,11 @@ static bool add_argument_rules(scmp_filter_ctx filter)
         RULE(socket, EPROTONOSUPPORT, ABOVE(2, IPPROTO_ICMPV6)),
         /* The last close of a lingering socket blocks, and a child can pass one to the agent. */
         RULE(setsockopt, 0, INT_IS(1, SOL_SOCKET), INT_IS(2, SO_LINGER)),
+        /* Without an offset, these may wait for a socket while they hold the lock of a pipe. If the
+         * agent reads that pipe, it waits too. Programs fall back to read(2) after EINVAL. */
+        RULE(splice, EINVAL, IS_NULL(1)),
+        RULE(sendfile, EINVAL, IS_NULL(2)),
+        RULE(sendfile64, EINVAL, IS_NULL(2)),
         /* These would fill a disk at once, whatever RLIMIT_FSIZE is. posix_fallocate(3) falls back
          * to writing. The requests are XFS_IOC_RESVSP, _RESVSP64 and _ZERO_RANGE. */
         RULE(fallocate, EOPNOTSUPP, BITS_ARE(1, FALLOC_FL_PUNCH_HOLE, 0)),
@@ -143,6 +155,10 @@ static scmp_filter_ctx filter_new(void)
         seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_ERRNO(ENOSYS)) == 0;
     if (is_complete) is_complete = refuse_calls(filter, forbidden, G_N_ELEMENTS(forbidden), EPERM);
     if (is_complete) is_complete = refuse_calls(filter, missing, G_N_ELEMENTS(missing), ENOSYS);
+    if (is_complete)
+        is_complete = refuse_calls(filter, unsupported, G_N_ELEMENTS(unsupported), EOPNOTSUPP);
+    if (is_complete)
+        is_complete = seccomp_rule_add_exact(filter, SCMP_ACT_ERRNO(ENOSYS), SETXATTRAT, 0) == 0;
     if (is_complete) is_complete = add_argument_rules(filter);
     if (is_complete) return filter;
     seccomp_release(filter);

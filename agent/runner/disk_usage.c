@@ -5,11 +5,14 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/kcmp.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #define ENTRIES_PER_STEP 256
 #define DEPTH_MAX 256 /* each level holds a descriptor */
+#define DESCRIPTORS_MAX 2000000
 #define BLOCK_BYTES 512
 
 struct disk_walk {
@@ -18,29 +21,38 @@ struct disk_walk {
     GPtrArray *open;     /* DIR, the deepest last */
     GHashTable *counted; /* the inodes (gint64) of files that may be found twice */
     uint64_t entries_max;
+    bool with_deleted;
+    unsigned descriptors; /* that have been examined */
+    pid_t scanned_thread; /* whose descriptors were examined last */
     struct disk_usage usage;
 };
 
-struct disk_walk *disk_walk_new(const GArray *roots, uint64_t entries_max)
+struct disk_walk *disk_walk_new(const GArray *roots, uint64_t entries_max, bool with_deleted)
 {
     struct disk_walk walk = {.roots = roots,
                              .open = g_ptr_array_new(),
                              .counted =
                                  g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, NULL),
-                             .entries_max = entries_max};
+                             .entries_max = entries_max,
+                             .with_deleted = with_deleted};
     return g_memdup2(&walk, sizeof walk);
+}
+
+static void add_saturating(uint64_t *sum, uint64_t amount)
+{
+    *sum += MIN(amount, UINT64_MAX - *sum);
 }
 
 static void count(struct disk_walk *walk, const struct stat *status)
 {
-    uint64_t bytes = MAX((uint64_t)status->st_size, (uint64_t)status->st_blocks * BLOCK_BYTES);
+    uint64_t allocated = (uint64_t)status->st_blocks * BLOCK_BYTES;
+    uint64_t bytes = MAX((uint64_t)status->st_size, allocated);
+    gint64 inode = (gint64)status->st_ino;
     if (S_ISREG(status->st_mode) && status->st_nlink != 1) {
-        gint64 inode = (gint64)status->st_ino;
         if (!g_hash_table_add(walk->counted, g_memdup2(&inode, sizeof inode))) bytes = 0;
     }
-    if (!g_uint64_checked_add(&walk->usage.bytes, walk->usage.bytes,
-                              MAX(bytes, DISK_USAGE_ENTRY_BYTES)))
-        walk->usage.bytes = UINT64_MAX;
+    add_saturating(&walk->usage.bytes, MAX(bytes, DISK_USAGE_ENTRY_BYTES));
+    add_saturating(&walk->usage.hole_bytes, bytes - MIN(bytes, allocated));
 }
 
 /* Returns NULL if the directory cannot be opened. */
@@ -60,6 +72,7 @@ static void descend(struct disk_walk *walk, int parent, const char *name)
     }
     DIR *directory = open_directory(parent, name);
     if (directory != NULL) g_ptr_array_add(walk->open, directory);
+    else if (errno == EMFILE) walk->usage.entries = UINT64_MAX;
 }
 
 static void ascend(struct disk_walk *walk)
@@ -106,12 +119,33 @@ static void count_deleted_files(struct disk_walk *walk, pid_t pid, const char *l
     DIR *directory = open_directory(AT_FDCWD, path);
     if (directory == NULL) return;
     for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+        if (++walk->descriptors > DESCRIPTORS_MAX) {
+            walk->usage.entries = UINT64_MAX;
+            break;
+        }
         struct stat status;
         if (fstatat(dirfd(directory), entry->d_name, &status, 0) == 0 && S_ISREG(status.st_mode) &&
             status.st_nlink == 0 && is_on_a_root_device(walk, status.st_dev))
             count(walk, &status);
     }
     closedir(directory);
+}
+
+/* A thread can have descriptors of its own. */
+static void count_deleted_files_of_thread(pid_t thread, void *data)
+{
+    struct disk_walk *walk = data;
+    if (syscall(SYS_kcmp, walk->scanned_thread, thread, KCMP_FILES, 0, 0) == 0) return;
+    walk->scanned_thread = thread;
+    count_deleted_files(walk, thread, "fd");
+    count_deleted_files(walk, thread, "map_files");
+}
+
+static void count_all_deleted_files(struct disk_walk *walk)
+{
+    g_autoptr(GArray) pids = descendants_of(getpid());
+    EACH_ELEMENT (const pid_t, pid, pids)
+        proc_each_thread(*pid, count_deleted_files_of_thread, walk);
 }
 
 bool disk_walk_step(struct disk_walk *walk, struct disk_usage *usage)
@@ -122,11 +156,7 @@ bool disk_walk_step(struct disk_walk *walk, struct disk_usage *usage)
     if (has_more) return false;
     while (walk->open->len > 0)
         ascend(walk);
-    g_autoptr(GArray) pids = descendants_of(getpid());
-    EACH_ELEMENT (const pid_t, pid, pids) {
-        count_deleted_files(walk, *pid, "fd");
-        count_deleted_files(walk, *pid, "map_files");
-    }
+    if (walk->with_deleted) count_all_deleted_files(walk);
     *usage = walk->usage;
     g_ptr_array_unref(walk->open);
     g_hash_table_unref(walk->counted);

@@ -190,12 +190,23 @@ static bool set_privileges(const struct exec_context *context, struct start_fail
     return !spec_is_isolated(spec) || isolation_filter_calls(context, failure);
 }
 
+/* The child may have replaced its working directory by a link to one of the runner's descriptors in
+ * /proc, which lead out of the sandbox. The kernel then reports a path without a leading slash, but
+ * getcwd(3) would hide that. Returns false with errno. */
+static bool is_in_own_tree(void)
+{
+    char path[PATH_MAX];
+    if (syscall(SYS_getcwd, path, sizeof path) < 0) return false;
+    errno = EXDEV;
+    return path[0] == '/';
+}
+
 static bool enter_as_user(const struct exec_context *context, const struct warden_start *start,
                           pid_t parent, enum warden_step *step)
 {
     static const struct warden_start same_user = {.set_user = 0};
     const char *directory = context->spec->cwd != NULL ? context->spec->cwd : "/";
-    if (spawn_become_user(start, directory, parent, step)) return true;
+    if (spawn_become_user(start, directory, parent, step) && is_in_own_tree()) return true;
     if (*step != WARDEN_STEP_DIRECTORY || !context->is_cleaning_up) return false;
     exec_context_log("cannot enter working directory '%s': %s; after_stop runs in " INERT_DIRECTORY,
                      directory, g_strerror(errno));
@@ -213,7 +224,8 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
     if (privileges == BROOD__PRIVILEGES__FULL && !isolation_leave(context, failure)) return false;
     if (privileges == BROOD__PRIVILEGES__USER && !find_user(context->request, &start, failure))
         return false;
-    if (context->warden >= 0) setrlimit(RLIMIT_NOFILE, &context->open_files);
+    if (context->warden >= 0 && setrlimit(RLIMIT_NOFILE, &context->open_files) != 0)
+        return exec_context_fail(failure, "cannot set limits.nofile");
     if (!set_attributes(process, hook == NULL, failure)) return false;
     if (privileges != BROOD__PRIVILEGES__FULL && spec_is_isolated(spec)) {
         if (!isolation_limit_files(context, failure)) return false;

@@ -51,6 +51,8 @@ bool isolation_begin(struct exec_context *context, struct start_failure *failure
     struct rlimit *files = &context->open_files;
     if (getrlimit(RLIMIT_NOFILE, files) == 0)
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){files->rlim_max, files->rlim_max});
+    Brood__Limits limits = spec_limits(context->spec);
+    if (limits.has_nofile) *files = (struct rlimit){limits.nofile, limits.nofile};
     return true;
 }
 
@@ -71,8 +73,8 @@ bool isolation_finish(struct exec_context *context, struct start_failure *failur
     if (!mount_kernel_file_systems(failure)) return false;
     if (mkdir(ISOLATION_DIRECTORY, 0700) != 0)
         return exec_context_fail(failure, "isolation: cannot create " ISOLATION_DIRECTORY);
-    context->mount_changes = proc_open(PROC_SELF, "mountinfo", O_RDONLY);
     if (!etc_files_cover(context, failure)) return false;
+    context->mount_changes = proc_open(PROC_SELF, "mountinfo", O_RDONLY);
     /* A symbolic link appears together with its content. */
     g_autofree char *limit = g_strdup_printf("%" G_GUINT64_FORMAT, context->file_size_limit);
     if (symlink(limit, FILE_SIZE_FILE) == 0) return true;

@@ -2,6 +2,7 @@
 #include "agent/decide/exit_reason.h"
 #include "agent/runner/directory_paths.h"
 #include "agent/runner/disk_usage.h"
+#include "agent/runner/file_user.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/proc/kernel_files.h"
@@ -21,17 +22,19 @@
 #define ACTIVE_PERIOD_MS 1000
 #define IDLE_PERIOD_MS 5000
 #define REMINDER_MS 60000 /* while the disk limit stays exceeded */
-/* Writing takes CPU time. A child is examined again when it has used this much, and four times what
- * its last measurement took. */
-#define ACTIVITY_US 2000
+#define ACTIVITY_US 1000  /* of CPU time; a child that has used less is idle */
+/* Writing takes CPU time. So a child is measured again only when it has used enough to fill its
+ * remaining space at this rate, and four times as much as the last measurement took. */
+#define FASTEST_BYTES_PER_US 8192
 #define ACTIVITY_PER_COST 4
-#define DEFAULT_SHARE 8 /* a default limit is at most this fraction of the file system */
+#define ACTIVITY_MAX_US 500000 /* the child controls that cost */
+#define DEFAULT_SHARE 8        /* a default limit is at most this fraction of the file system */
 #define OWN_CGROUP "/sys/fs/cgroup" /* in the sandbox */
 
 enum disk_state {
     DISK_WITHIN,
     DISK_OVER,     /* the child runs, but cannot write to files */
-    DISK_TOO_MANY, /* it has twice as many entries as fit, and nothing but a stop prevents more */
+    DISK_TOO_MANY, /* it could grow far even so, by adding entries or by filling holes */
 };
 
 /* A number in a file of a cgroup, which increases whenever a limit is reached. */
@@ -44,7 +47,9 @@ struct limit_watch {
     Brood__Limits limits;
     uint32_t uid;
     uint64_t due_ms, reminder_ms;
-    uint64_t examined_cpu_us, cost_us; /* of the last examination */
+    uint64_t active_cpu_us;            /* the child's CPU time when it was last found active */
+    uint64_t measured_cpu_us, cost_us; /* the same at the last measurement, and what that took */
+    uint64_t free_bytes;               /* as it has found */
     struct counter forks, kills;
 
     GArray *roots; /* int; empty without a disk limit */
@@ -153,9 +158,9 @@ static uint64_t own_cpu_us(void)
     return (uint64_t)now.tv_sec * G_USEC_PER_SEC + (uint64_t)now.tv_nsec / 1000;
 }
 
-static void begin_walk(struct limit_watch *watch)
+static void begin_walk(struct limit_watch *watch, bool has_processes)
 {
-    watch->walk = disk_walk_new(watch->roots, entries_max(watch));
+    watch->walk = disk_walk_new(watch->roots, entries_max(watch), has_processes);
     watch->cost_us = 0;
 }
 
@@ -167,14 +172,17 @@ static void continue_walk(struct limit_watch *watch)
     watch->cost_us += own_cpu_us() - began_us;
     if (!is_done) return;
     watch->walk = NULL;
-    if (usage.entries > entries_max(watch)) watch->state = DISK_TOO_MANY;
+    watch->free_bytes = watch->limits.disk_bytes - MIN(usage.bytes, watch->limits.disk_bytes);
+    if (usage.entries > entries_max(watch) || usage.hole_bytes > watch->limits.disk_bytes)
+        watch->state = DISK_TOO_MANY;
     else watch->state = usage.bytes >= watch->limits.disk_bytes ? DISK_OVER : DISK_WITHIN;
 }
 
 static char *describe_disk(const struct limit_watch *watch)
 {
     const char *effect = "and cannot write until it deletes files";
-    if (watch->state == DISK_TOO_MANY) effect = "with too many or too deeply nested files";
+    if (watch->state == DISK_TOO_MANY)
+        effect = "with files that are too many, too sparse or nested too deeply";
     return g_strdup_printf("reached its disk limit of %s (limits.disk), %s",
                            size_text(watch->limits.disk_bytes).text, effect);
 }
@@ -182,7 +190,7 @@ static char *describe_disk(const struct limit_watch *watch)
 static bool open_roots(struct limit_watch *watch, const struct exec_context *context)
 {
     const char *path = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
-    int root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int root = file_user_open_directory(context->request, AT_FDCWD, path, O_RDONLY);
     if (root < 0) return false;
     g_array_append_val(watch->roots, root);
     struct statvfs disk;
@@ -207,7 +215,7 @@ static bool limit_disk(struct limit_watch *watch, struct exec_context *context,
     /* The replicas of a service have one user, and so could not have a quota each. */
     watch->has_quota = spec_is_isolated_key(context->spec) && set_quota(watch);
     if (watch->has_quota) return true;
-    for (begin_walk(watch); watch->walk != NULL;)
+    for (begin_walk(watch, false); watch->walk != NULL;)
         continue_walk(watch);
     watch->started_as = watch->state;
     context->file_size_limit = watch->state == DISK_WITHIN ? watch->limits.disk_bytes : 0;
@@ -244,18 +252,22 @@ uint64_t limit_watch_due_ms(const struct limit_watch *watch)
 static bool examine(struct limit_watch *watch, char **exceeded)
 {
     uint64_t cpu_us = read_number(AT_FDCWD, "cpu.stat", "usage_usec");
-    uint64_t used_us = cpu_us != 0 ? cpu_us - watch->examined_cpu_us : UINT64_MAX;
-    if (used_us < ACTIVITY_US && watch->state == DISK_WITHIN) return false;
-    *exceeded = examine_counters(watch);
     /* Deleting takes little CPU time, so a child that is over the limit is measured anyway. */
-    if (used_us < watch->cost_us * ACTIVITY_PER_COST && watch->state == DISK_WITHIN) return true;
-    watch->examined_cpu_us = cpu_us;
+    bool is_forced = cpu_us == 0 || watch->state != DISK_WITHIN;
+    if (!is_forced && cpu_us - watch->active_cpu_us < ACTIVITY_US) return false;
+    watch->active_cpu_us = cpu_us;
+    *exceeded = examine_counters(watch);
     if (watch->has_quota) watch->state = read_quota(watch);
-    else if (watch->roots->len > 0) begin_walk(watch);
+    if (watch->has_quota || watch->roots->len == 0) return true;
+    uint64_t needed_us = MAX(watch->free_bytes / FASTEST_BYTES_PER_US,
+                             MIN(watch->cost_us * ACTIVITY_PER_COST, ACTIVITY_MAX_US));
+    if (!is_forced && cpu_us - watch->measured_cpu_us < needed_us) return true;
+    watch->measured_cpu_us = cpu_us;
+    begin_walk(watch, true);
     return true;
 }
 
-enum limit_action limit_watch_run(struct limit_watch *watch, char **exceeded)
+bool limit_watch_run(struct limit_watch *watch, char **exceeded)
 {
     *exceeded = NULL;
     enum disk_state before = watch->state;
@@ -270,7 +282,5 @@ enum limit_action limit_watch_run(struct limit_watch *watch, char **exceeded)
         *exceeded = describe_disk(watch);
         watch->reminder_ms = now_ms + REMINDER_MS;
     }
-    if (watch->has_quota || watch->state == watch->started_as) return LIMIT_CONTINUE;
-    if (watch->state != DISK_WITHIN) return LIMIT_KILL;
-    return watch->state != before ? LIMIT_STOP : LIMIT_CONTINUE;
+    return !watch->has_quota && watch->state != watch->started_as;
 }

@@ -12,17 +12,11 @@ struct limit_watch;
  * not start. The watch lasts as long as the process. */
 struct limit_watch *limit_watch_open(struct exec_context *context, struct start_failure *failure);
 
-enum limit_action {
-    LIMIT_CONTINUE,
-    /* RLIMIT_FSIZE must change, which takes a new process. */
-    LIMIT_KILL, /* the child has too many or too large files, and can still write */
-    LIMIT_STOP, /* it has deleted enough, and cannot write yet */
-};
-
 /* When limit_watch_run is next due (CLOCK_BOOTTIME). */
 uint64_t limit_watch_due_ms(const struct limit_watch *watch);
 /* Does a small amount of work. `*exceeded` is set to a text for the child's status, for g_free, or
- * to NULL. */
-enum limit_action limit_watch_run(struct limit_watch *watch, char **exceeded);
+ * to NULL. Returns true if the child must be killed, because it has crossed its disk limit in
+ * either direction, and only a new process can get another RLIMIT_FSIZE. */
+bool limit_watch_run(struct limit_watch *watch, char **exceeded);
 
 #endif

@@ -18,7 +18,7 @@
 #define CONNECTIONS_MAX 65536
 #define OUTBOUND_MAX 4096 /* so that one child cannot take all of the node's ports */
 #define STREAM (SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC)
-#define ALL_EVENTS (EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET)
+#define ALL_EVENTS (EPOLLIN | EPOLLOUT | EPOLLPRI | EPOLLRDHUP | EPOLLET)
 
 enum { AT_DIALLED, AT_IP4_LOOPBACK, AT_IP6_LOOPBACK, ATTEMPTS };
 
@@ -34,9 +34,10 @@ struct socket {
     enum relay_direction direction;
     struct connection *connection; /* NULL in a listener */
     enum { INPUT_AWAITED, INPUT_READY, INPUT_ENDED } input;
-    bool has_hung_up;    /* so a short read does not mean that the input is exhausted */
-    bool refuses_output; /* a write has failed, but there may still be input */
-    GByteArray *unsent;  /* NULL: none */
+    bool reads_to_end; /* after a hang-up or urgent data, a short read may leave input behind */
+    /* After a reset there may still be input. A write can take the error that a read would get. */
+    enum { OUTPUT_OPEN, OUTPUT_REFUSED, OUTPUT_RESET } output;
+    GByteArray *unsent; /* NULL: none */
 };
 
 struct connection {
@@ -49,6 +50,7 @@ struct connection {
 
 struct port_relay {
     int epoll, node_network;
+    union address published;
     GPtrArray *listeners;
     GQueue connections, closed; /* the latter may still have events in this turn */
     unsigned outbound_count;
@@ -95,10 +97,11 @@ static void close_connection(struct port_relay *relay, struct connection *connec
 /* Returns how many bytes need not be sent any more. */
 static size_t send_some(struct socket *socket, const uint8_t *bytes, size_t size)
 {
-    ssize_t sent = socket->refuses_output ? -1 : send(socket->fd, bytes, size, MSG_NOSIGNAL);
+    if (socket->output != OUTPUT_OPEN) return size;
+    ssize_t sent = send(socket->fd, bytes, size, MSG_NOSIGNAL);
     if (sent >= 0) return (size_t)sent;
-    if (!socket->refuses_output && errno == EAGAIN) return 0;
-    socket->refuses_output = true;
+    if (errno == EAGAIN) return 0;
+    socket->output = errno == EPIPE ? OUTPUT_REFUSED : OUTPUT_RESET;
     return size;
 }
 
@@ -116,15 +119,17 @@ static bool send_unsent(struct socket *socket)
 static bool copy(const struct port_relay *relay, struct socket *from, struct socket *to)
 {
     static uint8_t buffer[BUFFER_BYTES];
-    if (!send_unsent(to)) return true;
+    /* Otherwise the output of `to` would be discarded for as long as it does not read. */
+    if (!send_unsent(to)) return from->output == OUTPUT_OPEN || to->input != INPUT_READY;
     for (unsigned i = 0; from->input == INPUT_READY && to->unsent == NULL; i++) {
         if (i == READS_PER_TURN) return watch(relay, EPOLL_CTL_MOD, from); /* repeats the event */
         ssize_t size = read(from->fd, buffer, sizeof buffer);
         if (size < 0 && errno != EAGAIN) return false;
+        if (size == 0 && from->output == OUTPUT_RESET) return false;
         if (size == 0) {
             from->input = INPUT_ENDED;
             shutdown(to->fd, SHUT_WR);
-        } else if (size < 0 || ((size_t)size < sizeof buffer && !from->has_hung_up)) {
+        } else if (size < 0 || ((size_t)size < sizeof buffer && !from->reads_to_end)) {
             from->input = INPUT_AWAITED;
         }
         size_t sent = size > 0 ? send_some(to, buffer, (size_t)size) : 0;
@@ -137,7 +142,7 @@ static bool copy(const struct port_relay *relay, struct socket *from, struct soc
 
 static bool is_gone(const struct socket *socket)
 {
-    return socket->input == INPUT_ENDED && socket->refuses_output;
+    return socket->input == INPUT_ENDED && socket->output != OUTPUT_OPEN;
 }
 
 static void advance(struct port_relay *relay, struct connection *connection)
@@ -175,15 +180,27 @@ static int open_on_node(const struct port_relay *relay, int family)
     return request.fd;
 }
 
-/* Returns false if this attempt would repeat the first. */
-static bool choose_address(const struct connection *connection, unsigned attempt,
-                           union address *address)
+static bool is_loopback(const union address *address)
+{
+    if (address->any.sa_family == AF_INET6) return IN6_IS_ADDR_LOOPBACK(&address->six.sin6_addr);
+    return ntohl(address->four.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+}
+
+/* Returns false if there is no such attempt. A client from the network must neither reach a program
+ * that listens only on loopback, nor appear to be local. */
+static bool choose_address(const struct port_relay *relay, const struct connection *connection,
+                           unsigned attempt, union address *address)
 {
     const union address *dialled = &connection->dialled;
     bool is_ip4 = dialled->any.sa_family == AF_INET;
     in_port_t port = is_ip4 ? dialled->four.sin_port : dialled->six.sin6_port;
     *address = *dialled;
-    if (attempt == AT_DIALLED) return true;
+    if (!is_loopback(dialled) && connection->client.direction == RELAY_INBOUND) {
+        *address = relay->published;
+        *(address->any.sa_family == AF_INET ? &address->four.sin_port : &address->six.sin6_port) =
+            port;
+    }
+    if (attempt == AT_DIALLED || !is_loopback(dialled)) return attempt == AT_DIALLED;
     if (attempt == AT_IP4_LOOPBACK) {
         address->four = (struct sockaddr_in){
             .sin_family = AF_INET, .sin_port = port, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -191,7 +208,7 @@ static bool choose_address(const struct connection *connection, unsigned attempt
     }
     address->six = (struct sockaddr_in6){
         .sin6_family = AF_INET6, .sin6_port = port, .sin6_addr = in6addr_loopback};
-    return is_ip4 || !IN6_IS_ADDR_LOOPBACK(&dialled->six.sin6_addr);
+    return is_ip4;
 }
 
 static bool begin_attempt(const struct port_relay *relay, struct socket *server,
@@ -212,7 +229,7 @@ static void connect_next(struct port_relay *relay, struct connection *connection
     while (connection->attempt < ATTEMPTS) {
         union address address;
         close_socket(relay, &connection->server, false);
-        if (!choose_address(connection, connection->attempt++, &address)) continue;
+        if (!choose_address(relay, connection, connection->attempt++, &address)) continue;
         if (begin_attempt(relay, &connection->server, &address)) return;
     }
     close_connection(relay, connection, true);
@@ -269,10 +286,10 @@ static void handle_event(struct port_relay *relay, struct socket *socket, uint32
         }
         connection->state = OPEN;
     }
-    if (events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) socket->has_hung_up = true;
-    if (socket->input == INPUT_AWAITED && (socket->has_hung_up || (events & EPOLLIN)))
+    if (events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR | EPOLLPRI)) socket->reads_to_end = true;
+    if (socket->input == INPUT_AWAITED && (socket->reads_to_end || (events & EPOLLIN)))
         socket->input = INPUT_READY;
-    if (events & EPOLLERR) socket->refuses_output = true;
+    if ((events & EPOLLERR) && socket->output == OUTPUT_OPEN) socket->output = OUTPUT_REFUSED;
     if (connection->state == OPEN) advance(relay, connection);
 }
 
@@ -307,6 +324,12 @@ bool port_relay_add(struct port_relay *relay, int listener, enum relay_direction
     /* Accepted sockets inherit it. */
     setsockopt(listener, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     return watch(relay, EPOLL_CTL_ADD, socket);
+}
+
+void port_relay_set_published(struct port_relay *relay, const struct sockaddr *address,
+                              socklen_t size)
+{
+    memcpy(&relay->published, address, MIN(size, sizeof relay->published));
 }
 
 void port_relay_close_inbound(struct port_relay *relay)

@@ -5,6 +5,7 @@
 #define BROOD_RUNNER_PORT_RELAY_H
 
 #include <stdbool.h>
+#include <sys/socket.h>
 
 enum relay_direction {
     RELAY_INBOUND,  /* the listener is on the node */
@@ -16,9 +17,12 @@ struct port_relay;
 struct port_relay *port_relay_new(int node_network);
 
 /* Takes ownership of a non-blocking listening socket. Each of its connections is continued in the
- * other network, at the address and port that its client has dialled, or else at that port on
- * loopback. Returns false with errno. */
+ * other network, at the address and port that its client has dialled. For a loopback address, the
+ * other loopback addresses are tried too. Returns false with errno. */
 bool port_relay_add(struct port_relay *relay, int listener, enum relay_direction direction);
+/* Sets the address at which inbound connections from the network are continued instead. */
+void port_relay_set_published(struct port_relay *relay, const struct sockaddr *address,
+                              socklen_t size);
 /* Closes the inbound listeners, so that clients are refused instead of being reset. */
 void port_relay_close_inbound(struct port_relay *relay);
 

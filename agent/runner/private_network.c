@@ -14,6 +14,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/if_tun.h>
+#include <linux/rtnetlink.h>
 #include <linux/sched.h>
 #include <net/if.h>
 #include <net/route.h>
@@ -108,8 +109,11 @@ static bool listen_on_node(struct private_network *network, const char *label, u
     if (is_known)
         is_known = getnameinfo(network->published->ai_addr, network->published->ai_addrlen, host,
                                sizeof host, NULL, 0, NI_NUMERICHOST) == 0;
-    errno = EADDRNOTAVAIL;
-    if (is_known && relay_port(network, host, port, RELAY_INBOUND))
+    errno = EHOSTUNREACH;
+    if (!is_known) return false;
+    port_relay_set_published(network->relay, network->published->ai_addr,
+                             network->published->ai_addrlen);
+    if (relay_port(network, host, port, RELAY_INBOUND))
         return address_host_is_loopback(host) ||
                relay_port(network, "127.0.0.1", port, RELAY_INBOUND);
     /* Behind NAT, the node does not have the address that it advertises. */
@@ -151,6 +155,16 @@ static void list_allowed_ports(const struct private_network *network)
     for (char **url = urls; *url != NULL; url++)
         if (strchr(*url, ':') != NULL)
             allow_port(network, address_read_port(strrchr(*url, ':') + 1));
+}
+
+/* A new namespace reserves the low ports, even if the node does not. */
+static bool unreserve_own_ports(const struct private_network *network)
+{
+    EACH_REPEATED (const Brood__PortEntry, entry, network->context->spec, ports)
+        if (entry->value != 0 && entry->value < IPPORT_RESERVED)
+            return kernel_file_write(AT_FDCWD, "/proc/sys/net/ipv4/ip_unprivileged_port_start",
+                                     "0");
+    return true;
 }
 
 static bool open_allowed_ports(const struct private_network *network)
@@ -236,6 +250,34 @@ static bool create_tun(struct private_network *network)
     return ioctl(network->tun, TUNSETPERSIST, 1) == 0;
 }
 
+/* Without one, the kernel sends no router solicitation, which would start the gateway. There is a
+ * sysctl for this too, but finding it takes time in proportion to the number of namespaces. */
+static void disable_link_local_address(void)
+{
+    struct {
+        struct nlmsghdr header;
+        struct ifinfomsg link;
+        struct rtattr name_header;
+        char name[RTA_ALIGN(sizeof INTERFACE)];
+        struct rtattr families, ip6, mode_header;
+        uint8_t mode[RTA_ALIGNTO];
+    } request = {
+        .header = {.nlmsg_len = sizeof request,
+                   .nlmsg_type = RTM_SETLINK,
+                   .nlmsg_flags = NLM_F_REQUEST},
+        .name_header = {RTA_LENGTH(sizeof INTERFACE), IFLA_IFNAME},
+        .name = INTERFACE,
+        .families = {RTA_LENGTH(RTA_SPACE(RTA_SPACE(1))), IFLA_AF_SPEC},
+        .ip6 = {RTA_LENGTH(RTA_SPACE(1)), AF_INET6},
+        .mode_header = {RTA_LENGTH(1), IFLA_INET6_ADDR_GEN_MODE},
+        .mode = {IN6_ADDR_GEN_MODE_NONE},
+    };
+    int routing = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_ROUTE);
+    if (routing < 0) return;
+    send(routing, &request, sizeof request, 0); /* the kernel may lack IPv6 */
+    close(routing);
+}
+
 static bool configure_tun(int control, bool with_ip6)
 {
     struct ifreq size = request_for(INTERFACE);
@@ -245,9 +287,7 @@ static bool configure_tun(int control, bool with_ip6)
                             .rt_genmask = anywhere,
                             .rt_flags = RTF_UP,
                             .rt_dev = (char[]){INTERFACE}};
-    /* Without a link-local address, the kernel sends no packet that would start the gateway. */
-    kernel_file_write(AT_FDCWD, "/proc/sys/net/ipv6/conf/" INTERFACE "/addr_gen_mode", "1");
-    kernel_file_write(AT_FDCWD, "/proc/sys/net/ipv6/conf/" INTERFACE "/router_solicitations", "0");
+    disable_link_local_address();
     if (ioctl(control, SIOCSIFMTU, &size) != 0) return false;
     if (!set_ip4(control, SIOCSIFADDR, INTERFACE, (struct in_addr){inet_addr(PRIVATE_IP4_CHILD)}))
         return false;
@@ -264,6 +304,7 @@ static bool configure(struct private_network *network, int control, bool with_ip
     bool is_done = bring_up(control, "lo");
     if (is_done && network->published != NULL)
         is_done = add_node_address(control, network->published->ai_addr);
+    if (is_done) is_done = unreserve_own_ports(network);
     if (is_done) is_done = open_allowed_ports(network);
     if (!is_done)
         return exec_context_fail(failure, "isolation: cannot set up the loopback interface");

@@ -213,13 +213,11 @@ void runner_report(struct runner *runner)
 static void enforce_limits(struct runner *runner)
 {
     g_autofree char *exceeded = NULL;
-    enum limit_action action = limit_watch_run(runner->limits, &exceeded);
+    bool must_restart = limit_watch_run(runner->limits, &exceeded);
     Brood__RunnerReport envelope = BROOD__RUNNER_REPORT__INIT;
     envelope.exceeded_limit = exceeded;
     if (exceeded != NULL) runner_send(runner, &envelope);
-    if (action == LIMIT_KILL) descendants_signal(getpid(), SIGKILL);
-    if (action == LIMIT_STOP)
-        task_signal(&runner->main, signal_from_name(runner->context.spec->stop_signal));
+    if (must_restart && !runner->context.is_cleaning_up) descendants_signal(getpid(), SIGKILL);
 }
 
 static void cover_etc_files(const struct runner *runner)
@@ -303,6 +301,7 @@ bool runner_connect(struct runner *runner)
     const char *name = g_getenv("NOTIFY_SOCKET");
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     g_strlcpy(address.sun_path, name != NULL ? name : "", sizeof address.sun_path);
+    if (address.sun_path[0] == '@') address.sun_path[0] = '\0';
     runner->socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (connect(runner->socket, (struct sockaddr *)&address, sizeof address) != 0) return false;
     if (!spec_process(runner->context.spec)->accept_main_pid) return true;

@@ -193,6 +193,7 @@ static bool prepare_isolation(struct runner *runner, struct start_failure *failu
         runner->network = private_network_open(context, failure);
         if (runner->network == NULL) return false;
     }
+    if (context->request->cleanup_only) return true;
     runner->limits = limit_watch_open(context, failure);
     return runner->limits != NULL;
 }
@@ -358,12 +359,21 @@ static bool execute_in_place(struct runner *runner)
     return fail_to_execute(runner, &failure);
 }
 
+/* Whether the runner has no part in the start once the program is executed. One report is then
+ * enough, which matters for the wake-up of a worker. */
+static bool is_started_by_exec(const Brood__ChildSpec *spec)
+{
+    if (spec_hooks(spec)->n_after_start > 0 || spec_uses_notify(spec)) return false;
+    return spec_is_isolated(spec) && !spec_process(spec)->forking;
+}
+
 static bool execute(struct runner *runner)
 {
     const struct start_failure *failure = &runner->main.failure;
-    /* The agent must receive this before the program's READY=1. */
+    bool is_last_step = is_started_by_exec(runner->context.spec);
     MESSAGE_SET(&runner->report, executed_ms, clock_boot_ms());
-    enter(runner, BROOD__RUNNER_REPORT__STAGE__EXECUTING);
+    /* The agent must receive this before the program's READY=1. */
+    if (!is_last_step) enter(runner, BROOD__RUNNER_REPORT__STAGE__EXECUTING);
     if (!is_wanted(runner)) return false;
     runner_spawn(runner, NULL);
     pid_t pid = runner->main.pid; /* it may have ended by the time that its exec is seen */
@@ -373,7 +383,8 @@ static bool execute(struct runner *runner)
         return fail_to_execute(runner, failure);
     MESSAGE_SET(&runner->report, main_pid, pid);
     if (spec_process(runner->context.spec)->forking && !await_daemon(runner)) return false;
-    enter(runner, BROOD__RUNNER_REPORT__STAGE__EXECUTING);
+    enter(runner, is_last_step ? BROOD__RUNNER_REPORT__STAGE__STARTED
+                               : BROOD__RUNNER_REPORT__STAGE__EXECUTING);
     return true;
 }
 
@@ -383,6 +394,7 @@ static bool start(struct runner *runner)
     if (!prepare(runner)) return false;
     if (runner->context.request->in_place) return execute_in_place(runner);
     if (!execute(runner)) return false;
+    if (runner->report.stage == BROOD__RUNNER_REPORT__STAGE__STARTED) return true;
     while (!runner->ready && is_running(runner))
         runner_wait(runner, RUNNER_FOREVER);
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), after_start), is_running))

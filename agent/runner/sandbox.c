@@ -249,8 +249,18 @@ static bool add_isolation(struct plan *plan)
     const char *const hidden[] = {"/run", agent, artifacts, homes};
     for (size_t i = 0; i < G_N_ELEMENTS(hidden); i++)
         if (!hide(plan, hidden[i], HIDDEN)) return false;
-    const char *socket = variable(plan, "NOTIFY_SOCKET");
+    /* Otherwise the variable comes from the spec, and could name any file. */
+    const Brood__ChildSpec *spec = plan->context->spec;
+    bool notifies = spec_uses_notify(spec) || spec_process(spec)->accept_main_pid;
+    const char *socket =
+        notifies && !plan->context->request->cleanup_only ? variable(plan, "NOTIFY_SOCKET") : NULL;
     if (socket != NULL && !add(plan, socket, OWN_READ_ONLY)) return false;
+    /* Only a token with the root right can name these. */
+    EACH_REPEATED (const char, file, spec, env_files) {
+        const char *path = file + (file[0] == '-');
+        g_autofree char *place = find_hidden_place(plan, path);
+        if (place != NULL && !add(plan, path, OWN_READ_ONLY)) return false;
+    }
     return add(plan, "/", READ_ONLY);
 }
 

@@ -59,7 +59,7 @@ struct renewer {
     struct attempt attempts[LEASE_REQUESTS_MAX];
     struct attempt *newest;      /* the one that was sent last */
     uint64_t switched_ms;        /* since when attempts have gone to its server */
-    uint32_t addresses_digest;   /* of the last node_addresses that the owner was given */
+    uint32_t addresses_digest;   /* of the last node_addresses that the owner is given */
     uint64_t round_trip_ms;      /* of the last grant */
     struct deadline next;        /* of the next renewal, hedge or retry */
     struct lease_holder *holder; /* NULL before the start and after the leave */
@@ -103,6 +103,9 @@ static void notify_owner(struct renewer *renewer, struct result result)
     struct result previous = renewer->result;
     renewer->result = result;
     g_mutex_unlock(&renewer->mutex);
+    /* The owner has not seen these addresses, so the next request must ask for them again. */
+    if (previous.grant != NULL && previous.grant->has_addresses_digest)
+        renewer->addresses_digest = 0;
     result_clear(&previous);
     uv_async_send(&renewer->notified);
 }

@@ -22,7 +22,7 @@ void command_kill_cgroup(const char *cgroup)
     g_autofree char *path = g_build_filename(cgroup, "cgroup.kill", NULL);
     int file = open(path, O_WRONLY | O_CLOEXEC);
     if (file < 0) return;
-    if (write(file, "1", 1) != 1 && errno != ENODEV)
+    if (write(file, "1", 1) != 1 && errno != ENODEV && errno != ENOENT)
         g_warning("cannot write %s: %s", path, g_strerror(errno));
     close(file);
 }

@@ -25,6 +25,12 @@ char *notify_path_new(void)
                            g_random_int(), g_random_int());
 }
 
+char *notify_abstract_name_new(void)
+{
+    return g_strdup_printf("@" PREFIX "%08x%08x%08x", g_random_int(), g_random_int(),
+                           g_random_int());
+}
+
 void notify_path_remove_stale(void)
 {
     const char *directory = find_directory();

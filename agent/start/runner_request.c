@@ -106,6 +106,7 @@ static void wrap_for_warden(struct launch_request *request, Brood__RunnerRequest
     inner->cleanup_file = g_strdup(cleanup_file);
     wrap(request, inner, weak);
     request->cleanup_ms = runner_cleanup_ms(inner->spec);
+    if (spec_is_isolated(inner->spec)) request->message.has_nofile = 0;    /* see isolation_begin */
     if (*pids > 0) *pids += spec_has_private_network(inner->spec) ? 2 : 1; /* with the gateway */
 }
 
@@ -117,7 +118,8 @@ void runner_request_of_child(struct launch_request *request, const Brood__ChildS
     /* Sharing the program's socket keeps its notifications and the runner's reports in order. */
     g_autofree char *socket = start->notify
                                   ? g_strdup(g_environ_getenv(request->variables, "NOTIFY_SOCKET"))
-                                  : notify_path_new();
+                              : spec_process(spec)->accept_main_pid ? notify_path_new()
+                                                                    : notify_abstract_name_new();
     DATA_MARKS_COPY(inner, status);
     MESSAGE_SET(inner, create_index, request->create_index);
     if (request->key_index != 0) MESSAGE_SET(inner, key_index, request->key_index);
@@ -185,5 +187,6 @@ void runner_request_of_attached(struct launch_request *request, const Brood__Chi
     message_autofree Brood__RunnerRequest *inner = inner_request_new(request, spec);
     MESSAGE_SET(inner, check_of, child);
     MESSAGE_SET(inner, attached, true);
+    if (spec_is_isolated(spec)) request->isolated_runner = child;
     wrap(request, inner, weak);
 }

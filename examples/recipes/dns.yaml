@@ -6,6 +6,5 @@ vars:
   listen: "127.0.0.1:53"
 command: ["${brood}", name, dns, --listen, "${listen}"]
 api: {read: all}
-dynamic_user: true  # other children cannot read its token
 process: {ambient_capabilities: [CAP_NET_BIND_SERVICE]}  # for port 53
 ready: {type: notify}

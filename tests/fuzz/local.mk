@@ -109,6 +109,12 @@ tests_fuzz_fuzz_witness_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_witness_LDADD = $(AGENT_LIBS)
 tests_fuzz_fuzz_witness_DEPENDENCIES = agent/libagent.a lib/model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_packet
+tests_fuzz_fuzz_packet_SOURCES = tests/fuzz/fuzz_packet.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_packet_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
+tests_fuzz_fuzz_packet_LDADD = $(AGENT_LIBS)
+tests_fuzz_fuzz_packet_DEPENDENCIES = agent/libagent.a lib/model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_import
 tests_fuzz_fuzz_import_SOURCES = tests/fuzz/fuzz_import.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_import_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=3000

@@ -16,7 +16,7 @@ PROGRAMS = [
     "tests/integration/test_raft_guard_files",
     "tests/integration/test_raft_node_strangers",
 ]
-INSTALLED = ["brood", "brood-warden", "brood-runner", "brood-unpack"]
+INSTALLED = ["brood", "brood-warden", "brood-runner", "brood-gateway", "brood-unpack"]
 RESULT = re.compile(r"^[^:]+:\d+:([PFE]):(\w+):(\w+):(\d+): (.*)$")
 HAZARDS = re.findall(
     r"\beach\((H\d+)\)", (ROOT / "controlplane/peers/guard_switch.h").read_text("utf-8")

@@ -91,7 +91,7 @@ class Cluster:
         self.brood = os.path.join(self.directory, "bin", "brood")
         place = os.path.dirname(self.brood)
         os.makedirs(place, exist_ok=True)
-        for name in ("brood", "brood-warden", "brood-runner", "brood-unpack"):
+        for name in ("brood", "brood-warden", "brood-runner", "brood-gateway", "brood-unpack"):
             if not os.path.exists(os.path.join(build, name)):
                 continue  # an older build has fewer
             shutil.copy2(os.path.join(build, name), os.path.join(place, name + ".new"))

@@ -24,6 +24,44 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_optio
     return (struct logs *)&nothing;
 }
 
+void logs_on_exceeded_limit(struct logs *logs,
+                            void (*exceeded)(const char *name, const char *text, void *data),
+                            void *data)
+{
+    (void)logs;
+    (void)exceeded;
+    (void)data;
+}
+
+/* The real ones depend on the machine that runs the simulation. */
+const char *node_isolation_obstacle(void)
+{
+    return "the kernel is simulated";
+}
+
+void node_isolation_describe(Brood__AgentRegistration *registration)
+{
+    registration->isolation_obstacle = g_strdup(node_isolation_obstacle());
+}
+
+struct node_isolation *node_isolation_open(uv_loop_t *loop, const char *data_dir)
+{
+    (void)loop;
+    (void)data_dir;
+    return (struct node_isolation *)&nothing;
+}
+
+void node_isolation_close(struct node_isolation *isolation)
+{
+    (void)isolation;
+}
+
+void node_isolation_record_grant(struct node_isolation *isolation, const Brood__LeaseGrant *grant)
+{
+    (void)isolation;
+    (void)grant;
+}
+
 void logs_detach_all(struct logs *logs)
 {
     (void)logs;

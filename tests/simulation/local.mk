@@ -53,7 +53,7 @@ if !SANITIZERS
 tests_simulation_simulate_SOURCES += tests/simulation/allocator.c tests/simulation/packed_renewals.c
 tests_simulation_simulate_LDFLAGS += -Wl,--wrap=trace_note -Wl,--wrap=json_encode_text -Wl,--wrap=json_decode_tolerant
 endif
-tests_simulation_simulate_LDADD = agent/libagent.a lib/client/libclient.a $(CONTROLPLANE_LIBS) $(CURL_LIBS) -ldl
+tests_simulation_simulate_LDADD = agent/libagent.a lib/client/libclient.a $(CONTROLPLANE_LIBS) $(CURL_LIBS) $(SECCOMP_LIBS) -ldl
 tests_simulation_simulate_DEPENDENCIES = tests/simulation/warden_core.so agent/libagent.a \
 	lib/client/libclient.a controlplane/libcontrolplane.a \
 	raft_fsm/libraft_fsm.a lib/model/libmodel.a lib/tls/libtls.a lib/base/libbase.a

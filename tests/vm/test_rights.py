@@ -65,6 +65,10 @@ for text in channel.makefile("rb"):
 """
 
 
+def dynamic_user_of_program(guest, program):
+    return "brood-" + guest.run(f"ps -o uid:20= -C {program}")
+
+
 def output_of_child(cluster, name, *command, **fields):
     """Runs the command in a child, and returns all that it has printed."""
     script = 'cd "$BROOD_DATA_DIR"; "$@" >partial 2>&1; mv partial output; exec tail -f /dev/null'
@@ -75,14 +79,14 @@ def output_of_child(cluster, name, *command, **fields):
 
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=NewMachine)
-def test_the_services_start_only_after_init_which_creates_a_missing_account(cluster):
+def test_the_services_start_only_after_init_and_a_child_gets_a_named_user(cluster):
     guest = cluster.guest
     for unit in ("brood-server", "brood-agent"):
         guest.run(f"! systemctl enable --now {unit}")
         assert guest.unit(unit, "ActiveState") == "failed"
         assert "brood init" in guest.run(f"journalctl --sync; journalctl --unit {unit}")
-    guest.run("userdel brood-child; brood init; brood run web -- sleep infinity")
-    assert guest.run("ps -o user:20= -C sleep") == "brood-child"
+    guest.run("brood init; brood run web -- sleep infinity")
+    assert guest.run("ps -o user:20= -C sleep") == dynamic_user_of_program(guest, "sleep")
 
 
 @pytest.mark.timeout(900)
@@ -91,7 +95,7 @@ def test_a_default_child_obtains_no_credential(cluster):
     cluster.deploy(
         name="other",
         command=["sleep", "infinity"],
-        dynamic_user=True,
+        isolation=True,
         channel=True,
         secrets={"PASSWORD": SECRET},
         api={"read": "all"},
@@ -126,7 +130,7 @@ def test_a_default_child_obtains_no_credential(cluster):
     script = "".join(f"curl -sko /dev/null -w '%{{http_code}} ' {each}; " for each in requests)
     script += "brood token ls >/dev/null 2>&1 && echo admin; id -un"
     *statuses, user = output_of_child(cluster, "caller", "sh", "-c", script).split()
-    assert user == "brood-child"
+    assert user.startswith("brood-")
     assert len(statuses) == len(requests)
     assert set(statuses) <= {"401", "403", "409"}, statuses
 
@@ -145,7 +149,7 @@ def test_two_keys_with_their_own_users_cannot_reach_each_others_data(cluster):
     cluster.deploy(
         name="notes",
         count="on_demand",
-        dynamic_user=True,
+        isolation=True,
         channel=True,
         command=["python3", "-c", WORKER],
         directories=[{"type": "state", "path": "notes/${BROOD_NAME}"}],

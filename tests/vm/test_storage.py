@@ -64,13 +64,15 @@ def test_a_partition_loses_no_flushed_record_on_nfs(cluster, squash):
 
     export_share(guest, squash)
     if squash == "root_squash":
-        guest.run("install -d -o brood-child -g brood-child -m 700 /srv/export/log")
+        guest.run("install -d -o daemon -g daemon -m 700 /srv/export/log")
     add_node(cluster)
     guest.run(f"{MOUNT}; install -m 666 /dev/null /run/flushed")
     cluster.disable_witnesses()
     cluster.cli("node", "cordon", GUEST_NAME)
     directory = {"type": "state", "path": "shared/log", "shared": True}
-    cluster.deploy(name="log", command=["python3", "-c", WRITER], directories=[directory])
+    cluster.deploy(
+        name="log", command=["python3", "-c", WRITER], directories=[directory], user="daemon"
+    )
     cluster.cli("node", "uncordon", GUEST_NAME)
     first = cluster.wait_running("log", "far")
     cluster.wait("it has flushed records", flushed)
@@ -103,7 +105,7 @@ def test_a_purge_keeps_the_childrens_data_and_mounted_shares(cluster):
     guest.run(
         f"""systemctl stop brood-agent
         mkdir -p {data}/db {data}/bound
-        install -d -o brood-child -g brood-child -m 700 /srv/export/db /srv/bound
+        install -d -o daemon -g daemon -m 700 /srv/export/db /srv/bound
         {MOUNT}
         mount --bind /var/lib/shared/db {data}/db; mount --bind /srv/bound {data}/bound
         systemctl start brood-agent"""
@@ -111,7 +113,9 @@ def test_a_purge_keeps_the_childrens_data_and_mounted_shares(cluster):
     cluster.wait("the node is ready", lambda: " ready " in guest.run("brood node ls"))
     script = "echo row | tee $BROOD_DATA_DIR/rows $STATE_DIRECTORY/rows; exec sleep infinity"
     for name in ("db", "bound", "plain"):
-        cluster.start_child(name, "--directory", f"state={name}", "--", "sh", "-c", script)
+        cluster.start_child(
+            name, "--user=daemon", "--directory", f"state={name}", "--", "sh", "-c", script
+        )
     places = ["/srv/export/db", "/srv/bound", f"{data}/plain", "/var/lib/plain"]
     read = "cat " + " ".join(f"{place}/rows" for place in places)
     cluster.wait("all have written", lambda: guest.run(read).split() == ["row"] * 4)
@@ -125,5 +129,7 @@ def test_a_purge_keeps_the_childrens_data_and_mounted_shares(cluster):
     # The machine can be set up again, and a child finds its files.
     guest.run("rm -r /root/.config/brood; dpkg -i /root/package.deb")
     guest.run("brood init")
-    guest.run("brood run db -- sh -ec 'cd $BROOD_DATA_DIR; cp rows found; exec sleep infinity'")
+    guest.run(
+        "brood run db -u daemon -- sh -ec 'cd $BROOD_DATA_DIR; cp rows found; exec sleep infinity'"
+    )
     cluster.wait("it has found them", lambda: guest.run("cat /srv/export/db/found") == "row")

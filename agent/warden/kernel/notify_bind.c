@@ -12,17 +12,18 @@ static bool bind_for_all_users(int descriptor, const struct sockaddr_un *address
 {
     if (setsockopt(descriptor, SOL_SOCKET, SO_PASSCRED, &(int){1}, sizeof(int)) != 0) return false;
     if (bind(descriptor, (const struct sockaddr *)address, sizeof *address) != 0) return false;
-    return chmod(address->sun_path, 0666) == 0;
+    return address->sun_path[0] == '\0' || chmod(address->sun_path, 0666) == 0;
 }
 
 int notify_bind(const char *path)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    if (path[0] != '/' || strlen(path) >= sizeof address.sun_path) {
+    if ((path[0] != '/' && path[0] != '@') || strlen(path) >= sizeof address.sun_path) {
         errno = EINVAL;
         return -1;
     }
     memcpy(address.sun_path, path, strlen(path) + 1);
+    if (path[0] == '@') address.sun_path[0] = '\0';
     int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (descriptor < 0) return -1;
     if (!bind_for_all_users(descriptor, &address)) {
@@ -61,6 +62,7 @@ void notify_unlink(int descriptor)
     char relay[sizeof address.sun_path + sizeof NOTIFY_RELAY_SUFFIX];
     if (getsockname(descriptor, (struct sockaddr *)&address, &(socklen_t){sizeof address}) != 0)
         return;
+    if (address.sun_path[0] == '\0') return;
     snprintf(relay, sizeof relay, "%s" NOTIFY_RELAY_SUFFIX, address.sun_path);
     unlink(relay);
     unlink(address.sun_path);

@@ -7,8 +7,9 @@
 /* Appended to the path of a child's socket to name the socket of its runner. */
 #define NOTIFY_RELAY_SUFFIX ".relay"
 
-/* Returns a non-blocking datagram socket at the absolute `path`, or -1 with errno. All users can
- * write to it, so the reader must check the credentials that come with each datagram. */
+/* Returns a non-blocking datagram socket at the absolute `path`, or -1 with errno. A leading '@'
+ * stands for an abstract name that is padded with zeros. All users can write to it, so the reader
+ * must check the credentials that come with each datagram. */
 int notify_bind(const char *path);
 /* Receives a datagram without blocking, with these flags of recv(2). Returns its size, or -1 with
  * errno. `sender` is 0 if the kernel does not identify it. */

@@ -102,6 +102,14 @@ static bool set_open_files(const struct warden_start *start)
     return setrlimit(RLIMIT_NOFILE, &limit) == 0;
 }
 
+/* A service manager gives the agent a session keyring, which all users would share. A new one
+ * counts towards the caller's quota of keys. Root's is large, except in a container. Any other
+ * error means that the child cannot use keys either. */
+static bool join_new_keyring(void)
+{
+    return syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL) >= 0 || errno != EDQUOT;
+}
+
 static bool become_user(const struct warden_start *start)
 {
     if (!start->set_user) return true;
@@ -110,17 +118,14 @@ static bool become_user(const struct warden_start *start)
         errno = EINVAL;
         return false;
     }
-    /* A service manager gives the agent a session keyring, which all users would share. The new one
-     * counts towards root's quota of keys, which is large. A sandbox may refuse the call. */
-    if (syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL) < 0 && errno != ENOSYS &&
-        errno != EPERM)
-        return false;
+    bool has_keyring = join_new_keyring();
     gid_t groups[WARDEN_GROUPS_MAX];
     for (uint32_t i = 0; i < start->group_count; i++)
         groups[i] = start->groups[i];
     if (setgroups(start->group_count, groups) != 0) return false;
     if (setresgid(start->gid, start->gid, start->gid) != 0) return false;
-    return setresuid(start->uid, start->uid, start->uid) == 0;
+    if (setresuid(start->uid, start->uid, start->uid) != 0) return false;
+    return has_keyring || join_new_keyring();
 }
 
 bool spawn_become(const struct warden_start *start, const char *directory, pid_t parent,

@@ -711,12 +711,6 @@ Brood__PartitionPolicy spec_partition(const Brood__ChildSpec *spec)
     return holds ? BROOD__PARTITION_POLICY__HOLD : spec->partition;
 }
 
-bool spec_uses_notify(const Brood__ChildSpec *spec)
-{
-    return (spec->ready != NULL && spec->ready->type == BROOD__READY__TYPE__NOTIFY) ||
-           (spec->health != NULL && spec->health->type == BROOD__HEALTH__TYPE__NOTIFY);
-}
-
 /* The higher of `level` and the level that `message` needs. */
 static unsigned raise_level(unsigned level, const struct field_rule *rules,
                             const ProtobufCMessage *message)

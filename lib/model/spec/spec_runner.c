@@ -129,6 +129,12 @@ bool spec_same_user(const Brood__ChildSpec *one, const Brood__ChildSpec *other)
     return strcmp(one->application, other->application) == 0;
 }
 
+bool spec_uses_notify(const Brood__ChildSpec *spec)
+{
+    return (spec->ready != NULL && spec->ready->type == BROOD__READY__TYPE__NOTIFY) ||
+           (spec->health != NULL && spec->health->type == BROOD__HEALTH__TYPE__NOTIFY);
+}
+
 bool spec_can_reload(const Brood__ChildSpec *spec)
 {
     return spec_reload(spec)->n_commands > 0 || spec_reload(spec)->signal != NULL;

@@ -29,7 +29,7 @@ class Rig:
     def __init__(self, machine, build):
         self.machine, self.name = machine, None
         self.root = pathlib.Path(f"/proc/{machine.first}/root")
-        for program in ("brood", "brood-warden", "brood-runner", "brood-unpack"):
+        for program in ("brood", "brood-warden", "brood-runner", "brood-gateway", "brood-unpack"):
             shutil.copy(build / program, self.root / "usr/local/bin")
         for library in map(
             pathlib.Path, re.findall(r"=> (/\S+)", call("ldd", str(build / "brood")))

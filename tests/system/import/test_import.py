@@ -341,16 +341,18 @@ def test_the_default_user_is_announced_only_where_it_applies(brood, directory, n
     pathlib.Path(directory, name).write_text(text)
     done = run_import(brood, directory, "-o", "json", name)
     assert json.loads(done.stdout)["children"][0].get("user") == user
-    assert ("default user" in done.stderr) == (user is None)
+    assert ("application's user" in done.stderr) == (user is None)
 
 
-@pytest.mark.parametrize("name, wanted", [("unknown-name", (True, None)), ("root", (None, "root"))])
+@pytest.mark.parametrize(
+    "name, wanted", [("unknown-name", ({"network": "host"}, None)), ("root", (None, "root"))]
+)
 def test_a_dynamic_user_is_kept_unless_its_account_exists(brood, directory, name, wanted):
     unit = f"[Service]\nExecStart=/bin/true\nDynamicUser=yes\nUser={name}\n"
     pathlib.Path(directory, "a.service").write_text(unit)
     done = run_import(brood, directory, "-o", "json", "a.service")
     (child,) = json.loads(done.stdout)["children"]
-    assert (child.get("dynamic_user"), child.get("user")) == wanted, child
+    assert (child.get("isolation"), child.get("user")) == wanted, child
 
 
 @pytest.mark.parametrize(

@@ -210,7 +210,9 @@ class Driver:
             manifest["handoff_timeout_ms"] = 5000
         else:
             manifest["command"] = self.command(service.version)
-            manifest |= {"expose": True}
+            # The keys are isolated by default.
+            sandbox = {"read_only": [self.recorder], "writable": [self.fleet.records]}
+            manifest |= {"expose": True, "sandbox": sandbox}
         if name == NOTES:
             manifest["files"] = "local"
         if name == LEDGERS:

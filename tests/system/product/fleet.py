@@ -28,7 +28,7 @@ from tests.system.partitions import machines
 
 COMMAND_S = 240
 KEEP_ALIVE_S = 5  # far less than a server allows
-PROGRAMS = "brood", "brood-warden", "brood-runner", "brood-unpack"
+PROGRAMS = "brood", "brood-warden", "brood-runner", "brood-gateway", "brood-unpack"
 DISK_SIZE = "400M"
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, struct.pack("I", 2)
 # $0 is the file with the boot id, and $1 the unit's cgroup.
@@ -321,7 +321,7 @@ def is_accepted(server, tls_dir=None, token=None):
 
 class Fleet:
     """The switch, and the machines by their names. A machine is built when it is first named.
-    Programs and disks are in a private /run, because a dynamic user cannot see /tmp. Logs and the
+    Programs and disks are in a private /run, in which isolated keys see only what they are given. Logs and the
     children's `records` are in `directory`, which is kept after a failure."""
 
     def __init__(self, tools, directory):

@@ -51,6 +51,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/decide/test_manager_walk.c \
 	tests/unit/agent/decide/test_usage.c \
 	tests/unit/agent/decide/test_use_order.c \
+	tests/unit/agent/decide/test_isolation.c \
 	tests/unit/agent/decide/test_vouches.c \
 	tests/unit/agent/decide/test_witness_packet.c
 tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcdir)/tests/unit/agent/decide/endings.txt\" \

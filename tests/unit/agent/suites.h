@@ -40,6 +40,7 @@ Suite *suite_session(void);
 Suite *suite_lease_holder(void);
 Suite *suite_use_order(void);
 Suite *suite_vouches(void);
+Suite *suite_isolation(void);
 Suite *suite_witness_packet(void);
 Suite *suite_agent_http(void);
 Suite *suite_channel_line(void);

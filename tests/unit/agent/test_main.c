@@ -22,9 +22,10 @@ int main(void)
         suite_secret_mask,    suite_session,
         suite_lease_holder,   suite_usage,
         suite_use_order,      suite_vouches,
-        suite_witness_packet, suite_agent_http,
-        suite_channel_line,   suite_channel,
-        suite_stop_signal,    suite_copy_rules,
+        suite_isolation,      suite_witness_packet,
+        suite_agent_http,     suite_channel_line,
+        suite_channel,        suite_stop_signal,
+        suite_copy_rules,
     };
     return suites_run(suites, sizeof suites / sizeof suites[0]);
 }

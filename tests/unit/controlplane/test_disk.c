@@ -1,11 +1,15 @@
 /* What is still taken when the disk fills, and what the bytes of libraft's files say. */
 #include "controlplane/consensus/raft_segment.h"
 #include "controlplane/decide/disk_reserve.h"
+#include "raft_fsm/commands/command_table.h"
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define MIB (1024ull * 1024)
+#define USES_RESERVE(kind, ...)                                                                    \
+    command_may_use_disk_reserve(                                                                  \
+        &(Brood__Command){.kind_case = BROOD__COMMAND__KIND_##kind, __VA_ARGS__})
 
 START_TEST(the_reserve_fits_the_disk)
 {
@@ -36,16 +40,17 @@ END_TEST
 
 START_TEST(low_disk_space_rejects_user_writes_but_not_internal_commands)
 {
-    ck_assert(disk_level_admits(DISK_ENOUGH, BROOD__COMMAND__KIND_PUT_CHILD));
-    ck_assert(!disk_level_admits(DISK_LOW, BROOD__COMMAND__KIND_PUT_CHILD));
-    ck_assert(!disk_level_admits(DISK_LOW, BROOD__COMMAND__KIND_APPLY_MANIFEST));
-    ck_assert(disk_level_admits(DISK_LOW, BROOD__COMMAND__KIND_ASSIGN));
-    ck_assert(disk_level_admits(DISK_LOW, BROOD__COMMAND__KIND_REPORT));
-    ck_assert(!disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_PUT_CHILD));
-    ck_assert(disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_REPORT));
-    ck_assert(disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_NODE_CHANGE));
-    ck_assert(disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_REMOVE_SERVER));
-    ck_assert(disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_ADD_SERVER));
+    ck_assert(!USES_RESERVE(PUT_CHILD));
+    ck_assert(!USES_RESERVE(APPLY_MANIFEST));
+    ck_assert(USES_RESERVE(ASSIGN));
+    ck_assert(USES_RESERVE(REPORT));
+    ck_assert(USES_RESERVE(NODE_CHANGE));
+    ck_assert(USES_RESERVE(REMOVE_SERVER));
+    ck_assert(USES_RESERVE(ADD_SERVER));
+    Brood__WorkerRequest request = {.kind = BROOD__WORKER_REQUEST__KIND__WAKE};
+    ck_assert(!USES_RESERVE(WORKER_REQUEST, .worker_request = &request));
+    request.kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
+    ck_assert(USES_RESERVE(WORKER_REQUEST, .worker_request = &request));
 }
 END_TEST
 

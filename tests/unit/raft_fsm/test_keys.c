@@ -634,13 +634,15 @@ static Brood__Command *random_command(GRand *random)
     return write;
 }
 
+static const Brood__ChildSpec isolated = {.isolation = &(Brood__Isolation){.enabled = true}};
+
 /* The rig checks the totals and other invariants, and compares a restored state, at each step. */
 /* `seen` maps each uid to its owner, and each owner to its uid, for all time. */
 static void ck_users_are_lasting_and_distinct(GHashTable *seen)
 {
     g_autoptr(GPtrArray) children = state_service_page(state, "web", NULL, SIZE_MAX);
     EACH_POINTER (const struct child_record, child, children) {
-        message_autofree Brood__DynamicUser *user = child_dynamic_user(child, "secret");
+        message_autofree Brood__DynamicUser *user = child_dynamic_user(child, &isolated, "secret");
         g_autofree char *uid = g_strdup_printf("%u", user->uid);
         ck_assert_str_eq(g_hash_table_lookup(seen, uid) ?: user->owner, user->owner);
         ck_assert_str_eq(g_hash_table_lookup(seen, user->owner) ?: uid, uid);
@@ -782,8 +784,9 @@ START_TEST(a_reseal_keeps_dynamic_users)
     wake("a");
     DO(reseal_stored(state, "0a0a0a0a"));
     const struct child_record *worker = state_child(state, name_of("a"));
-    message_autofree Brood__DynamicUser *before = child_dynamic_user(worker, "k");
-    message_autofree Brood__DynamicUser *after = child_dynamic_user(worker, state_uid_key(state));
+    message_autofree Brood__DynamicUser *before = child_dynamic_user(worker, &isolated, "k");
+    message_autofree Brood__DynamicUser *after =
+        child_dynamic_user(worker, &isolated, state_uid_key(state));
     ck_assert(message_equal(&before->base, &after->base));
 }
 END_TEST

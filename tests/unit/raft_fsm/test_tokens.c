@@ -27,9 +27,9 @@ static void set_up(void)
 {
     state = state_new();
     ck_assert_int_eq(apply_code(state, put_supervisor("shop", -1)), FAULT_NONE);
-    ci = made(create_token(
-        "{'name':'ci','rules':[{'right':'deploy','scope':'application:shop','users':['www']},"
-        "{'right':'deploy','scope':'prefix:sys-','users':['root']}]}"));
+    ci = made(create_token("{'name':'ci','rules':[{'right':'deploy','scope':'application:shop','"
+                           "users':['www','default']},"
+                           "{'right':'deploy','scope':'prefix:sys-','users':['root']}]}"));
 }
 
 static void tear_down(void)
@@ -146,7 +146,7 @@ static const struct {
 START_TEST(a_token_cannot_take_a_dns_name_from_another_scope)
 {
     g_autofree char *shop = made(create_token("{'name':'shop','rules':[{'right':'deploy','scope':'"
-                                              "application:shop','users':['www']}]}"));
+                                              "application:shop','users':['www','default']}]}"));
     const char *wanted = clashes[_i].wanted;
     g_autofree char *foreign =
         g_strdup_printf("'application':'bank','groups':['%s']", clashes[_i].group);
@@ -196,8 +196,8 @@ END_TEST
 
 START_TEST(a_token_cannot_remove_or_regroup_a_child_of_another_user)
 {
-    g_autofree char *all = made(
-        create_token("{'name':'all','rules':[{'right':'deploy','scope':'all','users':['www']}]}"));
+    g_autofree char *all = made(create_token(
+        "{'name':'all','rules':[{'right':'deploy','scope':'all','users':['www','default']}]}"));
     DO(apply_manifest("{'application':'shop','children':[{'name':'root','command':['x']}]}"));
     FORBIDDEN(by_token(all, child_request("root", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL)));
     FORBIDDEN(by_token(all, put_member("front", "root", false)));
@@ -322,7 +322,8 @@ static const struct {
     {"{'name':'a','rules':[{'right':'read'}]}", "/rules/0/scope"},
     {"{'name':'a','rules':[{'right':'read','scope':'prefix:'}]}", "/rules/0/scope"},
     {"{'name':'a','rules':[{'right':'deploy','scope':'all','users':['*']}]}", "/rules/0/users"},
-    {"{'name':'a','rules':[{'right':'admin','scope':'all','users':['www']}]}", "/rules/0/users"},
+    {"{'name':'a','rules':[{'right':'admin','scope':'all','users':['www','default']}]}",
+     "/rules/0/users"},
 };
 
 START_TEST(a_bad_request_for_a_token_names_its_field)
@@ -436,35 +437,36 @@ END_TEST
 
 START_TEST(sharing_a_dynamic_user_requires_the_right_to_deploy_its_workload)
 {
-    g_autofree char *narrow = made(create_token(
-        "{'name':'narrow','rules':[{'right':'deploy','scope':'prefix:job','users':['www']}]}"));
-    const char *sharing = "'dynamic_user':true,'dynamic_user_of':'web'";
-    DO(put_with("job", "'dynamic_user':true")); /* the prefix does not allow it to join "shop" */
-    DO(by_token(narrow, put_with("job", "'dynamic_user':true")));
+    g_autofree char *narrow =
+        made(create_token("{'name':'narrow','rules':[{'right':'deploy','scope':'prefix:job','users'"
+                          ":['www','default']}]}"));
+    const char *sharing = "'isolation':true,'user_of':'web'";
+    DO(put_with("job", "'isolation':true")); /* the prefix does not allow it to join "shop" */
+    DO(by_token(narrow, put_with("job", "'isolation':true")));
     ck_assert_int_eq(apply_code(state, by_token(narrow, put_with("job", sharing))),
                      FAULT_FORBIDDEN);
-    DO(put_with("web", "'dynamic_user':true"));
+    DO(put_with("web", "'isolation':true"));
     ck_assert_int_eq(apply_code(state, by_token(narrow, put_with("job", sharing))),
                      FAULT_FORBIDDEN);
     DO(by_token(ci, put_with("job", sharing)));
     start_on_node("job");
     ck_assert_int_eq(exec_code(narrow, "job"), FAULT_FORBIDDEN);
     ck_assert_int_eq(exec_code(ci, "job"), FAULT_NONE);
-    DO(put_with("web", "'dynamic_user':true,'api':{'read':'all'}"));
+    DO(put_with("web", "'isolation':true,'api':{'read':'all'}"));
     ck_assert_int_eq(exec_code(ci, "job"), FAULT_FORBIDDEN);
 }
 END_TEST
 
 START_TEST(running_beside_a_child_requires_the_right_to_make_its_calls)
 {
-    DO(put_with("teller", "'dynamic_user':true,'channel':true,'may_call':['bank/ledger']"));
+    DO(put_with("teller", "'isolation':true,'channel':true,'may_call':['bank/ledger']"));
     start_on_node("teller");
     ck_assert_int_eq(exec_code(ci, "teller"), FAULT_FORBIDDEN);
-    FORBIDDEN(by_token(ci, put_with("job", "'dynamic_user':true,'dynamic_user_of':'teller'")));
+    FORBIDDEN(by_token(ci, put_with("job", "'isolation':true,'user_of':'teller'")));
 
     /* Calls among a service's own replicas need no right. */
-    g_autofree char *narrow = made(create_token(
-        "{'name':'narrow','rules':[{'right':'deploy','scope':'group:own','users':['www']}]}"));
+    g_autofree char *narrow = made(create_token("{'name':'narrow','rules':[{'right':'deploy','"
+                                                "scope':'group:own','users':['www','default']}]}"));
     DO(apply_manifest(WEB_MANIFEST,
                       WWW "'count':1,'groups':['own'],'channel':true,'may_call':['web']"));
     start_on_node("web-0");
@@ -474,12 +476,12 @@ END_TEST
 
 START_TEST(sharing_a_dynamic_user_requires_the_rights_of_replicas_with_an_earlier_spec)
 {
-    DO(apply_manifest(WEB_MANIFEST, "'dynamic_user':true,'count':2,'api':{'read':'all'},"
+    DO(apply_manifest(WEB_MANIFEST, "'isolation':true,'count':2,'api':{'read':'all'},"
                                     "'update':{'max_parallel':0,'stable_ms':0}"));
     start_on_node("web-0");
     start_on_node("web-1");
-    DO(apply_manifest(WEB_MANIFEST, "'dynamic_user':true,'count':2,'update':{'max_parallel':1}"));
-    FORBIDDEN(by_token(ci, put_with("job", "'dynamic_user':true,'dynamic_user_of':'web'")));
+    DO(apply_manifest(WEB_MANIFEST, "'isolation':true,'count':2,'update':{'max_parallel':1}"));
+    FORBIDDEN(by_token(ci, put_with("job", "'isolation':true,'user_of':'web'")));
 }
 END_TEST
 

@@ -78,7 +78,7 @@ def test_a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
     ):
         with replaced(cluster.brood, text):
             expect_failure(cluster, words)
-    for name in ("brood-runner", "brood-unpack"):
+    for name in ("brood-runner", "brood-gateway", "brood-unpack"):
         path = os.path.join(os.path.dirname(cluster.brood), name)
         for text in (None, "#!/bin/sh\nexit 127\n"):
             with replaced(path, text):

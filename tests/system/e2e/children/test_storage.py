@@ -199,9 +199,9 @@ def test_a_job_without_a_user_takes_over_only_its_own_data(cluster, start_node):
         return cluster.run("run", name, *options, "--", "touch", f"/var/lib/{path}/file")
 
     for _ in range(2):
-        assert "does not take them over" in job("backup", "--dynamic-user", "db").stderr
+        assert "does not take them over" in job("backup", "--isolation", "db").stderr
     assert (node.state / "db/starts").stat().st_uid == 0
-    for user in ("--user=root", "--dynamic-user"):
+    for user in ("--user=root", "--isolation"):
         done = job("report", user, "report")
         assert done.returncode == 0, done.stderr
 
@@ -210,7 +210,7 @@ def test_a_job_without_a_user_takes_over_only_its_own_data(cluster, start_node):
 def test_a_file_that_the_private_tmp_hides_is_explained(cluster, start_node):
     start_node("a")
     for name, fields in (("a", {"command": ["/tmp/app"]}), ("b", {"cwd": "/var/tmp/app"})):
-        cluster.put({"name": name, "dynamic_user": True, "command": ["true"], **fields}, wait=None)
+        cluster.put({"name": name, "isolation": True, "command": ["true"], **fields}, wait=None)
         assert "its own /tmp" in cluster.wait_state(name, "failed")["reason"]
 
 

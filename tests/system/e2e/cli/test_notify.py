@@ -53,7 +53,6 @@ class Receiver:
 def example_manifest(cluster, kind, options, **secrets):
     """An example with this build's program, further options, and the values of its secrets."""
     spec = yaml.safe_load((EXAMPLES / f"notify-{kind}.yaml").read_text())
-    del spec["user" if "user" in spec else "dynamic_user"]
     path = (
         f"{cluster.directory}:{os.path.dirname(cluster.public_copy(cluster.brood))}:/usr/bin:/bin"
     )

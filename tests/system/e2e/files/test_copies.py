@@ -17,7 +17,7 @@ from tests.lib.programs import fetch
 from tests.lib.saver import objects_on
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.children.test_runner_features import node_in, require_wrapper
-from tests.system.e2e.security.test_dynamic_users import FIRST_UID, var_lib  # noqa: F401
+from tests.system.e2e.security.test_isolated_users import FIRST_UID, var_lib  # noqa: F401
 
 # Runs each message as a shell command in its data directory, and replies with the output. The
 # message "=TEXT" instead writes through a mapping of the file `mapped`, which it keeps.
@@ -402,7 +402,7 @@ def test_an_ordinary_user_without_cgroups_saves_files_too(cluster):
 @pytest.mark.cluster(servers=1, agents=0)
 def test_restored_files_belong_to_a_dynamic_user(cluster, var_lib):  # noqa: F811
     require_wrapper("unshare", "--mount", "--ipc", "setpriv", f"--reuid={FIRST_UID}")
-    deploy(cluster, saves=OFTEN, dynamic_user=True)
+    deploy(cluster, saves=OFTEN, isolation=True)
     check_restore(cluster, var_lib / "agent")
 
 

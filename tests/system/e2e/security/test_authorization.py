@@ -103,7 +103,7 @@ def bearer(secret):
     return {"Authorization": secret and f"Bearer {secret}"}
 
 
-def new_token(cluster, name, *rules, users=(USER,), by=None, status=201, **fields):
+def new_token(cluster, name, *rules, users=(USER, "default"), by=None, status=201, **fields):
     """Each rule is "RIGHT SCOPE"."""
     rules = [
         {
@@ -654,10 +654,3 @@ def test_a_scoped_token_cannot_read_or_write_outside_its_scope(cluster):
     check_previews(cluster)
     check_single_purposes(cluster)
     check_delegation(cluster)
-
-
-@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=0)
-def test_without_brood_init_only_a_token_for_root_may_omit_the_user(cluster):
-    """The agents of such a cluster may have no default user."""
-    token, spec = holder(cluster, "ci", "deploy all"), dict(SPEC, user=None)
-    refused(cluster, token, "PUT", "/v1/children/web", spec, "as the user 'root'", "/user")

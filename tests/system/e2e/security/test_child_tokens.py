@@ -37,7 +37,7 @@ def start_dns(cluster):
     listen = f"127.0.0.1:{cluster.port + 53}"
     variables = f"--var=brood={cluster.public_copy(cluster.brood)}", f"--var=listen={listen}"
     spec = yaml.safe_load((ROOT / "examples/recipes/dns.yaml").read_text())
-    del spec["dynamic_user"], spec["process"]  # they need root
+    del spec["process"]  # it needs root
     run(cluster, "apply", "--no-wait", "-f", "-", *variables, stdin=yaml.safe_dump(spec))
     return cluster.wait_all_running(1)[0]
 

@@ -1,14 +1,13 @@
 """The user of a child whose spec names none."""
 
 import json
-import os
 import pathlib
 import re
 
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import DEADLINE_S, call, wait_until
+from tests.lib.harness import DEADLINE_S, wait_until
 from tests.lib.managed import ManagedCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(120)]
@@ -27,16 +26,21 @@ def token(cluster, name, *flags):
     return {"Authorization": f"Bearer {secret}"}
 
 
-def default_user(cluster):
-    settings = (cluster.home(1) / "agent.conf").read_text()
-    return re.search("^default-user = (.*)", settings, re.M)[1]
-
-
-def reconfigure(cluster, user):
-    arguments = [*cluster.programs["agent-n1"].arguments[2:], f"--default-user={user}"]
-    session = cluster.node("n1")["session"]
-    call(cluster.brood, "agent", "reload", "--reconfigure", *arguments)
-    wait_until("it has registered again", lambda: cluster.node("n1")["session"] != session)
+def create_applications(cluster, *names):
+    for name in names:
+        run(
+            cluster,
+            "apply",
+            "-f",
+            "-",
+            stdin=json.dumps(
+                {
+                    "application": name,
+                    "children": [{"name": name + "-first", "command": SLEEP}],
+                    "update": {"stable_ms": 0},
+                }
+            ),
+        )
 
 
 def uid_of(child):
@@ -68,10 +72,13 @@ def test_every_command_of_a_spec_runs_without_privileges(cluster):
     runner = {"hooks": {hook: [noting(hook)] for hook in hooks}}
     runner["reload"] = {"commands": [noting("reload")]}
     weak = token(cluster, "ci")
+    create_applications(cluster, "shop")
     for name, fields in (("plain", {}), ("hooked", runner)):
         ready = {"type": "command", **noting(f"{name}-check")}
         spec = {"name": name, "ready": ready, **noting(name, *SLEEP), **common, **fields}
-        assert cluster.put(spec, headers=weak)["user"] == default_user(cluster)
+        child = cluster.put(spec | {"application": "shop"}, headers=weak)
+        user = f"brood-{uid_of(child)}"
+        assert child["user"] == user
     run(cluster, "reload", "hooked")
 
     def have_run(*steps):
@@ -82,7 +89,7 @@ def test_every_command_of_a_spec_runs_without_privileges(cluster):
     wait_until("all have run", lambda: have_run(*hooks, "plain-check", "hooked-check"))
     (line,) = {path.read_text().splitlines()[0] for path in notes.iterdir()}
     assert re.fullmatch(r"[1-9]\d* [1-9]\d*", line)
-    assert re.search(rf"^user:? +{default_user(cluster)}$", run(cluster, "show", "plain"), re.M)
+    assert re.search(rf"^user:? +{user}$", run(cluster, "show", "plain"), re.M)
 
     secret = str(cluster.home(1) / "secrets.key")
     for name, fields in {
@@ -93,13 +100,15 @@ def test_every_command_of_a_spec_runs_without_privileges(cluster):
         "hook": {"command": SLEEP, "hooks": {"before_start": [{"command": ["cat", secret]}]}},
     }.items():
         cluster.put({"name": name, "restart": "temporary", **fields}, wait=None)
-        assert f"user is '{default_user(cluster)}'" in cluster.wait_state(name, "failed")["reason"]
+        assert "user is 'brood-" in cluster.wait_state(name, "failed")["reason"]
 
 
 @from_init
 def test_root_must_be_written_out_by_a_token_that_allows_it(cluster):
-    weak = token(cluster, "ci", "--user", "www-data")
+    weak = token(cluster, "ci", "--user", "www-data", "--user", "default")
     plain = {"name": "plain", "command": SLEEP}
+    cluster.put(plain, wait=None, status=403, headers=token(cluster, "www", "--user", "www-data"))
+    cluster.put(dict(plain, user="default"), wait=None, status=403, headers=weak)
     cluster.put(plain, wait=None, status=403, headers=token(cluster, "names", "--no-programs"))
     assert "root" not in run(cluster, "apply", "--dry-run", "-f", "-", stdin=json.dumps(plain))
     for fields, words in (
@@ -112,35 +121,33 @@ def test_root_must_be_written_out_by_a_token_that_allows_it(cluster):
         manifest = json.dumps(plain | fields)
         assert words in run(cluster, "apply", "--dry-run", "-f", "-", stdin=manifest)
         assert words in cluster.run("diff", "-f", "-", stdin=manifest).stdout
-    manifest = json.dumps(dict(plain, process={"supplementary_groups": ["adm"]}))
+    create_applications(cluster, "shop")
+    manifest = json.dumps(
+        dict(plain, application="shop", process={"supplementary_groups": ["adm"]})
+    )
     assert "can take over" in cluster.run("apply", "--dry-run", "-f", "-", stdin=manifest).stderr
     uid = uid_of(cluster.put(plain, headers=weak))
     assert uid != 0
-    assert uid_of(cluster.put(dict(plain, name="named", user="brood-child"))) == uid
+    cluster.put(dict(plain, name="named", user=str(uid)), wait=None, status=403, headers=weak)
     assert uid_of(cluster.put(dict(plain, name="strong", user="root"))) == 0
     cluster.put(dict(plain, name="strong"), wait=None, status=403, headers=weak)
 
-    for user, words in (("root", "default user is root"), ("no-such-user", "does not exist")):
-        reconfigure(cluster, user)
-        cluster.put(dict(plain, name=user), wait=None, headers=weak)
-        assert words in cluster.wait_state(user, "failed")["reason"]
-    wait_until(
-        "the running child shows its own user",
-        lambda: cluster.child("plain")["user"] == default_user(cluster),
-    )
+
+@from_init
+def test_only_the_members_of_one_application_share_a_user(cluster):
+    create_applications(cluster, "shop", "staging")
+    applications = {"web": "shop", "mailer": "shop", "test": "staging", "one": None, "two": None}
+    uids = {
+        name: uid_of(cluster.put({"name": name, "application": application, "command": SLEEP}))
+        for name, application in applications.items()
+    }
+    assert uids["web"] == uids["mailer"] and len(set(uids.values()) - {0}) == 4
+    for name in ("web", "one"):
+        assert int(run(cluster, "run", "--like", name, "--", "id", "-u")) == uids[name]
+    record = json.loads(pathlib.Path(f"/run/userdb/{uids['web']}.user").read_text())
+    assert record["userName"] == cluster.child("web")["user"]
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
-def test_an_open_agent_uses_its_own_user_until_it_is_given_a_default(cluster):
-    for directory in (cluster.directory, cluster.data):
-        os.chmod(directory, 0o755)
-    script = 'id -u >>"$BROOD_DATA_DIR/uids"; exec sleep 600'
-
-    def uids():
-        return [path.read_text().split() for path in pathlib.Path(cluster.data).rglob("uids")]
-
-    assert cluster.put({"name": "web", "command": ["/bin/sh", "-c", script]})["user"] == "root"
-    wait_until("it has written", lambda: uids() == [["0"]])
-    reconfigure(cluster, "54321")
-    run(cluster, "restart", "web")
-    wait_until("it has kept its file", lambda: uids() == [["0", "54321"]])
+def test_an_open_agent_uses_its_own_user(cluster):
+    assert cluster.put({"name": "web", "command": SLEEP})["user"] == "root"

@@ -46,7 +46,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main','service':null,"
         "'stop_delay_ms':0,'time_limit_ms':null,'retries':null,'keep_runs':10,"
         "'schedule':null,'on_demand':null,'may_call':[],'stop_before':[],'api':null,"
-        "'expose':null,'dynamic_user':false,'may_run_twice':false,'dynamic_user_of':null,'local_"
+        "'expose':null,'isolation':null,'may_run_twice':false,'user_of':null,'local_"
         "ports':[],'files':null,'saves':null}");
     brood__child_spec__free_unpacked(spec, NULL);
 }

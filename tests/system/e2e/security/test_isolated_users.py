@@ -1,6 +1,8 @@
-"""Workloads and keys with `dynamic_user` cannot reach each other, and keep their own files."""
+"""Isolated workloads and keys have their own users, and keep their own files. Their networks and
+limits are tested in partitions/test_tenants.py."""
 
 import contextlib
+import json
 import pathlib
 import random
 
@@ -29,7 +31,7 @@ for line in filter(str.strip, open(3)):
 ENTRY = {
     "command": ["/usr/bin/python3", "-Sc", SHELL],
     "channel": True,
-    "dynamic_user": True,
+    "isolation": True,
     "update": {"stable_ms": 0},
 }
 ANN, BOB = "/v1/services/room/workers/ann", "/v1/services/room/workers/bob"
@@ -96,7 +98,7 @@ def test_two_keys_cannot_reach_each_other(cluster, var_lib):
     )
     assert FIRST_UID <= uid_of(cluster, ANN) != uid_of(cluster, BOB) >= FIRST_UID
     shell(cluster, ANN, 'test "$(id -un) $(id -Gn) $(id -u)" = "$USER $USER $(cat /tmp/checked)"')
-    shell(cluster, ANN, "grep 'NoNewPrivs:.1' /proc/self/status; test $(umask) = 0077")
+    shell(cluster, ANN, "grep 'NoNewPrivs:.1' /proc/self/status; test $(umask) = 0022")
     places = "$HOME $STATE_DIRECTORY /tmp /var/tmp /dev/shm"
     files = shell(cluster, ANN, f"umask 0; for d in {places}; do echo $d/ann | tee $d/ann; done")
     files += shell(cluster, ANN, "chmod 755 $HOME; echo; echo $BROOD_TOKEN_FILE")
@@ -118,9 +120,9 @@ def test_two_keys_cannot_reach_each_other(cluster, var_lib):
     settings = shell(cluster, APP, "grep -l private $BROOD_ARTIFACTS/settings")
     assert attempt(cluster, BOB, f"cat {settings}")[0] != 0
     for user in (uid_of(cluster, ANN), f"nobody:{uid_of(cluster, ANN)}"):
-        deploy(cluster, "thief", token, 403, dynamic_user=False, user=str(user))
+        deploy(cluster, "thief", token, 403, isolation=False, user=str(user))
 
-    for fields in ({"dynamic_user": False, "user": "root"}, {}) * 2:
+    for fields in ({"isolation": False, "user": "root"}, {}) * 2:
         deploy(cluster, "app", directories=STATE, **fields)
         shell(cluster, APP, "echo | tee -a $BROOD_DATA_DIR/f $STATE_DIRECTORY/f")
 
@@ -180,30 +182,68 @@ def test_replicas_and_a_similar_job_share_a_user_on_all_nodes(cluster):
     assert brood(cluster, *like, "--user", "nobody", "--", "id", "-un") == "nobody\n"
 
     refusal = deploy(cluster, "both", status=400, user="nobody")
-    assert refusal["field"] == "/dynamic_user", refusal
-    for name, fields in (("room", {}), ("plain", {"dynamic_user": False})):
-        refusal = deploy(cluster, name, status=400, dynamic_user_of="app", **fields)
-        assert refusal["field"] == "/dynamic_user_of", refusal
+    assert refusal["field"] == "/user", refusal
+    implied = {"isolation": None, "expose": True}
+    for name, fields, field in (
+        ("room", {"user_of": "app"}, "/user_of"),
+        ("room", implied | {"user": "nobody"}, "/user"),
+        ("plain", {"isolation": None, "limits": {"disk_bytes": 1 << 30}}, "/limits/disk_bytes"),
+        ("plain", {"isolation": {"enabled": False, "network": "none"}}, "/isolation"),
+        ("plain", {"isolation": {"network": "none"}, "api": {"read": "all"}}, "/isolation/network"),
+    ):
+        assert deploy(cluster, name, status=400, **fields)["field"] == field
     refusal = deploy(cluster, "room", status=400, directories=[{"path": "common"}])
     assert refusal["field"] == "/directories/0/path", refusal
+
+
+def plan_warnings(cluster, **fields):
+    manifest = json.dumps(ENTRY | {"name": "room", "count": "on_demand"} | fields)
+    return cluster.run("apply", "--dry-run", "-f", "-", stdin=manifest).stderr
+
+
+WITHOUT_CAPABILITY = "setpriv --bounding-set=-sys_admin --inh-caps=-sys_admin"
 
 
 @pytest.mark.parametrize(
     "wrapper, reason",
     [
-        ("setpriv --reuid=1 --regid=1 --clear-groups", "not running as root"),
-        ("setpriv --bounding-set=-sys_admin --inh-caps=-sys_admin", "CAP_SYS_ADMIN"),
-        ("unshare --map-root-user", "does not map the ids"),
+        ("setpriv --reuid=1 --regid=1 --clear-groups", "does not run as root"),
+        (WITHOUT_CAPABILITY, "CAP_SYS_ADMIN"),
     ],
-    ids=["user", "capability", "ids"],
+    ids=["user", "capability"],
 )
 @pytest.mark.cluster(servers=1, agents=0, installed=True)
-def test_an_agent_that_cannot_provide_the_user_says_why(cluster, wrapper, reason):
+def test_an_open_agent_that_cannot_isolate_runs_the_child_and_the_plan_says_so(
+    cluster, wrapper, reason
+):
     require_wrapper(*wrapper.split())
     with node_in(cluster, wrapper.split()):
-        cluster.put({"name": "app", "command": ["true"], "dynamic_user": True}, wait=None)
-        child = cluster.wait_state("app", "failed")
-        assert reason in child["reason"], child["reason"]
+        warnings = plan_warnings(cluster)
+        assert "runs without isolation" in warnings and reason in warnings, warnings
+        cluster.put({"name": "app", "command": ["sleep", "600"], "isolation": True})
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_plan_says_that_an_open_cluster_isolates_only_on_request(cluster):
+    assert "not isolated in an open cluster" in plan_warnings(cluster, isolation=None, expose=True)
+    assert "isolat" not in plan_warnings(cluster, expose=True)
+    assert "isolat" not in plan_warnings(cluster, isolation=False, expose=True)
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
+def test_a_secured_agent_that_cannot_isolate_starts_no_unprotected_key(cluster):
+    require_wrapper(*WITHOUT_CAPABILITY.split())
+    agent = cluster.new_agent("n1")
+    agent.wrapper = WITHOUT_CAPABILITY.split()
+    agent.start()
+    try:
+        wait_until("the node is ready", lambda: cluster.node("n1")["state"] == "ready")
+        fields = {"isolation": None, "expose": True}
+        assert "cannot start on 'n1'" in plan_warnings(cluster, **fields)
+        deploy(cluster, "room", **fields)
+        assert "CAP_SYS_ADMIN" in cluster.api("PUT", ANN, status=503, timeout=70)["detail"]
+    finally:
+        agent.stop()
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
@@ -285,7 +325,7 @@ class Tenants:
             self.used.add(uid)
 
     def switch_user(self):
-        self.deploy(dynamic_user=False, user="nobody")
+        self.deploy(isolation=False, user="nobody")
         self.check_files()
         self.deploy()
 

@@ -1,0 +1,369 @@
+"""Isolated keys on machines from `brood join`, with the shortest manifest (docs/guides/isolation.md).
+The test's own address stands for a host outside the cluster."""
+
+import contextlib
+import hashlib
+import http.server
+import json
+import os
+import pathlib
+import socket
+import threading
+
+import pytest
+
+from tests.lib import tenants
+from tests.lib.harness import call, wait_until
+from tests.lib.programs import connect, send_request
+from tests.system.partitions.joined import JoinedMachines
+from tests.system.partitions.machines import NET, OBSERVER
+
+OUTSIDE, OUTSIDE_IP6, PROXY_PORT = f"{NET}.{OBSERVER}", "fd00:77::fe", 4780
+RUN = "/run/netns/.node"  # in a private part of /run
+# Answers every query for an IPv4 address with OUTSIDE, at the address of systemd-resolved.
+RESOLVER = f"""
+import socket
+server = socket.socket(type=socket.SOCK_DGRAM)
+server.bind(("127.0.0.53", 53))
+while True:
+    query, client = server.recvfrom(512)
+    question = query[12 : query.index(0, 12) + 5]
+    record = bytes.fromhex("c00c000100010000003c0004") + socket.inet_aton("{OUTSIDE}")
+    count = question[-3] == 1
+    header = query[:2] + bytes([0x81, 0x80, 0, 1, 0, count, 0, 0, 0, 0])
+    server.sendto(header + question + record * count, client)
+"""
+ECHO = """
+import os, socket, sys
+server = socket.create_server((sys.argv[1], int(os.environ["BROOD_PORT_ECHO"])))
+while True:
+    client = server.accept()[0]
+    with client:
+        while data := client.recv(1 << 16):
+            client.sendall(data)
+"""
+
+
+class TenantMachines(JoinedMachines):
+    """The machines have a /var/lib and an /etc of their own, and resolve names as with
+    systemd-resolved."""
+
+    def start_programs(self):
+        etc = pathlib.Path(self.directory, "etc")
+        etc.mkdir()
+        call("cp", "-a", "/etc/passwd", "/etc/group", "/etc/hosts", "/etc/ld.so.cache", str(etc))
+        (etc / "resolv.conf").symlink_to(f"{RUN}/resolv.conf")
+        os.mkdir(RUN)
+        pathlib.Path(RUN, "resolv.conf").write_text("nameserver 127.0.0.53\n")
+        call("mount", "--bind", str(etc), "/etc")
+        call("mount", "-t", "tmpfs", "-o", "mode=755", "none", "/var/lib")
+        super().start_programs()
+
+
+pytestmark = [
+    pytest.mark.cluster(kind=TenantMachines, servers=1, agents=2, lease_ms=None),
+    pytest.mark.timeout(240),
+]
+
+
+def run(cluster, *arguments, **options):
+    done = cluster.run(*arguments, timeout=90, **options)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def deploy(cluster, spec, node="n1", **fields):
+    placement = {"placement": {"require": [f"node == {node}"]}, "update": {"stable_ms": 0}}
+    run(cluster, "apply", "-f", "-", stdin=json.dumps(spec | placement | fields))
+
+
+def attempt(cluster, child, script):
+    return cluster.run("exec", "--no-stdin", child, "--", "/bin/sh", "-ec", script, timeout=90)
+
+
+def shell(cluster, child, script):
+    done = attempt(cluster, child, script)
+    assert done.returncode == 0, f"{script}: {done.stdout}{done.stderr}"
+    return done.stdout.strip()
+
+
+def serves(cluster, key):
+    with contextlib.closing(
+        connect(f"{cluster.host('n1')}:{PROXY_PORT}", timeout=60)
+    ) as connection:
+        headers = {"Host": f"{key}--files.apps.test"}
+        return send_request(connection, "GET", "/", None, headers).status == 200
+
+
+def go_public(cluster, spec=tenants.FILE_SERVER, **fields):
+    run(cluster, "proxy", "enable", "https://apps.test", "--listen", f"0.0.0.0:{PROXY_PORT}")
+    deploy(cluster, spec, **fields)
+    assert serves(cluster, "alice") and serves(cluster, "mallory")
+
+
+def exceeded_limits(cluster):
+    problems = cluster.api("GET", "/v1/problems?severity=warning")["items"]
+    return [json.dumps(each) for each in problems if each["code"] == "limit_exceeded"]
+
+
+@contextlib.contextmanager
+def web_server(directory, host, port=80):
+    class Handler(http.server.SimpleHTTPRequestHandler):
+        def __init__(self, *arguments):
+            super().__init__(*arguments, directory=directory)
+
+    class Server(http.server.ThreadingHTTPServer):
+        address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+
+    with Server((host, port), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
+
+
+@pytest.mark.parametrize("fields", [{}, {"isolation": False}], ids=["default", "off"])
+def test_a_tenant_is_refused_each_row_of_the_security_guide(cluster, fields):
+    call("ip", "address", "add", f"{tenants.METADATA_ADDRESS}/32", "dev", "br0")
+    call("ip", "-n", "n1", "route", "add", "default", "via", OUTSIDE)
+    os.mkdir("/var/lib/open")
+    os.chmod("/var/lib/open", 0o1777)
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(f"{RUN}/node.sock")
+        listener.listen()
+        os.chmod(f"{RUN}/node.sock", 0o666)
+        go_public(cluster, tenants.file_server_with_listener(), **fields)
+        mark = os.path.basename(cluster.directory)
+        facts = tenants.prepare_victim(lambda script: shell(cluster, "files/alice", script), mark)
+        victim = cluster.child("files/alice") | facts
+        node = {"address": cluster.host("n1"), "socket": f"{RUN}/node.sock", "proxy": PROXY_PORT}
+        tried = tenants.attempts(victim, node, mark)
+        tried["connect to the proxy of another node"] = tenants.connect(
+            cluster.host("n2"), PROXY_PORT
+        )
+        with web_server(cluster.directory, tenants.METADATA_ADDRESS):
+            done = {
+                what: attempt(cluster, "files/mallory", script) for what, script in tried.items()
+            }
+        shell(cluster, "files/alice", tenants.clean_up(facts, mark))
+    expected = bool(fields)
+    assert {
+        what: each.stderr for what, each in done.items() if (each.returncode == 0) != expected
+    } == {}
+
+
+def test_outbound_connections_resolve_names_and_can_be_turned_off(cluster):
+    data = os.urandom(8 << 20)
+    pathlib.Path(cluster.directory, "download").write_bytes(data)
+    call("ip", "address", "add", f"{OUTSIDE_IP6}/64", "dev", "br0", "nodad")
+    (device,) = {each["ifname"] for each in json.loads(call("ip", "-j", "-n", "n1", "link"))} - {
+        "lo"
+    }
+    call("ip", "-n", "n1", "address", "add", "fd00:77::1/64", "dev", device, "nodad")
+    call("ip", "-n", "n1", "route", "add", "default", "via", OUTSIDE_IP6)
+    deploy(
+        cluster,
+        {"name": "resolver", "user": "root", "command": ["/usr/bin/python3", "-Sc", RESOLVER]},
+    )
+    go_public(cluster)
+
+    def gateways():
+        names = (f"/proc/{pid}/comm" for pid in cluster.members("n1"))
+        return call("cat", *names).split().count("brood-gateway")
+
+    assert gateways() == 0
+    with web_server(cluster.directory, OUTSIDE), web_server(cluster.directory, OUTSIDE_IP6):
+        for host in ("example.test", f"[{OUTSIDE_IP6}]"):
+            digest = shell(cluster, "files/alice", f"curl -fsS http://{host}/download | sha256sum")
+            assert digest.split()[0] == hashlib.sha256(data).hexdigest()
+        assert gateways() == 1
+        for address in ("fd00:77::1", "::ffff:127.0.0.1", "192.0.0.1", "0.0.0.0"):
+            refused = attempt(cluster, "files/alice", tenants.connect(address, PROXY_PORT))
+            assert refused.returncode != 0 and "timed out" not in refused.stderr, address
+
+        deploy(cluster, tenants.FILE_SERVER, isolation={"network": "none"})
+        assert serves(cluster, "alice")
+        assert "unreachable" in attempt(cluster, "files/alice", tenants.connect(OUTSIDE, 80)).stderr
+        deploy(cluster, tenants.FILE_SERVER, isolation={"network": "host"})
+        assert serves(cluster, "alice")
+        shell(cluster, "files/alice", "curl -fsS http://example.test/ >/dev/null")
+        shell(cluster, "files/alice", tenants.connect("127.0.0.1", PROXY_PORT))
+
+
+def test_services_of_the_cluster_are_reachable_only_at_allowed_ports(cluster):
+    echo = ["/usr/bin/python3", "-Sc", ECHO]
+    common = {"isolation": True, "ready": {"type": "tcp", "port": "echo"}}
+    far = {"name": "far", "command": echo + ["${BROOD_ADDRESS}"], "ports": {"echo": 5001}}
+    near = {"name": "near", "command": echo + ["127.0.0.1"], "ports": {"echo": 5002}}
+    deploy(cluster, far, "n2", **common)
+    deploy(cluster, near, local_ports=["echo"], **common)
+    targets = [(cluster.host("n2"), 5001), ("127.0.0.1", 5002)]
+    go_public(cluster)
+    for target in targets:
+        assert attempt(cluster, "files/alice", tenants.connect(*target)).returncode != 0
+    assert attempt(cluster, "files/alice", "command -v brood").returncode != 0
+
+    deploy(
+        cluster, tenants.FILE_SERVER, isolation={"allow_ports": [5001, 5002]}, api={"read": "all"}
+    )
+    assert serves(cluster, "alice")
+    assert "far" in shell(cluster, "files/alice", "brood ls")
+    for target in targets:
+        script = tenants.python(
+            "import threading",
+            f"s, data = socket.create_connection({target}), os.urandom(16 << 20)",
+            "threading.Thread(target=lambda: (s.sendall(data), s.shutdown(socket.SHUT_WR))).start()",
+            "sys.exit(s.makefile('rb').read() != data)",
+        )
+        shell(cluster, "files/alice", script)
+    assert (
+        attempt(cluster, "files/alice", tenants.connect(cluster.host("n2"), PROXY_PORT)).returncode
+        != 0
+    )
+
+    # A program on loopback must not be opened to the network by its relay.
+    deploy(cluster, near)
+    deploy(cluster, near, isolation=True)
+    with socket.create_connection((cluster.host("n1"), 5002)) as client, pytest.raises(
+        ConnectionError
+    ):
+        client.sendall(b"x")
+        client.recv(1)
+    refusal = cluster.run(
+        "run", "low", "--isolation", "--port", "http=80", "--", "sleep", "9", timeout=90
+    )
+    assert "Permission denied" in refusal.stdout + refusal.stderr
+
+
+def test_data_that_is_sent_just_before_an_exit_arrives(cluster):
+    size = 3 << 20
+    with socket.create_server((OUTSIDE, 5003)) as server:
+        send = tenants.python(
+            f"socket.create_connection(('{OUTSIDE}', 5003)).sendall(bytes({size}))"
+        )
+        run(
+            cluster,
+            "run",
+            "sender",
+            "--isolation",
+            "--restart=temporary",
+            "--no-wait",
+            "--",
+            "/bin/sh",
+            "-c",
+            send,
+        )
+        assert len(server.accept()[0].makefile("rb").read()) == size
+    respond = tenants.python(f"socket.create_server(('', 5004)).accept()[0].sendall(bytes({size}))")
+    job = {"name": "responder", "command": ["/bin/sh", "-c", respond], "ports": {"data": 5004}}
+    deploy(cluster, job, isolation=True)
+
+    def receive():
+        with contextlib.suppress(ConnectionError), socket.create_connection(
+            (cluster.host("n1"), 5004)
+        ) as client:
+            return [len(client.makefile("rb").read())]
+
+    assert wait_until("it has responded", receive) == [size]
+
+
+@pytest.mark.parametrize("limit", tenants.EXHAUSTION)
+def test_a_tenant_that_reaches_a_limit_is_named_and_harms_no_other(cluster, limit):
+    script, words = tenants.EXHAUSTION[limit]
+    go_public(cluster)
+    alice = cluster.child("files/alice")
+    if limit in ("processes", "memory") and any(
+        each.endswith(":none") for each in alice["limits_in_force"]
+    ):
+        pytest.skip("this machine has no cgroup controllers for the test")
+    attempt(cluster, "files/mallory", script)
+    (problem,) = wait_until("a problem is shown", lambda: exceeded_limits(cluster), 30)
+    assert "files/mallory" in problem and words in problem, problem
+    assert "mallory" in cluster.run("status").stdout
+    assert serves(cluster, "alice") and serves(cluster, "bob")
+    assert cluster.child("files/alice")["pid"] == alice["pid"]
+
+
+def test_a_key_above_its_disk_limit_can_write_again_after_it_has_deleted_files(cluster):
+    def restart_after(script):
+        before = cluster.child("files/mallory")["fence"]
+        attempt(cluster, "files/mallory", script)
+        wait_until("it is restarted", lambda: cluster.child("files/mallory")["fence"] > before, 30)
+        assert serves(cluster, "mallory")
+
+    go_public(cluster, limits={"disk_bytes": 4 << 20})
+    assert (
+        "unsupported"
+        in attempt(cluster, "files/mallory", "touch $HOME/x; fallocate -n -l 1G $HOME/x").stderr
+    )
+    restart_after("head -c 9M /dev/zero >$HOME/big")
+    assert shell(cluster, "files/mallory", "stat -c %s $HOME/big") == str(4 << 20)
+    assert attempt(cluster, "files/mallory", "echo more >$HOME/more").returncode != 0
+    restart_after("rm $HOME/big")
+    shell(cluster, "files/mallory", "echo more >$HOME/more")
+
+    attempt(cluster, "files/mallory", "cd $HOME; mkdir -p $(printf 'd/%.0s' $(seq 600))")
+    wait_until(
+        "it does not start", lambda: "nested too deeply" in str(cluster.child("files/mallory")), 30
+    )
+    run(cluster, "rm", "files", "--purge")
+    data = cluster.home("n1") / "agent/data"
+    wait_until("its files are gone", lambda: not list(data.glob("*mallory*/d")), 60)
+
+
+def test_a_tenant_cannot_make_the_agent_wait(cluster):
+    go_public(cluster)
+    lingers = tenants.python(
+        "s = socket.socket()",
+        "s.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, bytes([1, 0, 0, 0] * 2))",
+        "print(any(s.getsockopt(socket.SOL_SOCKET, socket.SO_LINGER, 8)))",
+    )
+    assert shell(cluster, "files/mallory", lingers) == "False"
+    for name, arguments in (("splice", "a.fileno(), 1, 1"), ("sendfile", "1, a.fileno(), None, 1")):
+        script = tenants.python(
+            "a, b = socket.socketpair()", "b.send(b'x')", f"os.{name}({arguments})"
+        )
+        assert "Invalid argument" in attempt(cluster, "files/mallory", script).stderr
+
+
+def test_the_sandbox_cannot_be_left_or_widened(cluster):
+    go_public(cluster)
+    home = shell(cluster, "files/alice", "mkdir $HOME/inner; touch $HOME/inner/diary; echo $HOME")
+    spy = {"name": "spy", "command": ["sleep", "600"], "isolation": True}
+    deploy(cluster, spy, env={"NOTIFY_SOCKET": f"{home}/inner"})
+    assert attempt(cluster, "spy", f"ls {home}/inner/diary").returncode != 0
+    manifest = json.dumps(
+        spy
+        | {"sandbox": {"read_only": [f"{home}/inner"]}, "placement": {"require": ["node == n1"]}}
+    )
+    refusal = cluster.run("apply", "-f", "-", stdin=manifest, timeout=90)
+    assert refusal.returncode != 0 and "Permission denied" in refusal.stdout + refusal.stderr
+
+    runner = (
+        pathlib.Path(f"/proc/{cluster.child('files/alice')['pid']}/stat").read_text().split()[3]
+    )
+    descriptors = pathlib.Path(f"/proc/{runner}/fd")
+    (root,) = {each.name for each in descriptors.iterdir() if os.readlink(each) == "/"}
+    for number in range(int(root) - 3, int(root) + 4):
+        job = spy | {
+            "name": f"job{number}",
+            "restart": "temporary",
+            "cwd": f"/proc/self/fd/{number}",
+        }
+        cluster.put(job | {"command": ["true"]}, wait=None)
+        assert "working directory" in cluster.wait_state(job["name"], "failed")["reason"]
+
+
+def test_a_key_keeps_its_account_when_the_nodes_file_is_replaced(cluster):
+    go_public(cluster)
+    name = shell(cluster, "files/alice", "id -un")
+    assert shell(cluster, "files/alice", "umask") == "0022"
+    for file, line in (("passwd", "new:x:4321:4321::/:/bin/sh\n"), ("group", "new:x:4321:\n")):
+        pathlib.Path("/etc/draft").write_text(pathlib.Path("/etc", file).read_text() + line)
+        os.rename("/etc/draft", f"/etc/{file}")
+    script = "id -un; id -gn; id -un 4321"
+    wait_until(
+        "both are known",
+        lambda: shell(cluster, "files/alice", script).split() == [name, name, "new"],
+    )

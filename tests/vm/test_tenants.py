@@ -1,0 +1,100 @@
+"""Isolated keys with unified cgroups, systemd's keyring and quotas, which tests/system/partitions
+may not have."""
+
+import json
+import shlex
+
+import pytest
+
+from tests.lib import tenants
+from tests.vm.image import GUEST_ADDRESS
+
+pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
+
+PROXY_PORT = 4780
+NODE_SERVICES = f"""
+ip address add {tenants.METADATA_ADDRESS}/32 dev lo
+install -d -m 1777 /var/lib/open
+systemd-run python3 -m http.server -b {tenants.METADATA_ADDRESS} 80
+"""
+WITH_QUOTAS = """
+systemctl stop brood-agent
+modprobe quota_v2
+truncate -s 512M /root/data.img
+mkfs.ext4 -q -O quota /root/data.img
+mkdir -p /var/lib/brood-agent/data
+mount -o loop,usrquota /root/data.img /var/lib/brood-agent/data
+chmod 711 /var/lib/brood-agent/data
+systemctl start brood-agent
+"""
+
+
+def attempt(cluster, key, script):
+    return cluster.run("exec", "--no-stdin", f"files/{key}", "--", "sh", "-ec", script, timeout=300)
+
+
+def shell(cluster, key, script):
+    done = attempt(cluster, key, script)
+    assert done.returncode == 0, f"{script}: {done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def serves(cluster, key):
+    host = shlex.quote(f"Host: {key}--files.apps.test")
+    return cluster.guest.run(f"curl -fsS -o /dev/null -H {host} 127.0.0.1:{PROXY_PORT}") == ""
+
+
+def go_public(cluster, spec):
+    cluster.guest.run(f"brood proxy enable https://apps.test --listen 0.0.0.0:{PROXY_PORT}")
+    cluster.deploy(**spec)
+    assert serves(cluster, "alice") and serves(cluster, "mallory")
+
+
+def await_problem(cluster, words):
+    def is_shown():
+        return words in json.dumps(cluster.api("GET", "/v1/problems?severity=warning"))
+
+    cluster.wait(f"a problem says '{words}'", is_shown)
+    assert "files/mallory" in cluster.run("status", timeout=60).stdout
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("fields", [{}, {"isolation": False}], ids=["default", "off"])
+def test_a_tenant_is_refused_each_row_of_the_security_guide(cluster, fields):
+    cluster.guest.run(NODE_SERVICES)
+    go_public(cluster, tenants.file_server_with_listener() | fields)
+    facts = tenants.prepare_victim(lambda script: shell(cluster, "alice", script), "vm")
+    node = {"address": GUEST_ADDRESS, "socket": "/run/dbus/system_bus_socket", "proxy": PROXY_PORT}
+    tried = tenants.attempts(cluster.child("files/alice") | facts, node, "vm")
+    done = {what: attempt(cluster, "mallory", script) for what, script in tried.items()}
+    expected = bool(fields)
+    assert {
+        what: each.stderr for what, each in done.items() if (each.returncode == 0) != expected
+    } == {}
+
+
+@pytest.mark.timeout(1800)
+def test_a_tenant_exhausts_each_limit_in_turn(cluster):
+    go_public(cluster, tenants.FILE_SERVER)
+    alice = cluster.child("files/alice")
+    for limit in ("processes", "memory", "output", "disk"):
+        script, words = tenants.EXHAUSTION[limit]
+        assert serves(cluster, "mallory")
+        attempt(cluster, "mallory", script)
+        await_problem(cluster, words)
+        assert serves(cluster, "alice") and serves(cluster, f"new-{limit}")
+        cluster.expect_undisturbed(alice)
+
+
+@pytest.mark.timeout(1800)
+def test_a_quota_enforces_the_disk_limit_at_once(cluster):
+    cluster.guest.run(WITH_QUOTAS)
+    cluster.wait("the node is ready", lambda: " ready " in cluster.guest.run("brood node ls"))
+    go_public(cluster, tenants.FILE_SERVER | {"limits": {"disk_bytes": 8 << 20}})
+    mallory = cluster.child("files/mallory")
+    refusal = attempt(cluster, "mallory", "for n in 1 2 3; do head -c 3M /dev/zero >$HOME/$n; done")
+    assert "quota exceeded" in refusal.stderr
+    await_problem(cluster, "disk limit of 8 MiB")
+    shell(cluster, "alice", "head -c 3M /dev/zero >$HOME/1")
+    shell(cluster, "mallory", "rm $HOME/1; echo more >$HOME/more")
+    cluster.expect_undisturbed(mallory)
