@@ -4751,7 +4751,7 @@ components:
         unenforced_limits: {"type": "array", "items": {"type": "string"}, "description": "The limits for which the node has no cgroup controller: any of `memory`, `cpu` and `pids`."}
         user: {"type": "string", "maxLength": 256, "description": "The agent's own user."}
         isolation_obstacle: {"type": "string", "maxLength": 1024, "description": "Why the agent cannot isolate children. Absent if it can."}
-        ip_addresses: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 64}, "description": "The IP addresses of the machine, except loopback and link-local ones. Isolated children cannot connect to them."}
+        ip_addresses: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The IP addresses of the machine, except loopback and link-local ones. Isolated children cannot connect to them.", "example": ["10.0.0.1"]}
     AgentReport:
       type: "object"
       required: ["session"]

@@ -105,13 +105,16 @@ static bool check_isolation(const Brood__AgentRegistration *registration, struct
     if (obstacle != NULL && strlen(obstacle) > LIMIT_TEXT_BYTES)
         return fault_set(fault, FAULT_INVALID, "/isolation_obstacle",
                          "'isolation_obstacle' must not exceed %d bytes", LIMIT_TEXT_BYTES);
-    bool is_valid = registration->n_ip_addresses <= LIMIT_NODE_ADDRESSES;
-    EACH_REPEATED (const char, address, registration, ip_addresses)
-        is_valid =
-            is_valid && g_hostname_is_ip_address(address) && strlen(address) < INET6_ADDRSTRLEN;
-    if (is_valid) return true;
-    return fault_set(fault, FAULT_INVALID, "/ip_addresses",
-                     "'ip_addresses' must list at most %d IP addresses", LIMIT_NODE_ADDRESSES);
+    if (registration->n_ip_addresses > LIMIT_NODE_ADDRESSES)
+        return fault_set(fault, FAULT_INVALID, "/ip_addresses",
+                         "'ip_addresses' must not exceed %d entries", LIMIT_NODE_ADDRESSES);
+    for (size_t i = 0; i < registration->n_ip_addresses; i++) {
+        const char *address = registration->ip_addresses[i];
+        if (g_hostname_is_ip_address(address) && strlen(address) < INET6_ADDRSTRLEN) continue;
+        g_autofree char *field = g_strdup_printf("/ip_addresses/%zu", i);
+        return fault_set(fault, FAULT_INVALID, field, "'%.64s' is not an IP address", address);
+    }
+    return true;
 }
 
 static bool check_registration(const char *node, const Brood__AgentRegistration *registration,

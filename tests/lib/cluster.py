@@ -470,6 +470,10 @@ class Cluster:
                     raise AssertionError(f"the sanitizer reported:\n{file.read()[:6000]}")
 
 
+# For the spec of an exposed on-demand service. A secured agent without root would not start it.
+ISOLATED_IF_POSSIBLE = {} if os.geteuid() == 0 else {"isolation": False}
+
+
 class SecuredCluster(Cluster):
     """The base of the clusters with TLS and tokens. Requests and `run` send `token`, an admin
     token; `headers={"Authorization": None}` omits it. `environment` holds the variables for other
@@ -479,6 +483,14 @@ class SecuredCluster(Cluster):
         super().__init__(tools, directory, port, servers, agents)
         self.lease_ms = max(lease_ms, int(3000 * self.slow))
         self.token = self.context = None
+        # If the tests run as root, children run as an unprivileged user.
+        os.chmod(directory, 0o755)
+        os.chmod(self.data, 0o755)
+        os.chmod(self.witness_dir, 0o777)
+
+    def witness_spec(self, name, *options, **fields):
+        self.witness = self.public_copy(self.witness)
+        return super().witness_spec(name, *options, **fields)
 
     def use_token(self, token):
         self.token = self.environment["BROOD_TOKEN"] = token

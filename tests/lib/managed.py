@@ -19,14 +19,6 @@ class ManagedCluster(SecuredCluster):
         super().__init__(tools, directory, port, servers, agents, lease_ms)
         self.ca = os.path.join(directory, "ca.pem")
         self.first_token_file = os.path.join(directory, "first.token")
-        # If the tests run as root, children run as an unprivileged user.
-        os.chmod(directory, 0o755)
-        os.chmod(self.data, 0o755)
-        os.chmod(self.witness_dir, 0o777)
-
-    def witness_spec(self, name, *options, **fields):
-        self.witness = self.public_copy(self.witness)
-        return super().witness_spec(name, *options, **fields)
 
     def home(self, number):
         """The --dir of a machine. Its data directories are `server` and `agent`."""

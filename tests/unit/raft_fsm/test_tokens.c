@@ -59,7 +59,8 @@ static const struct {
     {WWW "'process':{'nice':5,'oom_score_adjust':9,'rlimits':{'nofile':'9000'}}", ""},
     {WWW "'hooks':{'stop':" HOOK("user") "}", ""},
     {WWW "'sandbox':{'no_new_privileges':true,'read_only':['/']}", ""},
-    {"'cwd':'/'", "/user"},
+    {"'cwd':'/'", ""},
+    {"'user':'default'", "/user"},
     {"'user':'root'", "/user"},
     {"'user':'0'", "/user"},
     {"'user':'33'", "/user"},
@@ -198,7 +199,8 @@ START_TEST(a_token_cannot_remove_or_regroup_a_child_of_another_user)
 {
     g_autofree char *all = made(create_token(
         "{'name':'all','rules':[{'right':'deploy','scope':'all','users':['www','default']}]}"));
-    DO(apply_manifest("{'application':'shop','children':[{'name':'root','command':['x']}]}"));
+    DO(apply_manifest(
+        "{'application':'shop','children':[{'name':'root','user':'root','command':['x']}]}"));
     FORBIDDEN(by_token(all, child_request("root", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL)));
     FORBIDDEN(by_token(all, put_member("front", "root", false)));
     FORBIDDEN(by_token(all, delete_supervisor("shop")));

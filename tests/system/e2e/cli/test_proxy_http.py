@@ -13,6 +13,7 @@ import sys
 
 import pytest
 
+from tests.lib.cluster import ISOLATED_IF_POSSIBLE
 from tests.lib.harness import DEADLINE_S, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import Program, fetch
@@ -123,7 +124,7 @@ def metric(name):
 
 
 def deploy(cluster, name, count, *command, **fields):
-    spec = {"count": count, "command": command, "expose": True}
+    spec = {"count": count, "command": command, "expose": True, **ISOLATED_IF_POSSIBLE}
     cluster.apply([{"name": name, **spec, **fields}])
 
 

@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.lib.cluster import ISOLATED_IF_POSSIBLE
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.cli.test_proxy_http import request, start_proxy, visit
@@ -46,7 +47,14 @@ def test_a_worker_that_is_not_ready_stays_awake_only_while_a_request_waits(clust
 
 
 def test_a_successful_exit_before_readiness_is_a_failed_start(cluster):
-    deploy(cluster, command=["/bin/true"], channel=False, ports={"http": 0}, expose="http")
+    deploy(
+        cluster,
+        command=["/bin/true"],
+        channel=False,
+        ports={"http": 0},
+        expose="http",
+        **ISOLATED_IF_POSSIBLE,
+    )
     cluster.api("PUT", path("a") + "?async", status=202)
     wait_until("status names it", lambda: "before it was ready" in cluster.run("status").stdout)
 
@@ -222,6 +230,7 @@ def test_only_a_visitor_keeps_the_files_of_a_trial_whose_node_is_lost(cluster, i
             "env": {"V": version},
             "ports": {"http": 0},
             "expose": "http",
+            **ISOLATED_IF_POSSIBLE,
             "saves": {"durable_responses": True, "interval_ms": 1000},
             "update": update,
         }

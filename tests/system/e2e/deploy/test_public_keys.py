@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from tests.lib.cluster import ISOLATED_IF_POSSIBLE
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_keys import deploy, output
@@ -12,6 +13,7 @@ from tests.system.e2e.security.test_authorization import holder
 
 ROUTES = "/v1/proxy/routes"
 EXPOSED = {"command": ["/bin/sleep", "1000"], "ports": {"http": 0}, "expose": "http"}
+EXPOSED |= ISOLATED_IF_POSSIBLE
 # Replies with its first argument, its directory and one variable.
 REPORTER = """
 import json, os, sys

@@ -18,7 +18,7 @@ import threading
 
 import pytest
 
-from tests.lib.cluster import child_path
+from tests.lib.cluster import ISOLATED_IF_POSSIBLE, child_path
 from tests.lib.harness import DEADLINE_S, call, free_port, remark, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import UNREACHABLE, Program, connect, send_request
@@ -72,7 +72,9 @@ class Application:
         self.examined = 0  # directories
 
     def apply(self, **saves):
-        manifest = {"name": self.service, **self.manifest()}
+        manifest = {"name": self.service, **self.manifest(), **ISOLATED_IF_POSSIBLE}
+        if "expose" in manifest and not ISOLATED_IF_POSSIBLE:
+            manifest["sandbox"] = {"writable": [str(self.copies)]}
         manifest["command"] = ["sh", "-c", KEEP_A_COPY, str(self.copies), *manifest["command"]]
         if self.is_durable:
             saves["durable_responses"] = True

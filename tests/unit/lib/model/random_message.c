@@ -133,6 +133,7 @@ ProtobufCMessage *random_message(GRand *random, const ProtobufCMessageDescriptor
             JSON_MEMBER(protobuf_c_boolean, message, field->quantifier_offset) = 1;
         }
     }
+    if (type == &brood__isolation__descriptor) ((Brood__Isolation *)message)->has_enabled = true;
     /* So is the port that `expose` implies. */
     if (type == &brood__child_spec__descriptor) expose_imply_port((Brood__ChildSpec *)message);
     return message;
