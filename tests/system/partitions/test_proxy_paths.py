@@ -172,7 +172,12 @@ def test_planned_stops_neither_cut_an_answer_nor_freeze_other_visitors(cluster):
         return log.count("stop delayed name=notes")
 
     go_public(cluster)
-    anywhere = {"placement": {"prefer": ["node == n2"]}, "update": {"stable": "0s"}}
+    signals = cluster.public_directory()
+    anywhere = {
+        "placement": {"prefer": ["node == n2"]},
+        "update": {"stable": "0s"},
+        "sandbox": {"read_only": [str(signals)]},
+    }
     deploy(cluster, **anywhere)
     assert get(cluster).text.endswith("n2 1")
     stops = [
@@ -185,7 +190,7 @@ def test_planned_stops_neither_cut_an_answer_nor_freeze_other_visitors(cluster):
     ]
     with visited(cluster) as responses, concurrent.futures.ThreadPoolExecutor() as pool:
         for number, (stop, progress) in enumerate(stops):
-            signal = cluster.public_directory() / f"finish-{number}"
+            signal = signals / f"finish-{number}"
             answer = post(cluster, b"begun", signal)
             assert (answer.read_status(), answer.read_chunk()) == (200, b"begun")
             before, stopped = progress(), pool.submit(stop)

@@ -479,7 +479,8 @@ def test_a_service_has_its_own_host_names_and_timeout(cluster):
 def test_during_a_slow_start_only_a_browser_gets_the_waiting_page(cluster):
     signal_file = cluster.public_directory() / "start"
     slow = f"import os, time\nwhile not os.path.exists('{signal_file}'): time.sleep(0.02)"
-    deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", slow + SHOW_KEY)
+    visible = {"read_only": [str(signal_file.parent)]}
+    deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", slow + SHOW_KEY, sandbox=visible)
     start_proxy(cluster)
     script = visit(request(host="bob--notes.localhost"))
     navigation = request("Sec-Fetch-Mode: navigate", host="alice--notes.localhost")
