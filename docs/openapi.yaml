@@ -5175,7 +5175,7 @@ components:
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
-        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user.", "example": "www-data:adm"}
         user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
         isolation: {"x-one-of": [{"type": "boolean"}, {"$ref": "#/components/schemas/Isolation"}], "description": "Isolates the workload, or each key of an on-demand service. `true` and `false` are short for `enabled`. In a secured cluster, the keys of a service with `expose` are isolated by default."}
@@ -6056,7 +6056,7 @@ components:
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
-        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user."}
         user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
         isolation: {"$ref": "#/components/schemas/StoredIsolation"}
@@ -7121,7 +7121,7 @@ components:
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
-        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user."}
         user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
         isolation: {"$ref": "#/components/schemas/StoredIsolation"}

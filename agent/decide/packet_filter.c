@@ -7,13 +7,13 @@
 #include <netinet/ip.h>
 #include <netinet/ip6.h>
 #include <netinet/ip_icmp.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define DNS_PORT 53
-#define TRANSPORT_HEADER_SIZE                                                                      \
-    8 /* the least that TCP and UDP have, and what an ICMP error quotes                            \
-       */
+/* The least that TCP and UDP have, and what an ICMP error quotes. */
+#define TRANSPORT_HEADER_SIZE 8
 #define ICMP_HEADER_SIZE 8
 #define HOP_LIMIT 255
 #define IP4(a, b, c, d)                                                                            \
@@ -54,6 +54,7 @@ static const struct in6_addr resolver_ip6 = {
 
 struct destination {
     bool is_ip4;
+    unsigned protocol;
     struct in6_addr address;
     uint16_t port;
 };
@@ -72,7 +73,8 @@ static size_t read_ip_header(const uint8_t *packet, size_t size, struct destinat
     if (size < sizeof four) return 0;
     memcpy(&four, packet, sizeof four);
     if (four.version == 4) {
-        *destination = (struct destination){.is_ip4 = true, .address = IP4(0, 0, 0, 0)};
+        *destination = (struct destination){
+            .is_ip4 = true, .protocol = four.protocol, .address = IP4(0, 0, 0, 0)};
         destination->address.s6_addr32[3] = four.daddr;
         bool is_plain = four.ihl == sizeof four / 4 && ntohs(four.tot_len) == size &&
                         (ntohs(four.frag_off) & (IP_MF | IP_OFFMASK)) == 0;
@@ -80,7 +82,7 @@ static size_t read_ip_header(const uint8_t *packet, size_t size, struct destinat
     }
     if (four.version != 6 || size < sizeof six) return 0;
     memcpy(&six, packet, sizeof six);
-    *destination = (struct destination){.address = six.ip6_dst};
+    *destination = (struct destination){.protocol = six.ip6_nxt, .address = six.ip6_dst};
     return ntohs(six.ip6_plen) == size - sizeof six && is_transport(six.ip6_nxt) ? sizeof six : 0;
 }
 
@@ -106,18 +108,32 @@ int packet_compare_addresses(const void *first, const void *second)
     return memcmp(first, second, sizeof(struct in6_addr));
 }
 
+static bool is_node(const struct packet_rules *rules, const struct in6_addr *address)
+{
+    return rules->node_count > 0 && bsearch(address, rules->nodes, rules->node_count,
+                                            sizeof *rules->nodes, packet_compare_addresses) != NULL;
+}
+
 static bool is_allowed(const struct packet_rules *rules, const struct destination *destination)
 {
     const struct in6_addr *resolver = destination->is_ip4 ? &resolver_ip4 : &resolver_ip6;
     if (packet_compare_addresses(&destination->address, resolver) == 0)
         return destination->port == DNS_PORT;
     if (is_forbidden(destination)) return false;
-    if (rules->node_count == 0 || bsearch(&destination->address, rules->nodes, rules->node_count,
-                                          sizeof *rules->nodes, packet_compare_addresses) == NULL)
-        return true;
+    if (!rules->is_local && !is_node(rules, &destination->address)) return true;
     for (size_t i = 0; i < rules->port_count; i++)
         if (rules->allowed_ports[i] == destination->port) return true;
     return false;
+}
+
+bool packet_may_open_socket(const uint8_t *packet, size_t size, struct in6_addr *address)
+{
+    struct destination destination;
+    size_t header_size = read_ip_header(packet, size, &destination);
+    if (header_size == 0) return false;
+    *address = destination.address;
+    size_t flags = header_size + offsetof(struct tcphdr, th_flags);
+    return destination.protocol != IPPROTO_TCP || size <= flags || (packet[flags] & TH_SYN) != 0;
 }
 
 enum packet_verdict packet_judge(const struct packet_rules *rules, const uint8_t *packet,

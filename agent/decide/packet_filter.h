@@ -16,6 +16,7 @@ struct packet_rules {
     size_t node_count;
     const uint16_t *allowed_ports; /* on the nodes */
     size_t port_count;
+    bool is_local; /* this node would deliver the packet to itself; see packet_may_open_socket */
 };
 
 enum packet_verdict {
@@ -24,6 +25,9 @@ enum packet_verdict {
     PACKET_IS_DROPPED, /* it is anything but a plain TCP or UDP packet */
 };
 
+/* Whether the packet could begin to send to an address, which it then stores: it is a UDP datagram,
+ * or the first segment of a TCP connection. */
+bool packet_may_open_socket(const uint8_t *packet, size_t size, struct in6_addr *address);
 enum packet_verdict packet_judge(const struct packet_rules *rules, const uint8_t *packet,
                                  size_t size);
 /* For qsort and bsearch. */

@@ -1,5 +1,6 @@
 #include "agent/decide/user_report.h"
 #include "lib/base/each.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <string.h>
 
@@ -12,6 +13,12 @@ static bool mentions_permission(const char *text)
     for (size_t i = 0; i < G_N_ELEMENTS(phrases); i++)
         if (strcasestr(text, phrases[i]) != NULL) return true;
     return false;
+}
+
+static bool may_be_due_to_isolation(const char *text, const Brood__ChildSpec *spec)
+{
+    return spec_is_isolated(spec) &&
+           (strcasestr(text, "read-only file") != NULL || strstr(text, "/tmp/") != NULL);
 }
 
 static bool lacks_port_capability(const Brood__ChildSpec *spec)
@@ -32,6 +39,8 @@ static void name_user(char **text, bool always, const char *user, const Brood__C
     if (lacks_port_capability(spec))
         advice =
             "; a port below 1024 may need CAP_NET_BIND_SERVICE in process.ambient_capabilities";
+    else if (may_be_due_to_isolation(*text, spec))
+        advice = "; an isolated child has its own /tmp, and keeps its files in BROOD_DATA_DIR";
     *text = g_strdup_printf("%s (the child's user is '%s'%s)", *text, user, advice);
     g_ptr_array_add(texts, *text);
 }

@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libslirp.h>
+#include <malloc.h>
 #include <net/ethernet.h>
 #include <net/if_arp.h>
 #include <netinet/if_ether.h>
@@ -24,6 +25,9 @@
 #include <sys/resource.h>
 
 #define SOCKETS_MAX 4096 /* so that one child cannot take all of the node's ports */
+#define CROWDED_SOCKETS (SOCKETS_MAX / 2)
+#define SWEEP_MS 1000
+#define SLIRP_BUFFER_SIZE (128 * 1024) /* it has two for each connection */
 #define PACKETS_PER_TURN 64
 #define RULES_REUSE_MS 1000
 #define END_SILENCE_MS 20 /* after the child's end, until nothing seems to be left */
@@ -34,9 +38,10 @@ enum { TUN_SOURCE, CONTROL_SOURCE, OWN_SOURCES };
 struct gateway {
     Slirp *slirp;
     int directory; /* has the NODE_ADDRESSES_FILE */
+    int routes;    /* for own_addresses_include */
     GArray *nodes; /* struct in6_addr; NULL while they are unknown */
     GArray *ports; /* uint16_t */
-    uint64_t nodes_until_ms;
+    uint64_t nodes_until_ms, next_sweep_ms;
     GHashTable *sockets; /* the set of libslirp's descriptors */
     GArray *sources;     /* struct pollfd: ours, and then those of libslirp */
 };
@@ -52,25 +57,17 @@ static _Noreturn void fail(const char *operation)
 
 /* ---------------------------------------------------------------- the nodes' addresses */
 
-static void add_node(GArray *nodes, const char *text)
-{
-    struct in6_addr address = address_parse_mapped(text);
-    g_array_append_val(nodes, address);
-}
-
-/* Returns NULL unless both sources can be read. This machine's addresses may have changed since its
- * agent registered. */
+/* Returns NULL if the file cannot be read. */
 static GArray *read_nodes(int directory)
 {
-    g_autoptr(GPtrArray) own = own_addresses_list();
     struct lines lines;
-    if (own == NULL || !lines_open(&lines, directory, NODE_ADDRESSES_FILE)) return NULL;
+    if (!lines_open(&lines, directory, NODE_ADDRESSES_FILE)) return NULL;
     GArray *nodes = g_array_new(FALSE, FALSE, sizeof(struct in6_addr));
-    for (char line[INET6_ADDRSTRLEN]; lines_next(&lines, line, sizeof line);)
-        add_node(nodes, line);
+    for (char line[INET6_ADDRSTRLEN]; lines_next(&lines, line, sizeof line);) {
+        struct in6_addr address = address_parse_mapped(line);
+        g_array_append_val(nodes, address);
+    }
     lines_close(&lines);
-    EACH_POINTER (const char, address, own)
-        add_node(nodes, address);
     g_array_sort(nodes, packet_compare_addresses);
     return nodes;
 }
@@ -135,8 +132,13 @@ static void handle_packet(const struct gateway *gateway, uint8_t *frame, size_t 
 {
     const uint8_t *packet = frame + ETH_HLEN;
     uint8_t refusal[PACKET_CONTROL_SIZE_MAX];
-    const struct packet_rules rules = {(const void *)gateway->nodes->data, gateway->nodes->len,
-                                       (const void *)gateway->ports->data, gateway->ports->len};
+    struct packet_rules rules = {.nodes = (const void *)gateway->nodes->data,
+                                 .node_count = gateway->nodes->len,
+                                 .allowed_ports = (const void *)gateway->ports->data,
+                                 .port_count = gateway->ports->len};
+    struct in6_addr address;
+    if (packet_may_open_socket(packet, size, &address))
+        rules.is_local = own_addresses_include(gateway->routes, &address);
     switch (packet_judge(&rules, packet, size)) {
     case PACKET_PASSES:
         send_to_slirp(gateway->slirp, packet[0] >> 4 == 4 ? ETHERTYPE_IP : ETHERTYPE_IPV6, frame,
@@ -256,6 +258,57 @@ static Slirp *open_slirp(struct gateway *gateway)
     return slirp_new(&config, &callbacks, gateway);
 }
 
+/* ---------------------------------------------------------------- ending connections */
+
+/* All is zero for a UDP socket. */
+static struct tcp_info examine(int socket)
+{
+    struct tcp_info info = {0};
+    (void)getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info});
+    return info;
+}
+
+static void reset(int socket)
+{
+    const struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
+    (void)connect(socket, &nowhere, sizeof nowhere);
+}
+
+/* Whether the child's end of the connection has not been passed on, so that more data may come. */
+static bool is_unfinished(int socket)
+{
+    struct tcp_info info = examine(socket);
+    return info.tcpi_state == TCP_ESTABLISHED || info.tcpi_state == TCP_CLOSE_WAIT;
+}
+
+static bool has_unfinished_connection(const struct gateway *gateway)
+{
+    EACH_HASH_KEY (const void, socket, gateway->sockets)
+        if (is_unfinished(GPOINTER_TO_INT(socket))) return true;
+    return false;
+}
+
+/* Their peers must not take the end of this process for the end of the data. */
+static void reset_unfinished_connections(const struct gateway *gateway)
+{
+    EACH_HASH_KEY (const void, socket, gateway->sockets)
+        if (is_unfinished(GPOINTER_TO_INT(socket))) reset(GPOINTER_TO_INT(socket));
+}
+
+/* Packets do not show whether the child has closed a socket or only shut it down, so libslirp waits
+ * for the peer forever. Such connections must not use up the sockets. */
+static void sweep_half_closed_connections(struct gateway *gateway)
+{
+    if (g_hash_table_size(gateway->sockets) < CROWDED_SOCKETS) return;
+    if (clock_boot_ms() < gateway->next_sweep_ms) return;
+    gateway->next_sweep_ms = clock_boot_ms() + SWEEP_MS;
+    EACH_HASH_KEY (const void, socket, gateway->sockets) {
+        struct tcp_info info = examine(GPOINTER_TO_INT(socket));
+        if (info.tcpi_state == TCP_FIN_WAIT2 && info.tcpi_last_ack_recv >= SWEEP_MS)
+            reset(GPOINTER_TO_INT(socket));
+    }
+}
+
 /* ---------------------------------------------------------------- the process */
 
 /* Waits for events and handles them. Returns whether there were any. `*has_ended` is set when the
@@ -275,32 +328,8 @@ static bool run_turn(struct gateway *gateway, bool *has_ended)
     if (sources[CONTROL_SOURCE].revents != 0) *has_ended = true;
     slirp_pollfds_poll(gateway->slirp, count < 0, events_of_source, gateway);
     if (sources[TUN_SOURCE].revents != 0) read_packets(gateway);
+    sweep_half_closed_connections(gateway);
     return count > 0;
-}
-
-/* Whether the child's end of the connection has not been passed on, so that more data may come. */
-static bool is_unfinished(int socket)
-{
-    struct tcp_info info;
-    if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) != 0)
-        return false;
-    return info.tcpi_state == TCP_ESTABLISHED || info.tcpi_state == TCP_CLOSE_WAIT;
-}
-
-static bool has_unfinished_connection(const struct gateway *gateway)
-{
-    EACH_HASH_KEY (const void, socket, gateway->sockets)
-        if (is_unfinished(GPOINTER_TO_INT(socket))) return true;
-    return false;
-}
-
-/* Their peers must not take the end of this process for the end of the data. */
-static void reset_unfinished_connections(const struct gateway *gateway)
-{
-    const struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
-    EACH_HASH_KEY (const void, socket, gateway->sockets)
-        if (is_unfinished(GPOINTER_TO_INT(socket)))
-            (void)connect(GPOINTER_TO_INT(socket), &nowhere, sizeof nowhere);
 }
 
 static void drop_privileges(void)
@@ -327,6 +356,13 @@ int main(int count, char **arguments)
         g_array_append_val(gateway.ports, port);
     }
     drop_privileges();
+    gateway.routes = own_addresses_open();
+    if (gateway.routes < 0) fail("ask for routes");
+#ifdef M_MMAP_THRESHOLD
+    /* glibc would raise this after the first free. realloc(3) would then copy unused buffers, and
+     * so make them resident. */
+    mallopt(M_MMAP_THRESHOLD, SLIRP_BUFFER_SIZE);
+#endif
     gateway.slirp = open_slirp(&gateway);
     if (gateway.slirp == NULL) fail("initialize libslirp");
     announce_child(gateway.slirp);

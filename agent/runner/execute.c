@@ -201,11 +201,34 @@ static bool is_in_own_tree(void)
     return path[0] == '/';
 }
 
-static bool enter_as_user(const struct exec_context *context, const struct warden_start *start,
-                          pid_t parent, enum warden_step *step)
+/* `hook` is NULL for the child's own program. */
+static Brood__Privileges privileges_of(const struct exec_context *context, const Brood__Hook *hook)
+{
+    return hook != NULL ? hook->privileges : spec_process(context->spec)->privileges;
+}
+
+/* An isolated child could not write to the root directory. A privileged program must not find the
+ * child's files by default, because interpreters load code from their working directory. */
+static char *working_directory(const struct exec_context *context, const Brood__Hook *hook)
+{
+    if (context->spec->cwd != NULL) return context->spec->cwd;
+    if (!spec_is_isolated(context->spec) || privileges_of(context, hook) != BROOD__PRIVILEGES__USER)
+        return (char *)"/";
+    return g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
+}
+
+/* The same holds for their home directory. */
+static void withhold_home(struct exec_context *context)
+{
+    const char *home = g_hash_table_lookup(context->variables, "HOME");
+    if (g_strcmp0(home, g_hash_table_lookup(context->variables, "BROOD_DATA_DIR")) == 0)
+        g_hash_table_replace(context->variables, g_strdup("HOME"), g_strdup("/"));
+}
+
+static bool enter_as_user(const struct exec_context *context, const char *directory,
+                          const struct warden_start *start, pid_t parent, enum warden_step *step)
 {
     static const struct warden_start same_user = {.set_user = 0};
-    const char *directory = context->spec->cwd != NULL ? context->spec->cwd : "/";
     if (spawn_become_user(start, directory, parent, step) && is_in_own_tree()) return true;
     if (*step != WARDEN_STEP_DIRECTORY || !context->is_cleaning_up) return false;
     exec_context_log("cannot enter working directory '%s': %s; after_stop runs in " INERT_DIRECTORY,
@@ -218,7 +241,7 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
 {
     const Brood__ChildSpec *spec = context->spec;
     const Brood__Process *process = spec_process(spec);
-    Brood__Privileges privileges = hook != NULL ? hook->privileges : process->privileges;
+    Brood__Privileges privileges = privileges_of(context, hook);
     struct warden_start start = {.set_user = 0};
     enum warden_step step;
     if (privileges == BROOD__PRIVILEGES__FULL && !isolation_leave(context, failure)) return false;
@@ -232,7 +255,7 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
     }
     /* Keep capabilities across the change of user. exec drops all but the ambient ones. */
     if (process->n_ambient_capabilities > 0) prctl(PR_SET_KEEPCAPS, 1);
-    if (!enter_as_user(context, &start, parent, &step)) {
+    if (!enter_as_user(context, working_directory(context, hook), &start, parent, &step)) {
         *failure = start_failure_from_warden(spec, step, errno);
         return false;
     }
@@ -257,6 +280,8 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
         g_hash_table_remove(context->variables, "BROOD_CHANNEL_FD");
         g_hash_table_remove(context->variables, "BROOD_CHANNEL_SOCKET");
     }
+    if (privileges_of(context, hook) != BROOD__PRIVILEGES__USER) withhold_home(context);
+    spec.cwd = working_directory(context, hook);
     g_auto(GStrv) variables = list_variables(context->variables);
     g_auto(GStrv) arguments = list_arguments(context, &spec, variables);
     if (arguments == NULL || arguments[0] == NULL)

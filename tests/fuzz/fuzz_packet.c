@@ -13,6 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct in6_addr node = {.s6_addr = {[10] = 0xff, 0xff, 10, 0, 0, 1}};
     const struct packet_rules rules = {.nodes = &node, .node_count = 1};
+    (void)packet_may_open_socket(data, size, &(struct in6_addr){0});
     enum packet_verdict verdict = packet_judge(&rules, data, size);
     if (verdict == PACKET_PASSES && data[0] >> 4 == 4) {
         g_assert(data[IP4_DESTINATION] != 127);

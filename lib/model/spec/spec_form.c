@@ -3,6 +3,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json_internal.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <stdlib.h>
@@ -102,14 +103,14 @@ static void write_umask(Brood__ChildSpec *spec)
     spec->umask = whole;
 }
 
-/* /srv/ and /srv are the same; / is the default working directory. */
+/* /srv/ and /srv are the same; / is the default working directory, except with isolation. */
 static void write_directory(Brood__ChildSpec *spec)
 {
     if (spec->cwd == NULL) return;
     size_t size = strlen(spec->cwd);
-    while (size > 0 && spec->cwd[size - 1] == '/')
+    while (size > 1 && spec->cwd[size - 1] == '/')
         spec->cwd[--size] = '\0';
-    if (size > 0) return;
+    if (size > 1 || isolation_is_wanted(spec, true)) return;
     g_clear_pointer(&spec->cwd, free);
 }
 

@@ -236,6 +236,43 @@ def test_services_of_the_cluster_are_reachable_only_at_allowed_ports(cluster):
     assert "Permission denied" in refusal.stdout + refusal.stderr
 
 
+def test_an_address_is_refused_as_soon_as_it_leads_to_the_node(cluster):
+    go_public(cluster)
+    with socket.create_server((OUTSIDE, 5003)):
+        shell(cluster, "files/alice", tenants.connect(OUTSIDE, 5003))
+    call("ip", "-n", "n1", "address", "add", "198.51.100.2/32", "dev", "lo")
+    call("ip", "-n", "n1", "route", "add", "local", "203.0.113.0/24", "dev", "lo")
+    for address in ("198.51.100.2", "203.0.113.5"):
+        script = tenants.connect(address, PROXY_PORT)
+        call("nsenter", "--net=/run/netns/n1", "sh", "-c", script)
+        assert "No route to host" in attempt(cluster, "files/alice", script).stderr
+
+
+def test_connections_that_a_peer_never_closes_do_not_use_up_the_gateway(cluster):
+    go_public(cluster)
+    # The kernel completes these connections, and nobody accepts them.
+    with contextlib.ExitStack() as stack:
+        for port in range(5000, 5010):
+            stack.enter_context(socket.create_server((OUTSIDE, port), backlog=1000))
+        script = tenants.python(
+            f"[socket.create_connection(('{OUTSIDE}', 5000 + n % 9)).close() for n in range(4200)]"
+        )
+        attempt(cluster, "files/alice", script)
+        script = tenants.python(
+            f"held = [socket.create_connection(('{OUTSIDE}', 5009)) for n in range(20)]"
+        )
+        wait_until("it connects", lambda: attempt(cluster, "files/alice", script).returncode == 0)
+
+
+def test_a_key_works_in_its_data_directory_but_a_privileged_hook_does_not(cluster):
+    hook = {"command": ["/bin/sh", "-c", 'echo "hook in $PWD at $HOME."'], "privileges": "full"}
+    go_public(cluster, hooks={"before_start": [hook]})
+    shell(cluster, "files/alice", 'echo text >notes; test -s "$BROOD_DATA_DIR/notes"')
+    assert "hook in / at /." in run(cluster, "logs", "files/alice")
+    deploy(cluster, tenants.FILE_SERVER, cwd="/")
+    assert serves(cluster, "alice") and shell(cluster, "files/alice", "pwd") == "/"
+
+
 def test_data_that_is_sent_just_before_an_exit_arrives(cluster):
     size = 3 << 20
     with socket.create_server((OUTSIDE, 5003)) as server:

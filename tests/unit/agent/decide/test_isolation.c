@@ -33,7 +33,7 @@ static enum packet_verdict judge(const uint8_t *packet, size_t size)
 {
     const struct in6_addr nodes[] = {address_parse_mapped("10.0.0.1"),
                                      address_parse_mapped("2001:db8::1")};
-    const struct packet_rules rules = {nodes, G_N_ELEMENTS(nodes), &(uint16_t){5432}, 1};
+    const struct packet_rules rules = {nodes, G_N_ELEMENTS(nodes), &(uint16_t){5432}, 1, false};
     return packet_judge(&rules, packet, size);
 }
 
