@@ -10,7 +10,7 @@ brood_runner_SOURCES = \
 	agent/runner/limit_watch.c agent/runner/limit_watch.h \
 	agent/runner/port_relay.c agent/runner/port_relay.h \
 	agent/runner/private_network.c agent/runner/private_network.h \
-	agent/runner/etc_files.c agent/runner/isolation.c \
+	agent/runner/etc_files.c agent/runner/isolate.c \
 	agent/runner/file_user.c agent/runner/file_user.h \
 	agent/runner/execute.c \
 	agent/runner/notify_relay.c \

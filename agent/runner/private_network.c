@@ -33,7 +33,7 @@
 
 enum { RELAY_SOURCE, GATEWAY_SOURCE };
 
-/* As in linux/ipv6.h, which conflicts with the headers of libc. */
+/* The kernel's struct in6_ifreq, whose header conflicts with those of libc. */
 struct ip6_address_request {
     struct in6_addr address;
     uint32_t prefix_bits;

@@ -37,9 +37,9 @@ ABSTRACT_LISTENER = python(
 
 
 def attempts(victim, node, mark):
-    """Maps descriptions to shell commands. `victim` is the key "alice" as the API shows it, with the
-    result of prepare_victim. `node` has its `address`, the path of a `socket` in /run, and the port
-    of the `proxy`. It can reach port 80 of METADATA_ADDRESS, and anyone can write to its
+    """Maps descriptions to shell commands. `victim` is the key "alice" as the API shows it, with
+    the result of prepare_victim. `node` has its `address`, the path of a `socket` in /run, and the
+    port of the `proxy`. It can reach port 80 of METADATA_ADDRESS, and anyone can write to its
     /var/lib/open."""
     proxy_port = node["proxy"]
     pid, port = victim["pid"], victim["ports"]["http"]
@@ -81,8 +81,8 @@ def clean_up(facts, mark):
 
 
 def prepare_victim(shell, mark):
-    """`shell` runs a script in the victim and returns its output. `mark` makes the names of its temporary
-    files unique. Returns its `home`, and the id of a shared memory `segment`."""
+    """`shell` runs a script in the victim and returns its output. `mark` makes the names of its
+    temporary files unique. Returns its `home`, and the id of a shared memory `segment`."""
     shell(python(f"sys.exit(libc.syscall({ADD_KEY}, b'user', b'k', b'v', 1, {USER_KEYRING}) < 0)"))
     script = f"touch $HOME/diary {temporary_files(mark)}; echo $HOME; ipcmk -M 1"
     home, *_, segment = shell(script).split()

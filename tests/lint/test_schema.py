@@ -26,6 +26,7 @@ CONTEXT = {
     "schedule.": {"schedule": {"every_ms": 1000}},
     "time_limit": {"restart": "temporary"},
     "hooks.": {"hooks": {"stop": [{"command": ["/bin/true"]}]}},
+    "limits.disk": {"isolation": True},
     "max_": {"application": "s", "max_restarts": 1},
 }
 SPEC = {"name": "a", "command": ["/bin/true"]}

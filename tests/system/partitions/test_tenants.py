@@ -1,5 +1,5 @@
-"""Isolated keys on machines from `brood join`, with the shortest manifest (docs/guides/isolation.md).
-The test's own address stands for a host outside the cluster."""
+"""Isolated keys on machines from `brood join`, with the shortest manifest
+(docs/guides/isolation.md). The test's own address stands for a host outside the cluster."""
 
 import contextlib
 import hashlib
@@ -213,7 +213,8 @@ def test_services_of_the_cluster_are_reachable_only_at_allowed_ports(cluster):
         script = tenants.python(
             "import threading",
             f"s, data = socket.create_connection({target}), os.urandom(16 << 20)",
-            "threading.Thread(target=lambda: (s.sendall(data), s.shutdown(socket.SHUT_WR))).start()",
+            "send = lambda: (s.sendall(data), s.shutdown(socket.SHUT_WR))",
+            "threading.Thread(target=send).start()",
             "sys.exit(s.makefile('rb').read() != data)",
         )
         shell(cluster, "files/alice", script)

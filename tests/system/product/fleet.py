@@ -321,8 +321,8 @@ def is_accepted(server, tls_dir=None, token=None):
 
 class Fleet:
     """The switch, and the machines by their names. A machine is built when it is first named.
-    Programs and disks are in a private /run, in which isolated keys see only what they are given. Logs and the
-    children's `records` are in `directory`, which is kept after a failure."""
+    Programs and disks are in a private /run, in which isolated keys see only what they are given.
+    Logs and the children's `records` are in `directory`, which is kept after a failure."""
 
     def __init__(self, tools, directory):
         self.build, self.slow, self.directory = tools.build, tools.slow, directory

@@ -11,7 +11,6 @@ import pytest
 
 from tests.lib.harness import remark, table
 from tests.lib.managed import ManagedCluster
-from tests.lib.own_pki import OwnPkiCluster
 from tests.lib.programs import connect, send_request
 
 USER = "nobody" if os.geteuid() == 0 else pwd.getpwuid(os.geteuid()).pw_name

@@ -1,13 +1,13 @@
 /* isolation.c — what an isolated child gets besides the mounts of sandbox.c and the network of
  * private_network.c: its other namespaces, the kernel's file systems, and the restrictions of its
  * processes (docs/design/isolation.md). */
-#include "lib/model/spec/isolation.h"
 #include "agent/runner/exec_context.h"
 #include "agent/runner/mount_calls.h"
 #include "lib/base/each.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/own_cgroup.h"
 #include "lib/base/proc/proc.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
