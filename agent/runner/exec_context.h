@@ -80,7 +80,7 @@ bool sandbox_leave(const struct exec_context *context, struct start_failure *fai
 /* Removes its private directories. Call it last, after sandbox_leave. */
 void sandbox_remove(const struct exec_context *context);
 
-/* isolation.c, for an isolated child. Its runner calls isolation_begin, private_network_open and
+/* isolate.c, for an isolated child. Its runner calls isolation_begin, private_network_open and
  * sandbox_make, in this order. */
 bool isolation_begin(struct exec_context *context, struct start_failure *failure);
 /* The last step of sandbox_make. */

@@ -1,4 +1,4 @@
-/* isolation.c — what an isolated child gets besides the mounts of sandbox.c and the network of
+/* isolate.c — what an isolated child gets besides the mounts of sandbox.c and the network of
  * private_network.c: its other namespaces, the kernel's file systems, and the restrictions of its
  * processes (docs/design/isolation.md). */
 #include "agent/runner/exec_context.h"
