@@ -58,6 +58,5 @@ bool own_addresses_include(int routes, const struct in6_addr *address)
     if (send(routes, &message, message.header.nlmsg_len, 0) < 0) return true;
     if (recv(routes, &message, sizeof message, 0) < (ssize_t)NLMSG_LENGTH(sizeof message.route))
         return true;
-    /* An error means that there is no route. */
-    return message.header.nlmsg_type == RTM_NEWROUTE && message.route.rtm_type != RTN_UNICAST;
+    return message.header.nlmsg_type != RTM_NEWROUTE || message.route.rtm_type != RTN_UNICAST;
 }

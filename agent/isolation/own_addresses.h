@@ -14,8 +14,8 @@ GPtrArray *own_addresses_list(void);
  * errno. */
 int own_addresses_open(void);
 /* Whether the kernel now routes the address to this machine, which a list of the interfaces does
- * not show for every address. IPv4 addresses are mapped to IPv6. True if the kernel does not
- * answer. */
+ * not show for every address. IPv4 addresses are mapped to IPv6. True if there is no route,
+ * and after any other error. */
 bool own_addresses_include(int routes, const struct in6_addr *address);
 
 #endif
