@@ -224,6 +224,9 @@ def test_postgresql_keeps_its_process_through_a_restore(cluster):
     where = ["--data-dir", server.directory, "--http", server.http, "--raft", server.raft]
     call(cluster.brood, "snapshot", "restore", snapshot, "--id", "1", *where)
     cluster.set_up("s1", "init")
+    # That command has replaced the machine's token.
+    cluster.token = cluster.run_on("s1", "context", "show", "--print", "token").strip()
+    cluster.environment["BROOD_TOKEN"] = cluster.token
     server.start()
     cluster.wait_ready(60)
     cluster.brood_does("nodes", "confirm-list")
