@@ -6,6 +6,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/field_rules.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/line_diff.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
@@ -131,11 +132,18 @@ static int64_t watchdog_ms(const Brood__ChildSpec *spec)
     return health->interval_ms * (int64_t)health->failures;
 }
 
+static bool shares_assigned_user(const Brood__ChildSpec *spec)
+{
+    return spec->user == NULL && (spec->user_of != NULL || !spec_has_own_user(spec));
+}
+
 bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
     if (has_change(child_spec_rules, FIELD_CHANGE_RESTART, &a->base, &b->base)) return true;
     /* The same names may have other values in another application. */
     if (b->n_secrets > 0 && strcmp(a->application, b->application) != 0) return true;
+    /* Otherwise the new application's tokens could run commands as the old application's user. */
+    if (shares_assigned_user(a) && strcmp(a->application, b->application) != 0) return true;
     /* A process that was not started as a job may never end, and make every due time overlap. */
     if (b->schedule != NULL && a->restart != BROOD__RESTART_POLICY__TEMPORARY) return true;
     /* A directory becomes a copy, or stops being one, only at a start. */

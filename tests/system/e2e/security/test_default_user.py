@@ -151,3 +151,18 @@ def test_only_the_members_of_one_application_share_a_user(cluster):
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_an_open_agent_uses_its_own_user(cluster):
     assert cluster.put({"name": "web", "command": SLEEP})["user"] == "root"
+
+
+@from_init
+def test_a_child_that_moves_to_another_application_does_not_keep_the_former_user(cluster):
+    def put_into(application):
+        children = [{"name": "mover", "command": SLEEP}]
+        manifest = {"application": application, "children": children, "update": {"stable_ms": 0}}
+        run(cluster, "apply", "--adopt", "-f", "-", stdin=json.dumps(manifest))
+
+    create_applications(cluster, "production", "staging")
+    for application in ("production", "staging"):
+        put_into(application)
+        expected = uid_of(cluster.child(f"{application}-first"))
+        assert uid_of(cluster.child("mover")) == expected
+        assert int(run(cluster, "exec", "--no-stdin", "mover", "--", "id", "-u")) == expected
