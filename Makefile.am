@@ -73,6 +73,8 @@ include http/local.mk
 include cli/import/local.mk
 include cli/local.mk
 include lib/libbrood/local.mk
+include lib/python/local.mk
+include lib/javascript/local.mk
 include tests/local.mk
 include docs/local.mk
 include examples/local.mk

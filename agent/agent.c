@@ -494,6 +494,24 @@ static void save_files(const char *name, uint64_t epoch, saves_done *done, void 
     saves_commit_now(agent, name, epoch, done, done_data);
 }
 
+static bool has_lost_state(const char *name, void *data)
+{
+    const struct agent *agent = data;
+    return states_has_diverged(agent->states, name);
+}
+
+static void await_output(const char *name, uint64_t epoch, uint32_t incarnation, saves_done *done,
+                         void *done_data, void *data)
+{
+    struct agent *agent = data;
+    const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
+    struct channel_origin process = {.epoch = epoch, .incarnation = incarnation};
+    g_strlcpy(process.name, name, sizeof process.name);
+    if (assignment != NULL && assignment->spec->channel)
+        states_await_output(agent->states, &process, done, done_data);
+    else saves_commit_now(agent, name, epoch, done, done_data);
+}
+
 /* In an open cluster, anyone who reaches the node controls it anyway. With `may_run_twice`, a
  * process outside the child's cgroup may listen, as for a container. */
 static bool leaves_port_open(const Brood__ChildSpec *spec, void *data)
@@ -503,12 +521,19 @@ static bool leaves_port_open(const Brood__ChildSpec *spec, void *data)
     return spec->may_run_twice || !port_filter_is_active(agent->port_filter);
 }
 
+static void report_again(const char *name, void *data)
+{
+    struct agent *agent = data;
+    if (!agent->warden_lost) agent_report(agent, name);
+}
+
 static void open_channels(struct agent *agent)
 {
     struct states_hooks hooks = {.data = agent,
                                  .report = report_states,
                                  .date_ms = cluster_date_ms,
                                  .feed = feed_event,
+                                 .report_child = report_again,
                                  .save_files = save_files};
     agent->channels = channels_open(&agent->loop);
     agent->states = states_open(&agent->loop, agent->channels, agent->manager, &hooks);
@@ -522,7 +547,8 @@ static void open_channels(struct agent *agent)
                                                  .used = record_use,
                                                  .may_have_streams = agent_await_proxy,
                                                  .leaves_port_open = leaves_port_open,
-                                                 .save_files = save_files});
+                                                 .has_lost_state = has_lost_state,
+                                                 .await_output = await_output});
     agent->port_filter = port_filter_new();
     agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->manager,
                                     feed_event, agent);
@@ -534,16 +560,10 @@ static void record_exceeded_limit(const char *name, const char *text, void *data
     exceeded_limits_record(agent->exceeded_limits, name, text);
 }
 
-static void report_exceeded_limit(const char *name, void *data)
-{
-    struct agent *agent = data;
-    if (!agent->warden_lost) agent_report(agent, name);
-}
-
 static void open_isolation(struct agent *agent)
 {
     agent->isolation = node_isolation_open(&agent->loop, agent->options->data_dir);
-    agent->exceeded_limits = exceeded_limits_open(&agent->loop, report_exceeded_limit, agent);
+    agent->exceeded_limits = exceeded_limits_open(&agent->loop, report_again, agent);
 }
 
 static void open_checks(struct agent *agent)

@@ -73,12 +73,15 @@ static bool put_recorded_report(struct agent *agent, const Brood__ChildStatus *s
 {
     Brood__ChildStatus reported = *status;
     bool is_saving = saves_hold_end(agent->saves, status);
-    if (is_saving || !may_report(agent, status)) {
+    const char *obstacle = NULL;
+    if (is_saving) obstacle = "exited; saving its files";
+    else if (!may_report(agent, status))
+        obstacle = "exited, but the node cannot record the exit: check the node's disk";
+    else if (status->ended && states_hold_end(agent->states, status->name, status->epoch))
+        obstacle = "exited; delivering the messages that it has sent";
+    if (obstacle != NULL) {
         reported.state = BROOD__CHILD_STATE__STOPPING;
-        reported.reason =
-            is_saving
-                ? (char *)"exited; saving its files"
-                : (char *)"exited, but the node cannot record the exit: check the node's disk";
+        reported.reason = (char *)obstacle;
         reported.ended = reported.limit_reached = reported.has_failure = FALSE;
         reported.last_exit = NULL; /* it is counted with the end */
     }

@@ -86,7 +86,8 @@ struct worker_use agent_query_use(const char *name, void *data)
     struct worker_use use = {.channel_ms = channel_used_ms(agent->channels, name)};
     use.is_in_use =
         channel_is_in_use(agent->channels, name) || states_has_changes(agent->states, name) ||
-        exposure_use(agent->exposure, name).is_in_use || exec_sessions_use(agent->execs, name);
+        states_is_sending(agent->states, name) || exposure_use(agent->exposure, name).is_in_use ||
+        exec_sessions_use(agent->execs, name);
     struct other_use *other = other_use_of(agent, name);
     if (other == NULL) return use;
     if (clock_boot_ms() < other->awaited_until_ms) use.is_in_use = true;
@@ -104,8 +105,11 @@ struct child_calls agent_query_calls(const char *name, void *data)
     if (clock_boot_ms() < agent->proxies_return_ms &&
         manager_assignment(agent->manager, name)->workload != NULL)
         proxied.has_requests = proxied.holds_gate = true;
+    bool has_calls = channel_has_calls(agent->channels, name);
     return (struct child_calls){
-        .are_in_progress = proxied.has_requests || channel_has_calls(agent->channels, name),
+        .are_in_progress =
+            proxied.has_requests || has_calls || channel_has_own_calls(agent->channels, name),
+        .have_callers = has_calls,
         .hold_gate = proxied.holds_gate,
         .await_state = states_owes_state(agent->states, name),
         .store_state = states_come_with_replies(agent->states, name),

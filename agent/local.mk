@@ -15,6 +15,7 @@ agent_libagent_a_SOURCES = \
 	agent/effects.c \
 	agent/saves.c agent/saves.h \
 	agent/starts.c agent/starts.h \
+	agent/start/worker_libraries.c agent/start/worker_libraries.h \
 	agent/eviction.c agent/eviction.h \
 	agent/freeze.c agent/freeze.h \
 	agent/idle.c \
@@ -66,6 +67,8 @@ agent_libagent_a_SOURCES = \
 	agent/decide/child_exit.c agent/decide/child_exit.h \
 	agent/decide/secret_mask.c agent/decide/secret_mask.h \
 	agent/decide/state_writer.c agent/decide/state_writer.h \
+	agent/decide/open_calls.c agent/decide/open_calls.h agent/decide/outbox.c agent/decide/outbox.h \
+	agent/decide/line_changes.c agent/decide/line_changes.h \
 	agent/decide/start_failure.c agent/decide/start_failure.h \
 	agent/decide/formats/channel_line.c agent/decide/formats/channel_line.h \
 	agent/decide/formats/end_mark.c agent/decide/formats/end_mark.h \
@@ -97,6 +100,7 @@ agent_libagent_a_SOURCES = \
 	agent/messages/channel.c agent/messages/channel.h \
 	agent/messages/handoff.c agent/messages/handoff.h \
 	agent/messages/outbound.c agent/messages/outbound.h \
+	agent/messages/child_call.c agent/messages/child_call.h agent/messages/outbox_sender.c agent/messages/outbox_sender.h \
 	agent/messages/states.c agent/messages/states.h \
 	agent/messages/server_link.c agent/messages/server_link.h \
 	agent/session/request_slot.c agent/session/request_slot.h \
@@ -146,3 +150,12 @@ agent_libagent_a_SOURCES += agent/warden/kernel/node_memory.c
 # So that a program need list only libagent.a among its dependencies.
 EXTRA_agent_libagent_a_DEPENDENCIES = lib/pack/libpack.a
 AGENT_LIBS = agent/libagent.a lib/pack/libpack.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(SECCOMP_LIBS) $(ZSTD_LIBS) $(XXHASH_LIBS)
+
+# The libraries for workers, as the elements of C arrays.
+embedded_libraries = agent/start/python_library.inc agent/start/javascript_library.inc
+BUILT_SOURCES += $(embedded_libraries)
+CLEANFILES += $(embedded_libraries)
+agent/start/python_library.inc: lib/python/brood/__init__.py
+agent/start/javascript_library.inc: lib/javascript/brood/index.js
+$(embedded_libraries):
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && od -An -v -tu1 $^ >$@.bytes && sed 's/[0-9][0-9]*/&,/g' $@.bytes >$@.new && rm $@.bytes && mv $@.new $@

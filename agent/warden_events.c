@@ -323,6 +323,7 @@ static void on_empty(const struct warden_exited *message, void *data)
     event.exit = exit_of(message);
     if (event.exit.fenced) renewer_record_fence(session_renewer(agent->session));
     event.exit.error_line = error_line;
+    event.exit.cut_off_calls = channels_take_cut_off(agent->channels, message->identity.name);
     g_autofree char *taken_port = find_taken_port(agent, message);
     event.exit.taken_port = taken_port;
     refresh_data_mark(agent, message);

@@ -234,6 +234,7 @@ paths:
         - {"name": "to", "in": "query", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "query", "schema": {"type": "string"}}
         - {"name": "timeout_ms", "in": "query", "schema": {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}}
+        - {"name": "since_s", "in": "query", "description": "When an earlier attempt may have been delivered, in seconds since 1970. The call gets 410 if the recipient has forgotten keys since then", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 4294967295}}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
@@ -2178,6 +2179,35 @@ paths:
         "409": {"$ref": "#/components/responses/Conflict"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/workers/{key}/messages:
+    post:
+      operationId: sendWorkerMessage
+      tags: ["services"]
+      summary: "Send a message to a worker, and start it if necessary"
+      description: "Like a message to a name, for a service with `count: on_demand`. 429 if a limit of `on_demand` is reached."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
+        - {"name": "timeout_ms", "in": "query", "description": "How long to wait for the start, and for space in the socket", "schema": {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"description": "Any JSON, at most 64 KiB"}
+            example: {"type": "hello"}
+      responses:
+        "202":
+          description: "Written to the worker’s socket"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/SendResponse"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        "413": {"$ref": "#/components/responses/TooLarge"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/services/{name}/workers/{key}/call:
     post:
       operationId: callWorker
@@ -2206,7 +2236,13 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        "410":
+          description: "The call with this Idempotency-Key has already taken effect, but its reply is not available"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "413": {"$ref": "#/components/responses/TooLarge"}
+        "422":
+          description: "The child has replied with an error, which is in `error`"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/services/{name}/scale:
     post:
@@ -2529,7 +2565,13 @@ paths:
         "409":
           description: "The child’s spec has no channel, the child has closed it, or the child is stopped, completed or failed"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "410":
+          description: "The call with this Idempotency-Key has already taken effect, but its reply is not available"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "413": {"$ref": "#/components/responses/TooLarge"}
+        "422":
+          description: "The child has replied with an error, which is in `error`"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "429":
           description: "Too many messages are already pending for the child"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -5580,7 +5622,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The index of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "application", "rollout", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the application has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), send_failed, conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the application has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -6337,7 +6379,7 @@ components:
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 0, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "x-default": 100000, "description": "The limit on keys, awake or asleep."}
-        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, including the replies to idempotent calls, new keys and larger states are refused."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, including the outboxes, new keys and larger states are refused."}
     Outcome:
       type: "string"
       description: "`succeeded`, `not_tried`, `killed` and `state_lost` mean that the requested state was reached. `pending` is not final."
@@ -6430,7 +6472,7 @@ components:
         title: {"type": "string"}
         status: {"type": "integer", "format": "int64"}
         detail: {"type": "string", "description": "A human-readable explanation."}
-        code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "ahead", "gone", "precondition", "too_large", "unsupported", "wrong_cluster", "throttled", "overloaded", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
+        code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "ahead", "gone", "precondition", "too_large", "unsupported", "wrong_cluster", "rejected", "throttled", "overloaded", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
         field: {"type": "string", "description": "A JSON Pointer into the body, or / and the name of a query parameter."}
         retryable: {"type": "boolean", "description": "Whether the same request may succeed later."}
         request_id: {"type": "string"}
@@ -6453,7 +6495,8 @@ components:
         oldest_index: {"type": "integer", "format": "int64"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         rollout: {"type": "string", "description": "The id of `result`."}
-        delivered: {"type": "string", "enum": ["no", "unknown"], "description": "Only for messages and calls. With `no`, the child has not received it, so it is safe to repeat."}
+        delivered: {"type": "string", "enum": ["no", "unknown", "yes"], "description": "Only for messages and calls. With `no`, the child has not received it, so it is safe to repeat. With `yes`, it has, possibly in an earlier call with the same `Idempotency-Key`."}
+        error: {"description": "With `rejected`, or if the child has found its state too large: the error in its reply."}
     ProcessSpec:
       type: "object"
       nullable: true
@@ -6549,7 +6592,8 @@ components:
         ms: {"type": "integer", "format": "int64", "description": "Duration of the call."}
         code: {"type": "string", "description": "If the status is not ok: the error code that a request to this child alone would return."}
         detail: {"type": "string", "description": "A human-readable explanation."}
-        delivered: {"type": "string", "description": "If the status is not ok: `no` if the child has not received the message, otherwise `unknown`."}
+        delivered: {"type": "string", "description": "If the status is not ok: `no` if the child has not received the message, `yes` if it has, or `unknown`."}
+        error: {"description": "The error in the child's reply."}
     ReportResponse:
       type: "object"
       required: ["index", "states", "awaits_surge"]
@@ -7047,14 +7091,30 @@ components:
         load: {"type": "boolean", "description": "The response must include the stored state."}
         resend: {"type": "boolean", "description": "The change includes a committed state, which a restore from a backup may have lost."}
         has_served: {"type": "boolean", "description": "The child has served someone through its channel. This ends its trial, even if the change is refused."}
+        patch:
+          type: "object"
+          description: "Takes the place of the change's `text`."
+          properties:
+            base_index: {"type": "integer", "format": "int64", "description": "The `index` that the stored state must have."}
+            pieces:
+              type: "array"
+              items:
+                type: "object"
+                description: "A part of a new state: `text`, followed by `size` bytes of the stored state from `offset`."
+                properties:
+                  text: {"type": "string"}
+                  offset: {"type": "integer", "format": "int64"}
+                  size: {"type": "integer", "format": "int64"}
+        send_error: {"type": "string", "description": "Why a message in the child's outbox is delayed, or was dropped."}
     StateResponse:
       type: "object"
       required: ["name", "epoch"]
       properties:
         name: {"type": "string"}
         epoch: {"type": "integer", "format": "int64"}
-        refusal: {"type": "string", "enum": ["none", "not_assigned", "limit", "no_space"], "x-default": "none"}
+        refusal: {"type": "string", "enum": ["none", "not_assigned", "limit", "no_space", "stale_patch"], "x-default": "none"}
         stored: {"$ref": "#/components/schemas/StoredStateOrNull"}
+        index: {"type": "integer", "format": "int64", "nullable": true, "description": "The `index` of the stored state after the change."}
     Step:
       type: "object"
       description: "What a write does, or would do, to the object in its path."
@@ -7308,7 +7368,7 @@ components:
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "description": "The limit on keys, awake or asleep."}
-        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, including the replies to idempotent calls, new keys and larger states are refused."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, including the outboxes, new keys and larger states are refused."}
     StoredPace:
       type: "object"
       nullable: true
@@ -7446,6 +7506,10 @@ components:
         receipt_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last receipt, by which a repeated change is recognised."}
         from_reply: {"type": "boolean", "nullable": true, "description": "The child stores its state with its replies, so it loses nothing without a hand-off."}
         index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index of the last write."}
+        archive: {"type": "string", "nullable": true, "description": "The older receipts, without their replies. A change adds to them."}
+        forgotten_s: {"type": "integer", "format": "int64", "nullable": true, "description": "The time of the newest receipt that was forgotten, in seconds since 1970."}
+        outbox: {"type": "string", "nullable": true, "description": "A line for each message that the child has sent, and that has yet to be delivered."}
+        deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is to be deleted when its outbox is empty."}
     StoredStateOrNull:
       type: "object"
       nullable: true
@@ -7457,6 +7521,10 @@ components:
         receipt_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last receipt, by which a repeated change is recognised."}
         from_reply: {"type": "boolean", "nullable": true, "description": "The child stores its state with its replies, so it loses nothing without a hand-off."}
         index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index of the last write."}
+        archive: {"type": "string", "nullable": true, "description": "The older receipts, without their replies. A change adds to them."}
+        forgotten_s: {"type": "integer", "format": "int64", "nullable": true, "description": "The time of the newest receipt that was forgotten, in seconds since 1970."}
+        outbox: {"type": "string", "nullable": true, "description": "A line for each message that the child has sent, and that has yet to be delivered."}
+        deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is to be deleted when its outbox is empty."}
     StoredSweep:
       type: "object"
       description: "In a request, what an agent has of children that are not assigned to it. In the response, what it should do with that."

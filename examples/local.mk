@@ -3,7 +3,9 @@ examplesdir = $(pkgdatadir)/examples
 dist_examples_DATA = examples/examples.json examples/web.json examples/exiting-worker.json \
 	examples/crash-looper.json examples/rest-for-one.json examples/stubborn.json examples/floating-ip.yaml \
 	examples/notify-chat.yaml examples/notify-mail.yaml \
-	examples/counter.py examples/timer.py examples/hello.c examples/hello.py examples/hello.sh examples/hello.js
+	examples/counter.py examples/counter.js examples/timer.py examples/bank.py examples/bank.js \
+	examples/notes.py examples/notes.js \
+	examples/hello.c examples/hello.py examples/hello.sh examples/hello.js
 recipesdir = $(examplesdir)/daemons
 dist_recipes_DATA = examples/daemons/gunicorn.yaml examples/daemons/haproxy.yaml examples/daemons/mariadb.yaml \
 	examples/daemons/mosquitto.yaml examples/daemons/nginx.yaml examples/daemons/node.yaml \

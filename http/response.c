@@ -227,7 +227,8 @@ void response_problem_document(struct request *request, Brood__Problem problem)
     problem.request_id = request->id;
     const char *answer = request->maybe_delivered > 0 ? "\"unknown\"" : "\"no\"";
     Brood__JsonValue *delivered = JSON_VALUE(answer, strlen(answer));
-    if (request->route != NULL && request->route->delivers) problem.delivered = delivered;
+    if (request->route != NULL && request->route->delivers && problem.delivered == NULL)
+        problem.delivered = delivered;
     if (request->maybe_delivered > 0) problem.retryable = false;
     char *text = json_encode_text(&problem.base, NULL);
     response_text(request, problem.status, PROBLEM_CONTENT_TYPE, indent_if_pretty(request, text));

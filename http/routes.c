@@ -139,6 +139,8 @@ const struct route routes[] = {
     ROUTE(GET, WORKER "/state", OPERATE, CHILD, states_get, .parameters = {MIN_INDEX}),
     ROUTE(PUT, WORKER "/state", OPERATE, CHILD, states_put, .parameters = {"timeout_ms"}),
     ROUTE(DELETE, WORKER "/state", OPERATE, CHILD, states_delete, .parameters = {"timeout_ms"}),
+    ROUTE_AT(HERE, POST, WORKER "/messages", CALL, CHILD, workers_send, DELIVERS,
+             .parameters = {"timeout_ms"}),
     ROUTE_AT(HERE, POST, WORKER "/call", CALL, CHILD, workers_call, DELIVERS,
              .parameters = {"timeout_ms"}),
 
@@ -306,7 +308,7 @@ const struct route routes[] = {
     ROUTE(POST, "/v1/agents/{name}/certificate", AGENT, NONE, certificates_renew_node),
     ROUTE(POST, "/v1/agents/{name}/sweep", AGENT, NONE, agents_sweep),
     ROUTE_AT(HERE, POST, "/v1/agents/{name}/call", AGENT, NONE, agents_call, DELIVERS,
-             .parameters = {"from", "epoch", "to", "key", "timeout_ms"}),
+             .parameters = {"from", "epoch", "to", "key", "timeout_ms", "since_s"}),
 
     ROUTE_AT(HERE, GET, "/livez", PUBLIC, NONE, health_live),
     ROUTE_AT(HERE, GET, "/readyz", PUBLIC, NONE, health_ready, .parameters = {"noleader"}),

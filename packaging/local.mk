@@ -47,7 +47,8 @@ deb: dist
 # The relocatable binary archive, in archive/. Its layout does not depend on the directories that were given to configure.
 OLDEST_GLIBC = 2.36
 archive_root = archive/$(distdir)-linux-$(firstword $(subst -, ,$(shell $(CC) -dumpmachine)))
-archive_parts = install-binPROGRAMS install-pkglibexecPROGRAMS install-manual install-nobase_docDATA install-libraft_noticeDATA \
+archive_parts = install-dist_pythonprojectDATA install-dist_pythonpackageDATA install-dist_javascriptpackageDATA \
+	install-binPROGRAMS install-pkglibexecPROGRAMS install-manual install-nobase_docDATA install-libraft_noticeDATA \
 	install-dist_bashcompletionDATA install-dist_zshcompletionDATA install-dist_fishcompletionDATA install-dist_prometheusDATA
 archive_system = $(archive_root)/share/brood/system
 fill_in_for_opt = $(call fill_in,/opt/brood/bin,/etc,/var/lib,/opt/brood/share/doc/brood)

@@ -482,7 +482,8 @@ static void take_saved(struct node_link *link, const Brood__RouteMessage *saved)
     struct process *process = g_hash_table_lookup(link->processes, saved->name);
     if (process == NULL || process->save == 0 || process->save != saved->number) return;
     if (saved->error != NULL && may_log(process))
-        g_warning("cannot save the files for a response name=%s: %s", saved->name, saved->error);
+        g_warning("cannot store the files or the state for a response name=%s: %s", saved->name,
+                  saved->error);
     process->save = 0;
     if (saved->error == NULL) finish_all(process, &process->saving, ROUTE_SAVED, CAUSE_NONE);
     else finish_all(process, &process->saving, ROUTE_FAILED, CAUSE_SAVE_FAILED);

@@ -12,6 +12,7 @@
 struct child_exit {
     bool known;             /* false: no warden saw how it ended */
     bool started;           /* false: its program was never executed */
+    unsigned cut_off_calls; /* that it had received, and did not answer in its last moments */
     bool fenced;            /* killed because the node's lease had ended */
     bool stopped;           /* the warden stopped it, on request or in a shutdown */
     bool before_ready;      /* a success by its code, but the child was not ready yet */

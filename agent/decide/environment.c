@@ -75,6 +75,21 @@ static void add_path(GPtrArray *variables, const char *last)
     else add(variables, "PATH=" PATH ":%s", last);
 }
 
+/* The directory comes after any that the spec names. */
+static void extend_search_path(GPtrArray *variables, const char *name, const char *libraries_dir,
+                               const char *language)
+{
+    g_autofree char *label = g_strconcat(name, "=", NULL);
+    for (guint i = 0; i < variables->len; i++) {
+        if (!g_str_has_prefix(variables->pdata[i], label)) continue;
+        g_autofree char *given = g_ptr_array_steal_index(variables, i);
+        bool is_empty = strcmp(given, label) == 0; /* which would add the working directory */
+        add(variables, "%s%s%s/%s", given, is_empty ? "" : ":", libraries_dir, language);
+        return;
+    }
+    add(variables, "%s%s/%s", label, libraries_dir, language);
+}
+
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts)
 {
     GPtrArray *variables = g_ptr_array_new_with_free_func(g_free);
@@ -137,6 +152,10 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
         const Brood__StringEntry secret = {.key = spec->secrets[i]->key, .value = value};
         if (facts->notify_socket != NULL && is_of_notify(secret.key)) continue;
         add_own(variables, 0, &secret); /* 0: no substitution */
+    }
+    if (spec->channel && facts->libraries_dir != NULL) {
+        extend_search_path(variables, "PYTHONPATH", facts->libraries_dir, "python");
+        extend_search_path(variables, "NODE_PATH", facts->libraries_dir, "javascript");
     }
     g_ptr_array_add(variables, NULL);
     return (char **)g_ptr_array_free(variables, FALSE);

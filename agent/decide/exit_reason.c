@@ -131,6 +131,13 @@ char *stop_reason_of_kill(const Brood__ChildSpec *spec, const struct child_exit 
                            spec->may_run_twice ? "; " DAEMON_CLIENT_DOUBT : "");
 }
 
+char *stop_reason_of_cut_off_calls(const struct child_exit *exit, const char *failure)
+{
+    return g_strdup_printf("%u %s cut off without a reply%s%s", exit->cut_off_calls,
+                           exit->cut_off_calls == 1 ? "call was" : "calls were",
+                           failure != NULL ? "; " : "", failure != NULL ? failure : "");
+}
+
 /* Only after exit code 0: a crash leaves processes behind by accident. */
 char *stop_reason_of_background(const struct child_exit *exit)
 {

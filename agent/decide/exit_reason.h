@@ -15,6 +15,8 @@ bool stop_has_failed(const Brood__ChildSpec *spec, const struct child_exit *exit
 
 /* Describes a child that was killed after its stop timeout. For g_free; NULL if it was not. */
 char *stop_reason_of_kill(const Brood__ChildSpec *spec, const struct child_exit *exit);
+/* Describes the calls that a stop has cut off, and another `failure` (or NULL). For g_free. */
+char *stop_reason_of_cut_off_calls(const struct child_exit *exit, const char *failure);
 /* Describes a program that daemonised, which counts as an exit. For g_free; NULL if it did not. */
 char *stop_reason_of_background(const struct child_exit *exit);
 

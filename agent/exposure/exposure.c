@@ -84,9 +84,11 @@ struct proxy_save {
 /* ------------------------------------------------------------------ offers */
 
 /* Returns the exposed port if the child takes requests, and otherwise 0. */
-static uint16_t open_port(const struct manager *manager, const char *name)
+static uint16_t open_port(const struct exposure_options *options, const char *name)
 {
-    if (!manager_admits_calls(manager, name)) return 0;
+    const struct manager *manager = options->manager;
+    if (!manager_admits_calls(manager, name) || options->has_lost_state(name, options->data))
+        return 0;
     const Brood__Assignment *assignment = manager_assignment(manager, name);
     const Brood__ChildStatus *status = manager_status(manager, name);
     if (assignment->workload == NULL || status_is_marked_unready(status)) return 0;
@@ -107,7 +109,7 @@ static void close_process(struct exposed_ports *exposure, struct watched_child *
 static void follow_process(struct exposed_ports *exposure, struct watched_child *child)
 {
     const struct manager *manager = exposure->options.manager;
-    uint16_t port = open_port(manager, child->name);
+    uint16_t port = open_port(&exposure->options, child->name);
     const Brood__ChildStatus *status = manager_status(manager, child->name);
     uint64_t fence = port != 0 ? status->epoch * FENCES_PER_EPOCH + status->incarnation : 0;
     if (fence == child->fence) return;
@@ -154,7 +156,7 @@ static void send_offer(struct watch *watch, bool is_stopping)
     MESSAGE_SET(&message, fence, child->fence);
     MESSAGE_SET(&message, port, child->port);
     MESSAGE_SET(&message, pass, child->pass);
-    MESSAGE_SET(&message, durable_responses, spec_saves(spec)->durable_responses);
+    MESSAGE_SET(&message, durable_responses, spec_saves(spec)->durable_responses || spec->channel);
     MESSAGE_SET(&message, drain_ms, expose_drain_ms(spec));
     MESSAGE_SET(&message, stopping, is_stopping);
     route_message_send(watch->link->link, &message);
@@ -319,8 +321,9 @@ static void begin_save(struct proxy_link *link, const Brood__RouteMessage *reque
         .link = link, .queue = &link->saves, .place.data = save, .number = request->number};
     g_strlcpy(save->name, request->name, sizeof save->name);
     g_queue_push_tail_link(save->queue, &save->place);
-    exposure->options.save_files(save->name, request->fence / FENCES_PER_EPOCH, on_saved, save,
-                                 exposure->options.data);
+    exposure->options.await_output(save->name, request->fence / FENCES_PER_EPOCH,
+                                   (uint32_t)(request->fence % FENCES_PER_EPOCH), on_saved, save,
+                                   exposure->options.data);
 }
 
 /* Moves the saves to `orphans`, which may be NULL. */

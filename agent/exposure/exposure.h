@@ -21,9 +21,12 @@ struct exposure_options {
     void (*may_have_streams)(const char *name, void *data);
     /* As in struct child_checks_hooks. */
     bool (*leaves_port_open)(const Brood__ChildSpec *spec, void *data);
-    /* saves_commit_now. */
-    void (*save_files)(const char *name, uint64_t epoch, saves_done *done, void *done_data,
-                       void *data);
+    /* states_has_diverged. */
+    bool (*has_lost_state)(const char *name, void *data);
+    /* Calls `done`, possibly at once, when what that process has written so far may be revealed:
+     * its state is committed, and, with durable responses, its files are saved. */
+    void (*await_output)(const char *name, uint64_t epoch, uint32_t incarnation, saves_done *done,
+                         void *done_data, void *data);
 };
 
 struct exposed_ports;

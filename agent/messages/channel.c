@@ -26,6 +26,7 @@
 struct channels {
     uv_loop_t *loop;
     GHashTable *connections; /* name → struct connection */
+    GHashTable *cut_off;     /* name → the `cut_off` of a connection that has been closed */
     GHashTable *paused;      /* set of struct connection */
     GSequence *due;          /* struct channel_call, by due_ms */
     struct deadline timer;
@@ -35,7 +36,7 @@ struct channels {
     void *relay_data;
     struct channel_observer observer;
     uint64_t last_id; /* even */
-    bool (*gate_is_open)(const char *name, void *data);
+    enum channel_gate (*gate_of)(const char *name, void *data);
     void *gate_data;
     size_t waiting_bytes;
     bool holding; /* see channels_hold */
@@ -51,7 +52,9 @@ struct connection {
     int original_fd; /* after a redirection: the socket that has the mark; otherwise -1 */
     enum channel_mark mark, stored_mark; /* as set, and as in the socket */
     bool closing;
-    unsigned own_calls; /* made by the child, and in progress */
+    unsigned own_calls;    /* made by the child, and in progress */
+    unsigned cut_off;      /* see channels_take_cut_off */
+    const char *last_type; /* of the last line that was queued */
     bool warned;
     bool is_suspended; /* see channel_suspend_reading */
     int events;        /* that `poll` watches */
@@ -84,6 +87,9 @@ struct channel_call {
     uint64_t end_offset;       /* `written_bytes` after its line was written */
     const char *const *responses;
     bool is_handoff;
+    bool has_caller;  /* it is the call of a client or a child */
+    bool is_late;     /* it has passed GATE_FINISHING */
+    bool is_answered; /* by the line that is being handled */
     channel_done done;
     void *data;
 };
@@ -115,9 +121,19 @@ static void call_remove(struct channel_call *call)
     }
 }
 
+static enum channel_gate gate_of(const struct connection *connection)
+{
+    const struct channels *channels = connection->channels;
+    if (channels->gate_of == NULL) return GATE_OPEN;
+    return channels->gate_of(connection->name, channels->gate_data);
+}
+
 static void call_finish(struct channel_call *call, enum channel_outcome outcome,
                         const struct channel_line *line)
 {
+    bool is_unanswered = outcome == CHANNEL_ENDED ||
+                         (outcome == CHANNEL_TIMEOUT && gate_of(call->connection) != GATE_OPEN);
+    if (call->has_caller && is_unanswered) call->connection->cut_off++;
     channel_done done = call->done;
     void *data = call->data;
     call_remove(call);
@@ -192,6 +208,7 @@ static void channels_free(void *data)
     struct channels *channels = data;
     g_hash_table_destroy(channels->connections);
     g_hash_table_destroy(channels->paused);
+    g_hash_table_destroy(channels->cut_off);
     g_sequence_free(channels->due);
     g_free(channels);
 }
@@ -224,6 +241,9 @@ static void connection_close(struct connection *connection)
     }
     while (!g_queue_is_empty(&connection->outgoing))
         outgoing_drop(connection, g_queue_peek_head(&connection->outgoing));
+    if (connection->cut_off > 0)
+        g_hash_table_insert(channels->cut_off, g_strdup(connection->name),
+                            GUINT_TO_POINTER(connection->cut_off));
     uv_close((uv_handle_t *)&connection->poll, on_connection_closed);
 }
 
@@ -248,7 +268,7 @@ static enum channel_mark load_mark(int fd)
     int value = 0;
     if (getsockopt(fd, SOL_SOCKET, SO_PRIORITY, &value, &(socklen_t){sizeof value}) != 0)
         return MARK_DIRTY;
-    return value == MARK_NEW || value == MARK_CLEAN ? (enum channel_mark)value : MARK_DIRTY;
+    return value >= MARK_NEW && value <= MARK_IN_CALL ? (enum channel_mark)value : MARK_DIRTY;
 }
 
 void channel_set_mark(struct channels *channels, const char *name, uint64_t epoch,
@@ -300,10 +320,10 @@ static void relay_call(struct connection *connection, const struct channel_line 
 }
 
 static struct channel_call *find_answered(const struct connection *connection,
-                                          const struct channel_line *line)
+                                          const struct channel_line *line, bool is_answered)
 {
     EACH_LINKED (struct channel_call, call, connection->calls.head)
-        if (is_response(call, line)) return call;
+        if (call->is_answered == is_answered && is_response(call, line)) return call;
     return NULL;
 }
 
@@ -314,45 +334,63 @@ static enum line_role role_of(const struct channel_line *line, const struct chan
         return answered->is_handoff && strcmp(line->type, "ignore") != 0 ? LINE_HANDOFF
                                                                          : LINE_OTHER;
     if (strcmp(line->type, "reply") == 0) return LINE_LATE_REPLY;
+    if (strcmp(line->type, "call") == 0) return LINE_CALL;
+    if (strcmp(line->type, "send") == 0) return LINE_SEND;
     return strcmp(line->type, "save") == 0 ? LINE_SAVE : LINE_OTHER;
 }
 
-static void observe(const struct connection *connection, const struct channel_line *line,
-                    enum line_role role)
+static void observe(const struct connection *connection, const GArray *lines)
 {
     const struct channel_observer *observer = &connection->channels->observer;
-    struct channel_origin origin = origin_of(connection, line->id);
-    if (observer->line != NULL) observer->line(&origin, line, role, observer->data);
+    struct channel_origin origin = origin_of(connection, 0);
+    if (observer->lines != NULL) observer->lines(&origin, lines, observer->data);
 }
 
 /* The child may believe that it has stored a state. During a hand-off, that just fails. */
-static void observe_malformed(const struct connection *connection, const struct channel_line *line)
+static void observe_malformed(const struct connection *connection, const char *text, size_t size)
 {
+    bool is_lost_group = connection->reader.too_long && text[0] == '[';
     const GList *last = connection->calls.tail;
-    if (last != NULL && ((const struct channel_call *)last->data)->is_handoff) return;
-    if (channel_text_mentions_state(line->whole.text, line->whole.size, false))
-        observe(connection, line, LINE_MALFORMED);
+    bool is_handoff = last != NULL && ((const struct channel_call *)last->data)->is_handoff;
+    if (is_handoff && text[0] != '[') return;
+    if (!is_lost_group && !channel_text_mentions_state(text, size, false)) return;
+    g_autoptr(GArray) lines = g_array_new(FALSE, FALSE, sizeof(struct channel_line));
+    struct channel_line line = {.role = LINE_MALFORMED, .too_large = is_lost_group};
+    observe(connection, g_array_append_val(lines, line));
+}
+
+static void dispatch(struct connection *connection, const struct channel_line *line)
+{
+    /* The warden writes this line after the process has exited: see WARDEN_UNREAD_LINE. */
+    if (strcmp(line->type, "unread") == 0) connection->unread_bytes = line->id;
+    if (line->role == LINE_CALL && connection->channels->relay != NULL)
+        relay_call(connection, line);
+    /* The callback of an earlier object may have ended the call. */
+    struct channel_call *answered = find_answered(connection, line, true);
+    if (answered != NULL && line->too_large) call_finish(answered, CHANNEL_TOO_LARGE, NULL);
+    else if (answered != NULL) call_finish(answered, CHANNEL_DONE, line);
 }
 
 static bool handle_line(const char *text, size_t size, void *data)
 {
     struct connection *connection = data;
     struct fault fault = {.code = FAULT_NONE};
-    struct channel_line line;
-    if (!channel_line_parse(text, size, &line, &fault)) {
+    g_autoptr(GArray) lines = channel_line_parse(text, size, &fault);
+    connection->window_bytes += CHANNEL_OBJECT_COST_BYTES * (lines != NULL ? lines->len : 1);
+    if (lines == NULL) {
         warn_once(connection, fault.detail);
-        observe_malformed(connection, &line);
+        observe_malformed(connection, text, size);
         return true;
     }
-    line.too_large |= connection->reader.too_long;
-    struct channel_call *answered = find_answered(connection, &line);
-    observe(connection, &line, role_of(&line, answered));
-    /* The warden writes this line after the process has exited: see WARDEN_UNREAD_LINE. */
-    if (strcmp(line.type, "unread") == 0) connection->unread_bytes = line.id;
-    if (strcmp(line.type, "call") == 0 && connection->channels->relay != NULL)
-        relay_call(connection, &line);
-    if (answered != NULL && line.too_large) call_finish(answered, CHANNEL_TOO_LARGE, NULL);
-    else if (answered != NULL) call_finish(answered, CHANNEL_DONE, &line);
+    EACH_ELEMENT (struct channel_line, line, lines) {
+        line->too_large |= connection->reader.too_long;
+        struct channel_call *answered = find_answered(connection, line, false);
+        if (answered != NULL) answered->is_answered = true;
+        line->role = role_of(line, answered);
+    }
+    observe(connection, lines);
+    EACH_ELEMENT (const struct channel_line, line, lines)
+        if (!connection->closing) dispatch(connection, line);
     return !connection->closing;
 }
 
@@ -481,6 +519,15 @@ static void read_rest(struct connection *connection)
         if (read_once(connection) != GOT_BYTES) break;
 }
 
+void channel_read_now(struct channels *channels, const char *name)
+{
+    struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    int size = 0;
+    if (connection == NULL || ioctl(connection->fd, FIONREAD, &size) != 0) return;
+    for (; size > 0 && !connection->closing; size -= (int)READ_BYTES)
+        if (read_once(connection) != GOT_BYTES) break;
+}
+
 static void on_poll(uv_poll_t *poll, int status, int events)
 {
     struct connection *connection = poll->data;
@@ -511,8 +558,10 @@ static void watch(struct connection *connection)
     else uv_poll_start(&connection->poll, events, on_poll);
 }
 
-static struct outgoing *enqueue(struct connection *connection, GBytes *line)
+/* `type` is that of the line, and static. */
+static struct outgoing *enqueue(struct connection *connection, const char *type, GBytes *line)
 {
+    connection->last_type = type;
     struct outgoing *outgoing = g_new0(struct outgoing, 1);
     outgoing->line = line;
     connection->waiting_bytes += g_bytes_get_size(line);
@@ -529,9 +578,20 @@ static struct outgoing *enqueue(struct connection *connection, GBytes *line)
 
 /* ---------------------------------------------------------------- requests */
 
-static bool is_gate_closed(const struct channels *channels, const char *name)
+/* Late calls do not admit further ones, or a stream of them could delay the stop to its limit. */
+static bool is_finishing_work(const struct connection *connection)
 {
-    return channels->gate_is_open != NULL && !channels->gate_is_open(name, channels->gate_data);
+    EACH_LINKED (const struct channel_call, call, connection->calls.head)
+        if (!call->is_late && !call->is_handoff) return true;
+    return connection->own_calls > 0;
+}
+
+static bool passes_gate(struct connection *connection, const struct channel_request *request)
+{
+    enum channel_gate gate = gate_of(connection);
+    if (gate == GATE_OPEN) connection->cut_off = 0;
+    if (gate != GATE_FINISHING) return gate == GATE_OPEN;
+    return request->sender == SENDER_CHILD && is_finishing_work(connection);
 }
 
 static struct connection *find(struct channels *channels, const struct channel_request *request,
@@ -543,9 +603,9 @@ static struct connection *find(struct channels *channels, const struct channel_r
         return NULL;
     if (request->control) return connection;
     *refusal = CHANNEL_TOO_LARGE;
-    if (request->key != NULL && request->value.size > LIMIT_MESSAGE_BYTES) return NULL;
+    if (request->sender != SENDER_AGENT && request->value.size > LIMIT_MESSAGE_BYTES) return NULL;
     *refusal = CHANNEL_CLOSED;
-    if (is_gate_closed(channels, request->name)) {
+    if (!passes_gate(connection, request)) {
         connection->active_ms = clock_boot_ms() + CHANNEL_RETRY_WITHIN_MS;
         return NULL;
     }
@@ -574,12 +634,15 @@ static struct channel_call *begin(struct channels *channels, const struct channe
         call->id = channels->last_id + (request->is_idempotent ? 1 : 0);
     }
     call->is_handoff = request->is_handoff;
+    call->has_caller = with_id && !request->control && request->sender != SENDER_AGENT;
+    call->is_late = request->sender == SENDER_CHILD && gate_of(connection) != GATE_OPEN;
     call->responses = responses;
     call->done = request->done;
     call->data = request->data;
     g_queue_push_tail(&connection->calls, call);
-    call->outgoing = enqueue(
-        connection, channel_line_make(request->type, call->id, request->key, request->value));
+    call->outgoing =
+        enqueue(connection, request->type,
+                channel_line_make(request->type, call->id, request->key, request->value));
     call->outgoing->call = call;
     wake_again(channels);
     return call;
@@ -608,10 +671,10 @@ struct channel_call *channel_call(struct channels *channels, const struct channe
     return begin(channels, request, true, NULL, refusal);
 }
 
-void channels_set_gate(struct channels *channels, bool (*is_open)(const char *name, void *data),
-                       void *data)
+void channels_set_gate(struct channels *channels,
+                       enum channel_gate (*find_gate)(const char *name, void *data), void *data)
 {
-    channels->gate_is_open = is_open;
+    channels->gate_of = find_gate;
     channels->gate_data = data;
 }
 
@@ -619,6 +682,12 @@ bool channel_has_calls(struct channels *channels, const char *name)
 {
     const struct connection *connection = g_hash_table_lookup(channels->connections, name);
     return connection != NULL && connection->calls.length > 0;
+}
+
+bool channel_has_own_calls(struct channels *channels, const char *name)
+{
+    const struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    return connection != NULL && connection->own_calls > 0;
 }
 
 static gboolean has_own_calls(void *name, void *connection, void *data)
@@ -672,6 +741,7 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
     }
     struct connection *former = g_hash_table_lookup(channels->connections, name);
     if (former != NULL) connection_close(former);
+    g_hash_table_remove(channels->cut_off, name);
     struct connection *connection = g_new0(struct connection, 1);
     if (uv_poll_init(channels->loop, &connection->poll, fd) != 0) {
         g_warning("cannot watch the channel name=%s", name);
@@ -692,18 +762,29 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
     channel_reader_open(&connection->reader);
     g_hash_table_insert(channels->connections, connection->name, connection);
     /* A former agent may have died in the middle of a line. */
-    if (adopted) enqueue(connection, g_bytes_new_static("\n", 1));
+    if (adopted) enqueue(connection, "", g_bytes_new_static("\n", 1));
     watch(connection);
     struct channel_origin origin = origin_of(connection, 0);
     if (channels->observer.attached != NULL)
         channels->observer.attached(&origin, connection->mark, channels->observer.data);
 }
 
-static bool has_unread_message(const struct connection *connection)
+static bool has_unread_bytes(const struct connection *connection)
 {
     int unread = 0;
-    if (clock_boot_ms() >= connection->read_by_ms) return false;
     return ioctl(connection->fd, SIOCOUTQ, &unread) == 0 && unread > 0;
+}
+
+static bool has_unread_message(const struct connection *connection)
+{
+    return clock_boot_ms() < connection->read_by_ms && has_unread_bytes(connection);
+}
+
+bool channel_has_not_read(struct channels *channels, const char *name, const char *type)
+{
+    const struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    if (connection == NULL || g_strcmp0(connection->last_type, type) != 0) return false;
+    return has_unread_bytes(connection);
 }
 
 bool channel_is_in_use(struct channels *channels, const char *name)
@@ -726,6 +807,13 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch, u
     if (connection == NULL) return;
     read_rest(connection);
     connection_close(connection);
+}
+
+unsigned channels_take_cut_off(struct channels *channels, const char *name)
+{
+    unsigned cut_off = GPOINTER_TO_UINT(g_hash_table_lookup(channels->cut_off, name));
+    g_hash_table_remove(channels->cut_off, name);
+    return cut_off;
 }
 
 void channels_redirect(struct channels *channels, const char *name, uint64_t epoch,
@@ -762,6 +850,14 @@ void channels_set_relay(struct channels *channels, channel_relay relay, void *da
     channels->relay_data = data;
 }
 
+bool channel_expect_result(struct channels *channels, const struct channel_origin *origin)
+{
+    struct connection *connection =
+        connection_of(channels, origin->name, origin->epoch, origin->incarnation);
+    if (connection != NULL) connection->own_calls++;
+    return connection != NULL;
+}
+
 void channel_return(struct channels *channels, const struct channel_origin *origin, const char *key,
                     struct json_text value)
 {
@@ -769,8 +865,9 @@ void channel_return(struct channels *channels, const struct channel_origin *orig
         connection_of(channels, origin->name, origin->epoch, origin->incarnation);
     if (connection == NULL) return;
     connection->own_calls -= 1;
+    if (key == NULL) return;
     connection->active_ms = clock_boot_ms();
-    enqueue(connection, channel_line_make("result", origin->id, key, value));
+    enqueue(connection, "result", channel_line_make("result", origin->id, key, value));
 }
 
 void channel_confirm_save(struct channels *channels, const struct channel_origin *origin)
@@ -779,7 +876,8 @@ void channel_confirm_save(struct channels *channels, const struct channel_origin
         connection_of(channels, origin->name, origin->epoch, origin->incarnation);
     if (connection == NULL || (connection->blocked && connection->outgoing.length >= RESULTS_MAX))
         return;
-    enqueue(connection, channel_line_make("saved", origin->id, NULL, (struct json_text){0}));
+    enqueue(connection, "saved",
+            channel_line_make("saved", origin->id, NULL, (struct json_text){0}));
 }
 
 void channels_set_observer(struct channels *channels, const struct channel_observer *observer)
@@ -792,6 +890,7 @@ struct channels *channels_open(uv_loop_t *loop)
     struct channels *channels = g_new0(struct channels, 1);
     channels->loop = loop;
     channels->connections = g_hash_table_new(g_str_hash, g_str_equal);
+    channels->cut_off = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     channels->paused = g_hash_table_new(NULL, NULL);
     channels->due = g_sequence_new(NULL);
     channels->last_id = clock_boot_ms() << IDS_PER_MS_BITS;

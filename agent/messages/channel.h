@@ -16,7 +16,10 @@
 #define CHANNEL_QUEUE_BYTES (256u * 1024)        /* queued for one child */
 #define CHANNEL_QUEUES_BYTES (32u * 1024 * 1024) /* queued for all children */
 #define CHANNEL_CALLS_MAX 256                    /* in progress for one child */
-#define CHANNEL_READ_BYTES (1024u * 1024)        /* from one child in CHANNEL_READ_MS */
+#define CHANNEL_READ_BYTES (4u * 1024 * 1024)    /* from one child in CHANNEL_READ_MS */
+#define CHANNEL_OBJECT_COST_BYTES                                                                  \
+    128 /* what each line, or each object of a group, adds to that                                 \
+         */
 #define CHANNEL_READ_MS 100
 
 struct channels;
@@ -24,10 +27,17 @@ struct channels *channels_open(uv_loop_t *loop);
 /* Ends all pending calls. Freed in a later loop iteration. Accepts NULL. */
 void channels_close(struct channels *channels);
 
-/* Sets the function that tells whether a child's gate is open. At a closed gate, calls and messages
- * are refused with CHANNEL_CLOSED. Without a function, all gates are open. */
-void channels_set_gate(struct channels *channels, bool (*is_open)(const char *name, void *data),
-                       void *data);
+enum channel_gate {
+    GATE_OPEN,
+    /* The process is finishing its calls before a stop. While it does, it takes the calls of other
+     * children, because it may be waiting for one of these. */
+    GATE_FINISHING,
+    GATE_CLOSED,
+};
+/* Sets the function that tells the state of a child's gate. What a gate does not admit is refused
+ * with CHANNEL_CLOSED. Without a function, all gates are open. */
+void channels_set_gate(struct channels *channels,
+                       enum channel_gate (*find_gate)(const char *name, void *data), void *data);
 
 /* Takes ownership of `fd`, a live process's channel (-1: does nothing), and closes an earlier
  * channel of that name. `adopted`: the process was started before this agent. */
@@ -40,6 +50,9 @@ void channels_redirect(struct channels *channels, const char *name, uint64_t epo
 /* The process has ended: reads what is left, then ends its calls. */
 void channels_end(struct channels *channels, const char *name, uint64_t epoch,
                   uint32_t incarnation);
+/* Afterwards: returns how many callers it has left without a reply since its gate was last open,
+ * and forgets that number. */
+unsigned channels_take_cut_off(struct channels *channels, const char *name);
 
 enum channel_outcome {
     CHANNEL_DONE,    /* the message was written, or the response has arrived */
@@ -56,13 +69,20 @@ enum channel_outcome {
 typedef void (*channel_done)(enum channel_outcome outcome, const struct channel_line *line,
                              void *data);
 
+enum channel_sender {
+    SENDER_CLIENT,
+    SENDER_CHILD,
+    SENDER_AGENT, /* an alarm or the like, which is repeated if it fails */
+};
+
 struct channel_request {
     const char *name;
     uint64_t epoch;         /* 0: any epoch */
-    const char *type;       /* "message", "begin_handoff" …: needs no escapes in JSON */
+    const char *type;       /* "message", "begin_handoff" …: static, and needs no escapes */
     const char *key;        /* of the value: "body", "state"; NULL: it has none */
     struct json_text value; /* one line of good JSON; copied */
     uint64_t timeout_ms;
+    enum channel_sender sender;
     bool control;       /* brood's own line: it passes a closed gate and all limits */
     bool is_handoff;    /* a request whose response has a state to store */
     bool is_idempotent; /* a call with an Idempotency-Key: once queued, it is never dropped */
@@ -90,7 +110,9 @@ struct channel_call *channel_call(struct channels *channels, const struct channe
 uint64_t channel_call_id(const struct channel_call *call);
 /* Whether a call or message to the child is in progress. */
 bool channel_has_calls(struct channels *channels, const char *name);
-/* Ends those with CHANNEL_TIMEOUT. Later replies are ignored. */
+/* Whether the child awaits the result of a call of its own. */
+bool channel_has_own_calls(struct channels *channels, const char *name);
+/* Ends the calls to the child with CHANNEL_TIMEOUT. Later replies are ignored. */
 void channel_expire_calls(struct channels *channels, const char *name);
 /* Whether that process has an open channel. */
 bool channel_is_open(struct channels *channels, const char *name, uint64_t epoch,
@@ -114,6 +136,12 @@ void channels_hold(struct channels *channels);
 /* Suspends or resumes reading from the child. What an ended process has left is read in any case.
  */
 void channel_suspend_reading(struct channels *channels, const char *name, bool is_suspended);
+/* Reads all that the child has written so far, even if reading is suspended. Must not be called
+ * from a callback of the channels. */
+void channel_read_now(struct channels *channels, const char *name);
+/* Whether the last line that was queued for the child has this type, and it has not read all of it.
+ */
+bool channel_has_not_read(struct channels *channels, const char *name, const char *type);
 /* Writes newly queued lines now, as far as the sockets accept them. May invoke `done` callbacks. */
 void channels_flush(struct channels *channels);
 
@@ -131,7 +159,11 @@ struct channel_origin {
 typedef void (*channel_relay)(const struct channel_origin *origin, const struct channel_line *line,
                               bool busy, void *data);
 void channels_set_relay(struct channels *channels, channel_relay relay, void *data);
-/* Queues the call's result, unless its process has ended. `key` is "body" or "error". */
+/* Announces a channel_return for a message from the child's outbox. Returns false if the process
+ * that has sent it has ended. */
+bool channel_expect_result(struct channels *channels, const struct channel_origin *origin);
+/* Queues the call's result, unless its process has ended. `key` is "body" or "error"; with NULL,
+ * the call just stops counting as in progress. */
 void channel_return(struct channels *channels, const struct channel_origin *origin, const char *key,
                     struct json_text value);
 /* Queues the line "saved", unless the process has ended or does not read its lines. */
@@ -141,9 +173,9 @@ struct channel_observer {
     void *data;
     /* A channel has been attached. An adopted one has the mark of the previous agent. */
     void (*attached)(const struct channel_origin *origin, enum channel_mark mark, void *data);
-    /* Sees each line before any other callback does. It must not cancel calls. */
-    void (*line)(const struct channel_origin *origin, const struct channel_line *line,
-                 enum line_role role, void *data);
+    /* Sees the objects (struct channel_line) of each line, with their roles, before any other
+     * callback does. It must not cancel calls. */
+    void (*lines)(const struct channel_origin *origin, const GArray *lines, void *data);
 };
 /* Copies `observer`. */
 void channels_set_observer(struct channels *channels, const struct channel_observer *observer);

@@ -356,9 +356,10 @@ static void on_timer(void *data)
     handoffs->is_advancing = false;
 }
 
-static bool gate_is_open(const char *name, void *manager)
+static enum channel_gate find_gate(const char *name, void *manager)
 {
-    return manager_admits_calls(manager, name);
+    if (manager_admits_calls(manager, name)) return GATE_OPEN;
+    return manager_lets_calls_finish(manager, name) ? GATE_FINISHING : GATE_CLOSED;
 }
 
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struct states *states,
@@ -371,7 +372,7 @@ struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struc
         .channels = channels, .states = states, .manager = manager, .feed = feed, .data = data};
     handoffs->requests = g_ptr_array_new_with_free_func(handoff_request_free);
     deadline_open(&handoffs->timer, loop, on_timer, handoffs);
-    channels_set_gate(channels, gate_is_open, (void *)manager);
+    channels_set_gate(channels, find_gate, (void *)manager);
     return handoffs;
 }
 

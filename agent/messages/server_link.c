@@ -1,6 +1,7 @@
 #include "agent/messages/server_link.h"
 #include "lib/httpd/call_link.h"
 #include "lib/httpd/connections.h"
+#include "lib/model/manifest/replica.h"
 #include <string.h>
 
 /* For a client to connect to a worker's address, or a worker to act on a message without reply. */
@@ -17,9 +18,12 @@ struct message {
     uint64_t id;
     struct server_link *link;
     char name[LIMIT_CHILD_NAME_SIZE + 1];
-    struct channel_call *call; /* NULL: the child has replied */
+    struct channel_call *call;            /* NULL: the child has replied */
+    char receipt_id[RECEIPT_ID_SIZE + 1]; /* or "" */
     struct commit_wait commit;
-    char *reply; /* while it waits for the commit */
+    /* While it waits for the commit. */
+    char *reply;
+    enum frame_kind result; /* if it is committed */
 };
 
 static void message_destroy(void *data)
@@ -35,7 +39,8 @@ static void message_destroy(void *data)
 static void respond(struct message *message, enum frame_kind kind, struct json_text reply)
 {
     struct link_frame result = {.kind = kind, .id = message->id};
-    if (kind == FRAME_DONE) result.body = reply;
+    if (kind == FRAME_DONE)
+        result = (struct link_frame){.kind = message->result, .id = message->id, .body = reply};
     call_link_send(message->link->link, &result);
     g_hash_table_remove(message->link->messages, &result.id);
 }
@@ -49,6 +54,7 @@ static const enum frame_kind write_results[] = {
     [WRITE_TOO_LARGE] = FRAME_STATE_TOO_LARGE,
     [WRITE_INVALID] = FRAME_STATE_INVALID,
     [WRITE_LIMIT] = FRAME_STATE_LIMIT,
+    [WRITE_OUTBOX_FULL] = FRAME_STATE_OUTBOX_FULL,
     [WRITE_NO_SPACE] = FRAME_STATE_NO_SPACE,
     [WRITE_DISCARDED] = FRAME_STATE_DISCARDED,
 };
@@ -60,8 +66,17 @@ static void on_committed(enum write_outcome outcome, void *data)
             (struct json_text){message->reply, strlen(message->reply)});
 }
 
-static void on_reply(struct message *message, struct json_text reply)
+static void on_reply(struct message *message, const struct channel_line *line)
 {
+    struct json_text reply = line->body;
+    if (line->error.size > 0) {
+        reply = line->error;
+        bool is_partial =
+            message->receipt_id[0] != '\0' &&
+            states_is_partial(message->link->links->states, message->name, message->receipt_id);
+        message->result = is_partial ? FRAME_PARTIAL_ERROR : FRAME_ERROR;
+    }
+    if (reply.size == 0) reply = no_reply;
     message->commit =
         (struct commit_wait){.done = on_committed, .data = message, .times_out = true};
     enum write_outcome outcome =
@@ -82,7 +97,7 @@ static void on_done(enum channel_outcome outcome, const struct channel_line *lin
     bool has_refused_state =
         outcome == CHANNEL_TOO_LARGE &&
         states_await_commit(message->link->links->states, message->name, NULL) == WRITE_TOO_LARGE;
-    if (line != NULL) on_reply(message, line->body.size > 0 ? line->body : no_reply);
+    if (line != NULL) on_reply(message, line);
     else respond(message, has_refused_state ? FRAME_STATE_TOO_LARGE : results[outcome], no_reply);
 }
 
@@ -101,6 +116,8 @@ static void send_to_child(struct message *message, const struct link_frame *fram
                                       .key = "body",
                                       .value = frame->body,
                                       .timeout_ms = frame->timeout_ms,
+                                      .sender = frame->kind == FRAME_CHILD_CALL ? SENDER_CHILD
+                                                                                : SENDER_CLIENT,
                                       .is_idempotent = receipt_id != NULL,
                                       .done = on_done,
                                       .data = message};
@@ -123,33 +140,54 @@ static void send_to_child(struct message *message, const struct link_frame *fram
     on_done(refusal, NULL, message);
 }
 
+static void replay(struct message *message, struct call_receipt receipt)
+{
+    static const char lost_error[] =
+        "{\"code\":\"gone\",\"detail\":\"the call with this Idempotency-Key has been refused, "
+        "but the error is no longer kept\"}";
+    if (receipt.kind == RECEIPT_NO_ERROR)
+        receipt = (struct call_receipt){RECEIPT_ERROR, {lost_error, strlen(lost_error)}};
+    if (receipt.kind == RECEIPT_ERROR) message->result = FRAME_ERROR;
+    if (receipt.kind == RECEIPT_BEGUN) respond(message, FRAME_INTERRUPTED, no_reply);
+    else if (receipt.kind == RECEIPT_NO_REPLY) respond(message, FRAME_REPLY_GONE, no_reply);
+    else respond(message, FRAME_DONE, receipt.reply);
+}
+
 static void deliver(struct server_link *link, const struct link_frame *frame)
 {
     static const enum frame_kind results[] = {
-        [ADMISSION_REPLAY] = FRAME_DONE,
         [ADMISSION_NOT_READY] = FRAME_NOT_READY,
         [ADMISSION_UNAVAILABLE] = FRAME_STATE_UNAVAILABLE,
         [ADMISSION_IN_PROGRESS] = FRAME_IN_PROGRESS,
         [ADMISSION_KEY_REUSED] = FRAME_KEY_REUSED,
+        [ADMISSION_FORGOTTEN] = FRAME_FORGOTTEN,
         [ADMISSION_BUSY] = FRAME_BUSY,
+        [ADMISSION_TOO_MANY_KEYS] = FRAME_TOO_MANY_KEYS,
+        [ADMISSION_OUTBOX_BUSY] = FRAME_OUTBOX_BUSY,
     };
     const struct server_links *links = link->links;
     struct message *message = g_new(struct message, 1);
-    *message = (struct message){.id = frame->id, .link = link};
+    *message = (struct message){.id = frame->id, .link = link, .result = FRAME_DONE};
     memcpy(message->name, frame->name, sizeof message->name);
     g_hash_table_insert(link->messages, &message->id, message);
 
     /* This may be one of the calls for which the agent's restart is waiting. */
     bool accepts = !links->refusing ||
                    (frame->kind == FRAME_CHILD_CALL && channels_have_own_calls(links->channels));
-    bool is_idempotent = frame->kind != FRAME_SEND && frame->receipt_id[0] != '\0';
-    const char *receipt_id = is_idempotent ? frame->receipt_id : NULL;
-    struct json_text reply = no_reply;
+    /* A surge replica can store no receipts. */
+    bool is_idempotent =
+        frame->kind != FRAME_SEND && frame->receipt_id[0] != '\0' && !is_surge_name(frame->name);
+    struct arrival arrival = {.receipt_id = is_idempotent ? frame->receipt_id : NULL,
+                              .since_s = frame->since_s,
+                              .is_from_client = frame->kind != FRAME_CHILD_CALL};
+    if (is_idempotent) memcpy(message->receipt_id, frame->receipt_id, sizeof message->receipt_id);
+    struct call_receipt receipt = {.kind = RECEIPT_NONE};
     enum admission admission = ADMISSION_NOT_READY;
     if (accepts && !call_link_is_congested(link->link))
-        admission = states_admit(links->states, frame->name, frame->epoch, receipt_id, &reply);
-    if (admission == ADMISSION_DELIVER) send_to_child(message, frame, receipt_id);
-    else respond(message, results[admission], reply);
+        admission = states_admit(links->states, frame->name, frame->epoch, arrival, &receipt);
+    if (admission == ADMISSION_DELIVER) send_to_child(message, frame, arrival.receipt_id);
+    else if (admission == ADMISSION_REPLAY) replay(message, receipt);
+    else respond(message, results[admission], no_reply);
 }
 
 static void grant_lease(struct server_link *link, const struct link_frame *frame)

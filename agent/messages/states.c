@@ -2,14 +2,19 @@
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <string.h>
 
-#define ALARM_RETRY_MS 100    /* while the process takes no calls */
-#define ALARM_REVIEW_MS 10000 /* because the time of day may be stepped */
+#define ALARM_RETRY_MS 100      /* while the process takes no calls */
+#define ALARM_REVIEW_MS 10000   /* because the time of day may be stepped */
+#define ALARM_PAUSE_MIN_MS 1000 /* after an error; it doubles, up to the next one */
+#define ALARM_PAUSE_MAX_MS LIMIT_CALL_MS
 #define REFUSED_RETRY_MS 1000
-#define WAITS_MAX 4096 /* of one child, beyond which its saves are not acknowledged */
+#define END_HOLD_MS 10000
+#define SENDING_AWAKE_MS 30000 /* afterwards, the servers wake the worker at growing intervals */
+#define WAITS_MAX 4096         /* of one child, beyond which its saves are not acknowledged */
 
 struct states {
     uv_loop_t *loop;
@@ -22,6 +27,8 @@ struct states {
     bool has_leader;     /* the last report or registration has succeeded */
     GQueue finished;     /* struct commit_wait, to be called back by `timer` */
     struct deadline timer;
+    states_sender send;
+    void *send_data;
 };
 
 /* One epoch of a child. */
@@ -33,8 +40,15 @@ struct entry {
     GList unsent; /* its link in states->unsent, if `data` is set */
     bool is_in_flight;
     bool has_handled_alarm;
-    uint64_t retry_ms; /* when a refused request is repeated; UINT64_MAX: none waits */
-    GQueue waits;      /* struct commit_wait, by position */
+    uint64_t alarm_pause_ms, alarm_retry_ms; /* after errors in the replies to its alarm */
+    GHashTable *sending; /* id → enum send_permit, of the sender's messages; or NULL */
+    enum { END_UNKNOWN, END_HELD, END_RELEASED } end; /* see states_hold_end */
+    uint64_t end_held_ms;
+    uint64_t sending_awake_ms; /* until then, they keep a worker awake */
+    uint64_t created_ms;       /* by the cluster's time of day */
+    uint32_t lost_incarnation; /* the last process whose changes were not all stored */
+    uint64_t retry_ms;         /* when a refused request is repeated; UINT64_MAX: none waits */
+    GQueue waits;              /* struct commit_wait, by position */
     struct deadline timer;
 
     /* With durable responses. Saves of its files are numbered. */
@@ -116,12 +130,10 @@ static void require_files_save(struct entry *entry)
     entry->save_needed = entry->save_begun + 1;
 }
 
-enum write_outcome states_await_commit(struct states *states, const char *name,
+/* `outcome` is that of the changes so far. */
+static enum write_outcome await_commit(struct entry *entry, enum write_outcome outcome,
                                        struct commit_wait *wait)
 {
-    struct entry *entry = g_hash_table_lookup(states->entries, name);
-    if (entry == NULL) return WRITE_DISCARDED;
-    enum write_outcome outcome = entry->line_outcome;
     if (outcome == WRITE_COMMITTED && entry->is_durable) outcome = WRITE_PENDING;
     if (outcome != WRITE_PENDING || wait == NULL) return outcome;
     wait->position = state_writer_position(entry->writer);
@@ -132,6 +144,13 @@ enum write_outcome states_await_commit(struct states *states, const char *name,
         deadline_set(&entry->timer, 0);
     }
     return WRITE_PENDING;
+}
+
+enum write_outcome states_await_commit(struct states *states, const char *name,
+                                       struct commit_wait *wait)
+{
+    struct entry *entry = g_hash_table_lookup(states->entries, name);
+    return entry != NULL ? await_commit(entry, entry->line_outcome, wait) : WRITE_DISCARDED;
 }
 
 /* ------------------------------------------------------------------ saves of files */
@@ -231,10 +250,16 @@ static void deliver_state(struct entry *entry)
 static void on_alarm_done(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
     struct entry *entry = data;
-    (void)line;
     if (outcome == CHANNEL_TIMEOUT)
         g_warning("the child has not replied to its alarm, which is repeated name=%s", entry->name);
-    if (outcome == CHANNEL_DONE) entry->has_handled_alarm = true;
+    if (outcome == CHANNEL_DONE && line->error.size > 0) {
+        entry->alarm_pause_ms =
+            CLAMP(2 * entry->alarm_pause_ms, ALARM_PAUSE_MIN_MS, ALARM_PAUSE_MAX_MS);
+        entry->alarm_retry_ms = clock_boot_ms() + entry->alarm_pause_ms;
+    } else if (outcome == CHANNEL_DONE) {
+        entry->has_handled_alarm = true;
+        entry->alarm_pause_ms = 0;
+    }
     entry->alarm = NULL;
     update(entry);
 }
@@ -245,12 +270,17 @@ static uint64_t follow_alarm(struct entry *entry)
     struct states *states = entry->states;
     uint64_t at_ms = state_writer_next_alarm_ms(entry->writer);
     if (at_ms == 0 || entry->alarm != NULL || entry->incarnation == 0) return UINT64_MAX;
+    if (clock_boot_ms() < entry->alarm_retry_ms) return entry->alarm_retry_ms;
     uint64_t date_ms = states->hooks.date_ms(states->hooks.data);
     if (date_ms < at_ms) return clock_boot_ms() + MIN(at_ms - date_ms, ALARM_REVIEW_MS);
+    g_autofree char *at = g_strdup_printf("%" PRIu64, at_ms);
     struct channel_request message = {.name = entry->name,
                                       .epoch = entry->epoch,
                                       .type = "alarm",
+                                      .key = "at",
+                                      .value = {at, strlen(at)},
                                       .timeout_ms = LIMIT_CALL_MS,
+                                      .sender = SENDER_AGENT,
                                       .done = on_alarm_done,
                                       .data = entry};
     enum channel_outcome refusal;
@@ -274,15 +304,35 @@ static void finish_save(enum write_outcome outcome, void *data)
     if (outcome == WRITE_COMMITTED) channel_confirm_save(save->channels, &save->origin);
 }
 
-static void begin_save(struct entry *entry, const struct channel_origin *origin)
+static void begin_save(struct entry *entry, const struct channel_origin *origin, uint64_t id)
 {
     if (entry->waits.length >= WAITS_MAX) return;
     struct save *save = g_new(struct save, 1);
     *save = (struct save){.wait = {.done = finish_save, .data = save},
                           .channels = entry->states->channels,
                           .origin = *origin};
+    save->origin.id = id;
     enum write_outcome outcome = states_await_commit(entry->states, entry->name, &save->wait);
     if (outcome != WRITE_PENDING) finish_save(outcome, save);
+}
+
+/* Gives the sender the messages that have become deliverable. */
+static void follow_outbox(struct entry *entry)
+{
+    const struct states *states = entry->states;
+    if (states->send == NULL) return;
+    g_autoptr(GArray) messages = state_writer_review_outbox(entry->writer);
+    if (messages == NULL || (messages->len == 0 && entry->sending == NULL)) return;
+    g_autoptr(GHashTable) before = entry->sending;
+    entry->sending = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    EACH_ELEMENT (const struct outbox_message, message, messages) {
+        enum send_permit permit = message->since_s != 0 ? SEND_PERMITTED : SEND_PARKED;
+        g_hash_table_insert(entry->sending, g_strdup(message->id), GINT_TO_POINTER(permit));
+        if (before != NULL && g_hash_table_contains(before, message->id)) continue;
+        entry->sending_awake_ms = clock_boot_ms() + SENDING_AWAKE_MS;
+        bool is_new = message->epoch == entry->epoch && message->date_ms > entry->created_ms;
+        states->send(entry->name, entry->epoch, message, is_new, states->send_data);
+    }
 }
 
 /* ------------------------------------------------------------------ entries */
@@ -314,6 +364,23 @@ static const char *find_restart(const struct entry *entry, bool *is_failure)
     return state_writer_restart_reason(entry->writer, is_failure);
 }
 
+static uint64_t end_release_ms(const struct entry *entry)
+{
+    if (entry->end != END_HELD) return UINT64_MAX;
+    return state_writer_has_messages(entry->writer) ? entry->end_held_ms + END_HOLD_MS : 0;
+}
+
+static void release_end(struct entry *entry)
+{
+    const struct states_hooks *hooks = &entry->states->hooks;
+    entry->end = END_RELEASED;
+    if (state_writer_has_messages(entry->writer))
+        state_writer_report_send_error(
+            entry->writer,
+            "it has ended with undelivered messages, which wait until it runs again");
+    hooks->report_child(entry->name, hooks->data);
+}
+
 /* Carries out what follows from any change of the writer. */
 static void update(struct entry *entry)
 {
@@ -327,7 +394,10 @@ static void update(struct entry *entry)
     bool may_send = entry->retry_ms == UINT64_MAX && entry->state_save <= entry->save_succeeded;
     set_unsent(entry, state_writer_has_request(entry->writer) && may_send);
     follow_reading(entry);
-    uint64_t due_ms = MIN(timeout_ms, files_save_due_ms(entry));
+    follow_outbox(entry);
+    if (state_writer_outcome(entry->writer) == WRITE_DISCARDED)
+        entry->lost_incarnation = entry->incarnation;
+    uint64_t due_ms = MIN(MIN(timeout_ms, files_save_due_ms(entry)), end_release_ms(entry));
     uint64_t alarm_ms = follow_alarm(entry);
     bool is_failure;
     bool must_restart = find_restart(entry, &is_failure) != NULL;
@@ -352,6 +422,7 @@ static void on_timer(void *data)
     if (reason != NULL) entry->restart_is_requested = true;
     if (clock_boot_ms() >= entry->retry_ms) entry->retry_ms = UINT64_MAX;
     if (clock_boot_ms() >= files_save_due_ms(entry)) begin_files_save(entry);
+    if (clock_boot_ms() >= end_release_ms(entry)) release_end(entry);
     update_and_report(entry);
     if (reason == NULL) return;
     Brood__ChildStatus__Failure class = is_failure ? BROOD__CHILD_STATUS__FAILURE__CRASH
@@ -378,6 +449,7 @@ static void entry_free(void *data)
     set_unsent(entry, false);
     if (entry->files_save != NULL) entry->files_save->entry = NULL;
     state_writer_free(entry->writer);
+    if (entry->sending != NULL) g_hash_table_unref(entry->sending);
     deadline_close_and_free(&entry->timer);
 }
 
@@ -395,7 +467,8 @@ static struct entry *find_or_add_entry(struct states *states, const char *name, 
     entry = g_new(struct entry, 1);
     *entry = (struct entry){.states = states,
                             .epoch = epoch,
-                            .writer = state_writer_new(),
+                            .writer = state_writer_new(worker_name_key(name) != NULL),
+                            .created_ms = states->hooks.date_ms(states->hooks.data),
                             .retry_ms = UINT64_MAX,
                             /* The process of an earlier epoch may still reply. */
                             .line_outcome = WRITE_DISCARDED};
@@ -463,6 +536,12 @@ enum alarm_progress states_alarm_progress(const struct states *states, const cha
     return entry->has_handled_alarm ? ALARM_HANDLED : ALARM_NONE;
 }
 
+bool states_has_diverged(const struct states *states, const char *name)
+{
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    return entry != NULL && state_writer_outcome(entry->writer) == WRITE_DISCARDED;
+}
+
 bool states_has_changes(const struct states *states, const char *name)
 {
     const struct entry *entry = g_hash_table_lookup(states->entries, name);
@@ -494,11 +573,13 @@ bool states_are_busy(const struct states *states)
 /* ------------------------------------------------------------------ calls, and the channel */
 
 enum admission states_admit(struct states *states, const char *name, uint64_t epoch,
-                            const char *receipt_id, struct json_text *reply)
+                            struct arrival arrival, struct call_receipt *receipt)
 {
     struct entry *entry = find_entry(states, name, epoch);
     if (entry == NULL) return ADMISSION_NOT_READY;
-    return state_writer_admit(entry->writer, receipt_id, clock_boot_ms(), reply);
+    arrival.now_ms = clock_boot_ms();
+    arrival.date_ms = states->hooks.date_ms(states->hooks.data);
+    return state_writer_admit(entry->writer, &arrival, receipt);
 }
 
 void states_begin_call(struct states *states, const struct channel_request *message,
@@ -508,6 +589,40 @@ void states_begin_call(struct states *states, const struct channel_request *mess
     g_assert(entry != NULL);
     state_writer_begin_call(entry->writer, channel_call_id(call), receipt_id,
                             clock_boot_ms() + message->timeout_ms);
+    channel_set_mark(states->channels, entry->name, entry->epoch, state_writer_mark(entry->writer));
+}
+
+bool states_is_partial(const struct states *states, const char *name, const char *receipt_id)
+{
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    return entry != NULL && state_writer_is_partial(entry->writer, receipt_id);
+}
+
+struct output_wait {
+    struct commit_wait wait;
+    saves_done *done;
+    void *data;
+};
+
+static void finish_output_wait(enum write_outcome outcome, void *data)
+{
+    g_autofree struct output_wait *output = data;
+    output->done(outcome == WRITE_COMMITTED ? NULL : write_outcome_describe(outcome), output->data);
+}
+
+void states_await_output(struct states *states, const struct channel_origin *process,
+                         saves_done *done, void *data)
+{
+    struct output_wait *output = g_new(struct output_wait, 1);
+    *output = (struct output_wait){
+        .wait = {.done = finish_output_wait, .data = output, .times_out = true}, done, data};
+    channel_read_now(states->channels, process->name);
+    struct entry *entry = find_entry(states, process->name, process->epoch);
+    enum write_outcome outcome = WRITE_DISCARDED;
+    if (entry != NULL && entry->lost_incarnation < process->incarnation)
+        outcome = await_commit(entry, state_writer_outcome(entry->writer), &output->wait);
+    if (outcome != WRITE_PENDING) finish_output_wait(outcome, output);
+    else update(entry); /* the changes may already have timed out */
 }
 
 static void on_attached(const struct channel_origin *origin, enum channel_mark mark, void *data)
@@ -528,24 +643,107 @@ static void on_attached(const struct channel_origin *origin, enum channel_mark m
     update_and_report(entry);
 }
 
-static void on_line(const struct channel_origin *origin, const struct channel_line *line,
-                    enum line_role role, void *data)
+/* Once a later line has been queued, the kernel cannot tell which one is unread. */
+static bool has_missed_state(const struct entry *entry, const GArray *lines)
 {
-    struct entry *entry = find_entry(data, origin->name, origin->epoch);
+    EACH_ELEMENT (const struct channel_line, line, lines)
+        if (line->state.size > 0)
+            return channel_has_not_read(entry->states->channels, entry->name, "end_handoff");
+    return false;
+}
+
+static void on_lines(const struct channel_origin *origin, const GArray *lines, void *data)
+{
+    struct states *states = data;
+    struct entry *entry = find_entry(states, origin->name, origin->epoch);
     if (entry == NULL) return;
+    if (has_missed_state(entry, lines)) state_writer_note_unread_state(entry->writer);
     uint64_t position = state_writer_position(entry->writer);
-    entry->line_outcome = state_writer_take_line(entry->writer, line, role, clock_boot_ms());
+    enum channel_mark mark = state_writer_mark(entry->writer);
+    struct line_context context = {clock_boot_ms(), states->hooks.date_ms(states->hooks.data),
+                                   origin->epoch, origin->incarnation};
+    entry->line_outcome = state_writer_take_lines(entry->writer, lines, &context);
     if (entry->is_durable && state_writer_position(entry->writer) > position) {
         require_files_save(entry);
         entry->state_save = entry->save_needed;
     }
-    if (role == LINE_SAVE && line->id != 0) begin_save(entry, origin);
-    if (entry->line_outcome == WRITE_COMMITTED && !state_writer_has_request(entry->writer))
+    EACH_ELEMENT (const struct channel_line, line, lines)
+        if (line->role == LINE_SAVE && line->id != 0) begin_save(entry, origin, line->id);
+    if (entry->line_outcome == WRITE_COMMITTED && !state_writer_has_request(entry->writer) &&
+        state_writer_mark(entry->writer) == mark)
         return; /* nothing has changed */
     update_and_report(entry);
     /* The timeout may just have dropped the change, before anything could wait for it. */
     if (entry->line_outcome == WRITE_PENDING && !has_pending_changes(entry))
         entry->line_outcome = WRITE_NO_QUORUM;
+}
+
+/* ------------------------------------------------------------------ the outbox */
+
+void states_set_sender(struct states *states, states_sender send, void *data)
+{
+    states->send = send;
+    states->send_data = data;
+}
+
+enum send_permit states_find_send_permit(const struct states *states, const char *name,
+                                         uint64_t epoch, const char *id)
+{
+    const struct entry *entry = find_entry(states, name, epoch);
+    if (entry == NULL || entry->sending == NULL) return SEND_WITHDRAWN;
+    return (enum send_permit)GPOINTER_TO_INT(g_hash_table_lookup(entry->sending, id));
+}
+
+void states_set_send_since(struct states *states, const char *name, uint64_t epoch, const char *id,
+                           uint32_t since_s)
+{
+    if (states_find_send_permit(states, name, epoch, id) == SEND_WITHDRAWN) return;
+    struct entry *entry = find_entry(states, name, epoch);
+    state_writer_set_send_since(entry->writer, id, since_s);
+    update_and_report(entry);
+}
+
+bool states_hold_end(struct states *states, const char *name, uint64_t epoch)
+{
+    struct entry *entry = find_entry(states, name, epoch);
+    if (entry == NULL || worker_name_key(name) != NULL) return false;
+    if (entry->end == END_UNKNOWN && state_writer_has_messages(entry->writer)) {
+        entry->end = END_HELD;
+        entry->end_held_ms = clock_boot_ms();
+        deadline_set(&entry->timer, 0);
+    }
+    return entry->end == END_HELD;
+}
+
+void states_end_send(struct states *states, const char *name, uint64_t epoch, const char *id)
+{
+    if (states_find_send_permit(states, name, epoch, id) == SEND_WITHDRAWN) return;
+    struct entry *entry = find_entry(states, name, epoch);
+    g_hash_table_remove(entry->sending, id);
+    state_writer_end_send(entry->writer, id);
+    update_and_report(entry);
+}
+
+void states_report_send_error(struct states *states, const char *name, uint64_t epoch,
+                              const char *text)
+{
+    struct entry *entry = find_entry(states, name, epoch);
+    if (entry == NULL) return;
+    state_writer_report_send_error(entry->writer, text);
+    update_and_report(entry);
+}
+
+bool states_is_sending(const struct states *states, const char *name)
+{
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    if (entry == NULL || entry->sending == NULL) return false;
+    return g_hash_table_size(entry->sending) > 0 && clock_boot_ms() < entry->sending_awake_ms;
+}
+
+bool states_outbox_is_backed_up(const struct states *states, const char *name)
+{
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    return entry != NULL && state_writer_is_backed_up(entry->writer);
 }
 
 /* ------------------------------------------------------------------ reports */
@@ -615,9 +813,10 @@ void states_end_report(struct states *states, const Brood__ReportResponse *respo
         struct entry *entry = end_flight(states, states->requests->pdata[i]);
         if (entry == NULL) continue;
         enum write_outcome outcome = state_writer_end_request(entry->writer, response->states[i]);
-        if (outcome != WRITE_COMMITTED && state_writer_has_request(entry->writer))
+        if (outcome > WRITE_PENDING && state_writer_has_request(entry->writer))
             entry->retry_ms = clock_boot_ms() + REFUSED_RETRY_MS;
-        finish_waits(entry, state_writer_committed(entry->writer), outcome);
+        if (outcome != WRITE_PENDING)
+            finish_waits(entry, state_writer_committed(entry->writer), outcome);
         update(entry);
     }
     g_ptr_array_set_size(states->requests, 0);
@@ -666,7 +865,7 @@ struct states *states_open(uv_loop_t *loop, struct channels *channels,
     states->entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, entry_free);
     states->requests = g_ptr_array_new_with_free_func(message_free);
     deadline_open(&states->timer, loop, call_back, states);
-    channels_set_observer(channels, &(struct channel_observer){states, on_attached, on_line});
+    channels_set_observer(channels, &(struct channel_observer){states, on_attached, on_lines});
     return states;
 }
 

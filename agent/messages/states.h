@@ -17,6 +17,7 @@ struct states_hooks {
     uint64_t (*date_ms)(void *data); /* the cluster's time of day, in ms since 1970 */
     /* Called from the loop, never from one of these functions. */
     void (*feed)(const struct manager_event *event, void *data);
+    void (*report_child)(const char *name, void *data); /* likewise; see states_hold_end */
     /* saves_commit_now. */
     void (*save_files)(const char *name, uint64_t epoch, saves_done *done, void *done_data,
                        void *data);
@@ -42,6 +43,8 @@ void states_on_final_save(struct states *states, const char *name, uint64_t epoc
 bool states_has_state(const struct states *states, const Brood__Assignment *assignment);
 /* Whether the child's process has yet to be sent its state, which must be its first line. */
 bool states_owes_state(const struct states *states, const char *name);
+/* Whether its process remembers changes that may not be stored, and is about to be replaced. */
+bool states_has_diverged(const struct states *states, const char *name);
 /* Whether the child has uncommitted changes. */
 bool states_has_changes(const struct states *states, const char *name);
 /* Whether the child is known to store its state with its replies. */
@@ -60,12 +63,15 @@ enum alarm_progress states_alarm_progress(const struct states *states, const cha
 
 /* ---- calls */
 
-/* See state_writer_admit. */
+/* See state_writer_admit. The times in `arrival` need not be set. */
 enum admission states_admit(struct states *states, const char *name, uint64_t epoch,
-                            const char *receipt_id, struct json_text *reply);
+                            struct arrival arrival, struct call_receipt *receipt);
 /* Must follow at once if a call with a receipt id was admitted and queued. */
 void states_begin_call(struct states *states, const struct channel_request *request,
                        const struct channel_call *call, const char *receipt_id);
+
+/* See state_writer_is_partial. */
+bool states_is_partial(const struct states *states, const char *name, const char *receipt_id);
 
 /* A wait for a commit. The owner sets the first three fields, and zeroes the others. */
 struct commit_wait {
@@ -84,6 +90,44 @@ enum write_outcome states_await_commit(struct states *states, const char *name,
                                        struct commit_wait *wait);
 /* Does nothing unless it is waiting. */
 void commit_wait_cancel(struct commit_wait *wait);
+
+/* For a response through a proxy: calls `done` when all that the process has written to its channel
+ * is committed, and, with durable responses, its files are saved. It may do so before it returns.
+ * Must not be called from a callback of the channels. */
+void states_await_output(struct states *states, const struct channel_origin *process,
+                         saves_done *done, void *data);
+
+/* ---- the outbox */
+
+/* Begins to deliver a message, which it must copy. `is_new`: no agent has tried that before. It
+ * must not call the following functions before it returns. */
+typedef void (*states_sender)(const char *name, uint64_t epoch,
+                              const struct outbox_message *message, bool is_new, void *data);
+/* `send` may be NULL. */
+void states_set_sender(struct states *states, states_sender send, void *data);
+enum send_permit {
+    SEND_WITHDRAWN, /* this node is no longer to deliver it */
+    SEND_PARKED,    /* see outbox.h */
+    SEND_PERMITTED,
+};
+/* For a message that was given to the sender. */
+enum send_permit states_find_send_permit(const struct states *states, const char *name,
+                                         uint64_t epoch, const char *id);
+/* Parks the message (0), or begins to commit the time of the attempt that follows its pause. */
+void states_set_send_since(struct states *states, const char *name, uint64_t epoch, const char *id,
+                           uint32_t since_s);
+/* Removes the message from the outbox. */
+void states_end_send(struct states *states, const char *name, uint64_t epoch, const char *id);
+/* See state_writer_report_send_error. */
+void states_report_send_error(struct states *states, const char *name, uint64_t epoch,
+                              const char *text);
+/* Whether the child has messages on their way that are recent enough to keep it awake. */
+bool states_is_sending(const struct states *states, const char *name);
+/* Whether the end of this epoch must not be reported yet. Nothing would wake a child that is not a
+ * worker for its outbox, so that gets some time to empty. The hook `report_child` follows. */
+bool states_hold_end(struct states *states, const char *name, uint64_t epoch);
+/* See state_writer_is_backed_up. */
+bool states_outbox_is_backed_up(const struct states *states, const char *name);
 
 /* ---- reports */
 

@@ -276,6 +276,13 @@ static bool add_brood(struct plan *plan)
     return !is_invisible || add(plan, path, OWN_READ_ONLY);
 }
 
+static bool add_libraries(struct plan *plan)
+{
+    g_autofree char *agent = exec_context_agent_directory(plan->context);
+    g_autofree char *path = g_build_filename(agent, LIBRARIES_DIRECTORY, NULL);
+    return !g_file_test(path, G_FILE_TEST_IS_DIR) || add(plan, path, OWN_READ_ONLY);
+}
+
 /* What brood gives to the child may be below a directory that the sandbox replaces. */
 static bool add_own_files(struct plan *plan)
 {
@@ -287,6 +294,7 @@ static bool add_own_files(struct plan *plan)
         if (!add(plan, directory, OWN_READ_ONLY)) return false;
     }
     if (variable(plan, "BROOD_TOKEN_FILE") != NULL && !add_brood(plan)) return false;
+    if (plan->context->spec->channel && !add_libraries(plan)) return false;
     const char *artifacts = variable(plan, "BROOD_ARTIFACTS");
     return artifacts == NULL || add(plan, artifacts, OWN_READ_ONLY);
 }

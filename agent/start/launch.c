@@ -6,6 +6,7 @@
 #include "agent/start/api_files.h"
 #include "agent/start/notify_path.h"
 #include "agent/start/port_owner.h"
+#include "agent/start/worker_libraries.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/tenancy.h"
 #include "lib/base/lock_scope.h"
@@ -34,7 +35,7 @@
 #define WORKLOAD_ATTRIBUTE "trusted.brood.workload"
 
 struct launch {
-    char *node, *address, *data_dir, *runtime_dir, *program_dir;
+    char *node, *address, *data_dir, *runtime_dir, *program_dir, *libraries_dir;
     bool secured;
     struct port_pool *ports; /* the owners are "CHILD/LABEL" */
     struct port_owners *owners;
@@ -54,6 +55,7 @@ struct launch *launch_new(const char *node, const char *data_dir, struct port_ra
     launch->owners = port_owners_new();
     g_autofree char *program = g_file_read_link("/proc/self/exe", NULL);
     if (program != NULL) launch->program_dir = g_path_get_dirname(program);
+    launch->libraries_dir = worker_libraries_install(data_dir);
     launch->own_name = geteuid() == 0 ? g_strdup("root") : g_strdup_printf("%u", geteuid());
     g_mutex_init(&launch->mutex);
     return launch;
@@ -96,6 +98,7 @@ void launch_free(struct launch *launch)
     port_owners_free(launch->owners);
     g_free(launch->runtime_dir);
     g_free(launch->program_dir);
+    g_free(launch->libraries_dir);
     g_free(launch->node);
     g_free(launch->address);
     g_free(launch->data_dir);
@@ -548,6 +551,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .address = launch->address,
         .url = assignment->url,
         .program_dir = launch->program_dir,
+        .libraries_dir = launch->libraries_dir,
         .data_dir = data_dir,
         .channel_socket = channel_socket,
         .artifacts = artifacts,

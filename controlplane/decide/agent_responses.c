@@ -254,7 +254,7 @@ static void add_states(Brood__Assignments *response, const GPtrArray *children)
     EACH_POINTER (const struct child_record, child, children) {
         if (child->incarnation > 0 || child->want_down || !child_assigned_spec(child)->channel)
             continue;
-        bytes += stored_state_size(child->stored);
+        bytes += stored_state_size(child->stored) + stored_state_receipt_bytes(child->stored);
         if (bytes > STATES_BYTES) return;
         MESSAGE_APPEND(response, states, state_response_new(child));
     }

@@ -19,7 +19,9 @@ static char *explain_delay(const struct state *state, const struct workload *ser
         return g_strdup(fault.detail);
     const struct child_record *worker = state_child(state, name);
     const struct key_record *sleeper = state_sleeper(state, name);
-    if (child_serves(worker)) return g_strdup("the worker has not replied to it");
+    if (child_serves(worker))
+        return g_strdup(
+            "the worker has not handled the alarm, or the recipient has not taken the message");
     if (worker != NULL && !worker->rare->awaits_place) return g_strdup(worker_failure_text(worker));
     if (sleeper != NULL && key_failure(sleeper) != NULL) return g_strdup(key_failure(sleeper));
     if (worker == NULL && service_has_free_place(state, service->name))
@@ -36,8 +38,9 @@ static void find_overdue_alarm(struct problem_list *list, const struct state *st
     if (alarm.worker == NULL || alarm.at_ms + ALARM_OVERDUE_MS > state_date_of(state, now_ms))
         return;
     g_autofree char *cause = explain_delay(state, service, alarm.worker);
-    problem_raise(list, PROBLEM_ALARMS_OVERDUE, service->name, "the alarm of %s is overdue: %s",
-                  alarm.worker, cause);
+    problem_raise(list, PROBLEM_ALARMS_OVERDUE, service->name,
+                  "the alarm of %s, or a message that it has sent, is overdue: %s", alarm.worker,
+                  cause);
 }
 
 /* `near` describes the other limits that are nearly reached, and may be empty. */

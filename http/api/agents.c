@@ -379,6 +379,7 @@ static void refuse_states(Brood__Report *report)
     MESSAGE_SET(report, disk_is_low, true);
     EACH_REPEATED (Brood__StateRequest, write, report->report, states) {
         if (write->change == NULL || write->handoff || write->resend) continue;
+        g_clear_pointer(&write->patch, message_free);
         message_free(write->change);
         write->change = message_new(&brood__stored_state__descriptor);
     }

@@ -25,7 +25,7 @@ route_interest children_interest;
 route_handler services_list, services_get, services_patch, services_delete, services_scale;
 route_interest services_interest, service_interest;
 /* workers.c */
-route_handler workers_put, workers_delete, workers_call;
+route_handler workers_put, workers_delete, workers_send, workers_call;
 /* keys.c */
 route_handler keys_list, keys_get;
 route_handler exposed_post;

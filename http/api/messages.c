@@ -17,6 +17,7 @@
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
+#include "lib/httpd/problem.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/keys.h"
@@ -33,6 +34,8 @@ struct recipient {
     struct agent_message message; /* first, for on_result */
     struct delivery *delivery;
     bool finished, maybe_delivered;
+    bool is_delivered;    /* certainly, although it has failed */
+    char *error;          /* the JSON of the child's error, or NULL */
     const char *status;   /* as in a Reply */
     enum fault_code code; /* while it waits: the result if its time runs out */
     char *text;           /* the reply, or the detail of `code` */
@@ -48,6 +51,7 @@ struct delivery {
     unsigned *backlog; /* in thread->backlogs; NULL: not admitted */
     struct call_retry retry;
     Brood__Verdict__Outcome start; /* of a worker, at the last attempt; otherwise PENDING */
+    uint64_t since_s;              /* see link_frame.h */
     struct json_text body;         /* owned; one line */
     struct recipient *recipients;
     size_t count, unfinished, reply_bytes;
@@ -62,6 +66,18 @@ static uint64_t now_ms_of(const struct delivery *delivery)
 
 /* ------------------------------------------------------------------ responses */
 
+static void respond_with_childs_failure(const struct recipient *recipient,
+                                        const struct fault *fault)
+{
+    Brood__Problem problem = problem_from_fault(fault);
+    const char *error = recipient->error != NULL ? recipient->error : "";
+    Brood__JsonValue *value = JSON_VALUE(error, strlen(error));
+    if (recipient->error != NULL) problem.error = value;
+    Brood__JsonValue *yes = JSON_VALUE("\"yes\"", strlen("\"yes\""));
+    if (recipient->is_delivered) problem.delivered = yes;
+    response_problem_document(recipient->delivery->request, problem);
+}
+
 static void respond_for_one(struct delivery *delivery)
 {
     struct request *request = delivery->request;
@@ -69,7 +85,9 @@ static void respond_for_one(struct delivery *delivery)
     if (recipient->code != FAULT_NONE) {
         struct fault fault;
         fault_set(&fault, recipient->code, "", "'%s': %s", delivery->target.name, recipient->text);
-        if (delivery->start == OUTCOME(PENDING)) response_fault(request, &fault);
+        if (recipient->is_delivered || recipient->error != NULL)
+            respond_with_childs_failure(recipient, &fault);
+        else if (delivery->start == OUTCOME(PENDING)) response_fault(request, &fault);
         else wait_respond_failure(request, delivery->start, &fault);
     } else if (delivery->call) {
         response_json(request, MHD_HTTP_OK, g_steal_pointer(&recipient->text));
@@ -94,6 +112,10 @@ static Brood__JsonValue *reply_new(struct recipient *recipient)
     failed.code = (char *)fault_code_name(recipient->code);
     failed.detail = recipient->text;
     failed.delivered = (char *)(recipient->maybe_delivered ? "unknown" : "no");
+    if (recipient->is_delivered) failed.delivered = (char *)"yes";
+    const char *error = recipient->error != NULL ? recipient->error : "";
+    Brood__JsonValue *value = JSON_VALUE(error, strlen(error));
+    if (recipient->error != NULL) failed.error = value;
     return json_value_new(json_encode_text(&failed.base, NULL));
 }
 
@@ -206,6 +228,7 @@ static void retry_later(struct recipient *recipient)
 #define NOT_STORED(reason)                                                                         \
     "the child's new state was not stored, because " reason "; it continues from the stored state"
 G_STATIC_ASSERT(LIMIT_STATE_BYTES == 64 * 1024 && LIMIT_MESSAGE_BYTES == 64 * 1024);
+G_STATIC_ASSERT(LIMIT_OUTBOX_BYTES == 128 * 1024 && LIMIT_RECEIPT_S == 600);
 
 static const struct {
     const char *status;
@@ -228,20 +251,55 @@ static const struct {
                            "an earlier call with this Idempotency-Key is still in progress"},
     [FRAME_KEY_REUSED] = {"error", FAULT_CONFLICT,
                           "this Idempotency-Key was used for a call with a different body"},
+    [FRAME_TOO_MANY_KEYS] =
+        {"error", FAULT_THROTTLED,
+         "the child has had " G_STRINGIFY(
+             LIMIT_CURRENT_RECEIPTS) " calls with an Idempotency-Key in the last ten minutes"},
+    [FRAME_OUTBOX_BUSY] = {"error", FAULT_THROTTLED,
+                           "too many messages that the child has sent have yet to be delivered"},
+    [FRAME_REPLY_GONE] = {"error", FAULT_GONE,
+                          "the call with this Idempotency-Key has already taken effect, but its "
+                          "reply is no longer kept"},
+    [FRAME_INTERRUPTED] =
+        {"error", FAULT_GONE,
+         "the call with this Idempotency-Key has failed or was interrupted after it had stored a "
+         "part of its changes. That part stays in effect, so it is not repeated"},
+    [FRAME_FORGOTTEN] = {"error", FAULT_GONE,
+                         "an earlier attempt may have been delivered, and is too old to be "
+                         "recognised"},
+    [FRAME_STATE_OUTBOX_FULL] = {"error", FAULT_LIMIT,
+                                 NOT_STORED("its undelivered messages would exceed 128 KiB")},
     [FRAME_STATE_UNKNOWN] = {"error", FAULT_UNKNOWN_OUTCOME,
                              "the child replied, but no leader has confirmed that its state or "
                              "files are stored: the call may or may not take effect"},
     [FRAME_STATE_NO_QUORUM] = {"error", FAULT_UNAVAILABLE, NOT_STORED("no leader is reachable")},
-    [FRAME_STATE_TOO_LARGE] = {"error", FAULT_TOO_LARGE,
-                               NOT_STORED("the state or the reply exceeds the limit of 64 KiB")},
-    [FRAME_STATE_INVALID] = {"error", FAULT_CONFLICT, NOT_STORED("its 'alarm_at' is invalid")},
+    [FRAME_STATE_TOO_LARGE] =
+        {"error", FAULT_TOO_LARGE,
+         NOT_STORED(
+             "the state or the reply exceeds the limit of 64 KiB") ". Keep larger data in saved "
+                                                                   "files, under BROOD_DATA_DIR"},
+    [FRAME_STATE_INVALID] = {"error", FAULT_CONFLICT,
+                             NOT_STORED("its 'alarm_at', 'delete' or 'send' is invalid")},
     [FRAME_STATE_LIMIT] = {"error", FAULT_THROTTLED,
                            NOT_STORED("its service has reached on_demand.max_state_bytes")},
     [FRAME_STATE_NO_SPACE] = {"error", FAULT_UNAVAILABLE,
                               NOT_STORED("the leader's disk is nearly full")},
     [FRAME_STATE_DISCARDED] = {"error", FAULT_UNAVAILABLE,
-                               NOT_STORED("its process is being replaced")},
+                               NOT_STORED("its process is being replaced, or its key deleted")},
 };
+
+/* The error can be any JSON. A string, or the `detail` of an object, explains it. */
+static void set_childs_error(struct recipient *recipient, struct json_text error)
+{
+    g_autoptr(cJSON) parsed = json_parse(error.text, error.size, NULL);
+    const char *code = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(parsed, "code"));
+    const char *detail = cJSON_GetStringValue(
+        cJSON_IsObject(parsed) ? cJSON_GetObjectItemCaseSensitive(parsed, "detail") : parsed);
+    bool is_too_large = g_strcmp0(code, fault_code_name(FAULT_TOO_LARGE)) == 0;
+    set_result(recipient, "error", is_too_large ? FAULT_TOO_LARGE : FAULT_REJECTED,
+               g_strdup(detail != NULL ? detail : "the child has replied with an error"));
+    recipient->error = g_strndup(error.text, error.size);
+}
 
 static void on_result(struct agent_message *message, const struct link_frame *result,
                       const char *error)
@@ -253,6 +311,8 @@ static void on_result(struct agent_message *message, const struct link_frame *re
     if (error != NULL) {
         set_result(recipient, "error", failures[kind].code,
                    g_strconcat("the child's agent cannot be reached: ", error, NULL));
+    } else if (kind == FRAME_ERROR || kind == FRAME_PARTIAL_ERROR) {
+        set_childs_error(recipient, body);
     } else if (kind != FRAME_DONE) {
         set_result(recipient, failures[kind].status, failures[kind].code,
                    g_strdup(failures[kind].detail));
@@ -263,6 +323,7 @@ static void on_result(struct agent_message *message, const struct link_frame *re
         delivery->reply_bytes += body.size;
         set_result(recipient, "ok", FAULT_NONE, g_strndup(body.text, body.size));
     }
+    recipient->is_delivered = kind > FRAME_DONE && kind < FRAME_PARTIAL_ERROR;
     set_maybe_delivered(recipient, call_retry_maybe_delivered(kind));
     if (call_retry_may_repeat(kind)) retry_later(recipient);
     else finish(recipient);
@@ -421,6 +482,7 @@ static void set_recipients(struct delivery *delivery, const char *const *names, 
         if (!delivery->call) message->frame.kind = FRAME_SEND;
         else message->frame.kind = from_child ? FRAME_CHILD_CALL : FRAME_CALL;
         message->frame.body = delivery->body;
+        message->frame.since_s = (uint32_t)delivery->since_s;
         memcpy(message->frame.receipt_id, receipt_id, sizeof receipt_id);
         g_strlcpy(message->frame.name, names[i], sizeof message->frame.name);
     }
@@ -499,8 +561,10 @@ static void free_delivery(void *data)
         if (*delivery->backlog == 0) g_hash_table_remove(thread->backlogs, delivery->target.name);
     }
     if (delivery->target.free_data != NULL) delivery->target.free_data(delivery->target.data);
-    for (size_t i = 0; i < delivery->count; i++)
+    for (size_t i = 0; i < delivery->count; i++) {
         g_free(delivery->recipients[i].text);
+        g_free(delivery->recipients[i].error);
+    }
     g_free(delivery->recipients);
     g_free((char *)delivery->body.text);
     g_free(delivery);
@@ -553,6 +617,7 @@ static void begin(struct request *request, bool call, bool to_group,
     uint64_t timeout_ms = LIMIT_CALL_DEFAULT_MS;
     struct fault fault;
     if (!request_number(request, "timeout_ms", 1, LIMIT_CALL_MS, &timeout_ms)) return;
+    if (!request_number(request, "since_s", 0, UINT32_MAX, &delivery->since_s)) return;
     if (!request_flag(request, "stale", &request->stale)) return;
     if (!accept_message(delivery, &fault)) {
         response_fault(request, &fault);

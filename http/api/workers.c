@@ -386,6 +386,12 @@ void workers_deliver(struct request *request, bool call, const char *service, co
                                               .free_data = waking_free});
 }
 
+void workers_send(struct request *request)
+{
+    if (request_flag(request, "stale", &request->stale))
+        workers_deliver(request, false, request->arguments[0], request->arguments[1]);
+}
+
 void workers_call(struct request *request)
 {
     if (request_flag(request, "stale", &request->stale))

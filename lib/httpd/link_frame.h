@@ -2,15 +2,15 @@
  *
  * A frame has a header of little-endian numbers, followed by the name, the receipt id and the body:
  *
- *     kind:1  name size:1  body size:4  timeout_ms:4  id:8  epoch:8  receipt id size:1
+ *     kind:1  name size:1  body size:4  timeout_ms:4  id:8  epoch:8  receipt id size:1  since_s:4
  *
  * The server numbers its messages. The agent responds once to each, in any order. */
 #ifndef BROOD_HTTP_SERVE_LINK_FRAME_H
 #define BROOD_HTTP_SERVE_LINK_FRAME_H
 
+#include "lib/model/call_receipts.h"
 #include "lib/model/json/json_text.h"
 #include "lib/model/limits.h"
-#include "lib/model/stored_state.h"
 #include <glib.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -36,8 +36,16 @@ enum frame_kind {
     FRAME_STATE_UNAVAILABLE, /* the agent cannot fetch or commit the child's state at present */
     FRAME_IN_PROGRESS,       /* an earlier call with the same Idempotency-Key has no result yet */
     FRAME_KEY_REUSED,        /* its Idempotency-Key was used with another body */
-    /* Results of a message that was, or may have been, delivered. */
-    FRAME_DONE, /* for a call, the body is the reply */
+    FRAME_TOO_MANY_KEYS,     /* see LIMIT_CURRENT_RECEIPTS */
+    FRAME_OUTBOX_BUSY,       /* the child's own messages must be delivered first */
+    /* Results of a message that was delivered, now or with the same Idempotency-Key before. */
+    FRAME_DONE,       /* for a call, the body is the reply */
+    FRAME_ERROR,      /* the body is the error that the child has replied with */
+    FRAME_REPLY_GONE, /* the first call has taken effect, but its reply is no longer kept */
+    /* Results of a message that may have been handled, wholly or in part. */
+    FRAME_PARTIAL_ERROR, /* as FRAME_ERROR, but a part of the call is stored */
+    FRAME_INTERRUPTED,   /* a part of the first call is stored, and it has not succeeded */
+    FRAME_FORGOTTEN,     /* the receipts since `since_s` are no longer complete */
     FRAME_TIMEOUT,
     FRAME_ENDED,
     FRAME_TOO_LARGE, /* the reply */
@@ -47,6 +55,7 @@ enum frame_kind {
     FRAME_STATE_TOO_LARGE,
     FRAME_STATE_INVALID,
     FRAME_STATE_LIMIT,
+    FRAME_STATE_OUTBOX_FULL,
     FRAME_STATE_NO_SPACE,
     FRAME_STATE_DISCARDED,
     FRAME_KINDS
@@ -58,7 +67,8 @@ struct link_frame {
     uint32_t timeout_ms;
     char name[LIMIT_CHILD_NAME_SIZE + 1];
     char receipt_id[RECEIPT_ID_SIZE + 1]; /* of a call with an Idempotency-Key; otherwise "" */
-    struct json_text body;                /* borrowed; at most LIMIT_MESSAGE_BYTES; may be empty */
+    uint32_t since_s;      /* with it: when the call may first have been delivered; 0: not stated */
+    struct json_text body; /* borrowed; at most LIMIT_MESSAGE_BYTES; may be empty */
 };
 
 void link_frame_append(GString *output, const struct link_frame *frame);

@@ -1,8 +1,8 @@
-#include "lib/libbrood/brood.h"
+/* brood.c — opens the channel, and reads its events. */
+#include "lib/libbrood/internal.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -11,17 +11,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define LINE_MAX_BYTES (BROOD_BODY_MAX + 1024)
-
-struct brood {
-    int fd;
-    char *new_state; /* set but not sent yet, or NULL */
-    bool has_new_alarm;
-    int64_t new_alarm_at_ms;
-    bool skipping;         /* the line that is coming is too long */
-    size_t size, consumed; /* bytes read into `bytes`, and bytes already processed */
-    char bytes[LINE_MAX_BYTES];
-};
+/* The agent's escapes can triple a value, and an undelivered message comes with an error. */
+#define LINE_MAX_BYTES (4 * BROOD_BODY_MAX)
+#define PEEK_BYTES 16384
 
 /* Returns the descriptor, or -1 with errno. */
 static int connect_to(const char *path)
@@ -58,6 +50,7 @@ struct brood *brood_open(void)
     struct brood *brood = calloc(1, sizeof *brood);
     if (brood == NULL) return NULL;
     brood->fd = (int)number;
+    brood->awaits_state = getenv("BROOD_HANDOFF") != NULL;
     unsetenv("BROOD_CHANNEL_FD");
     unsetenv("BROOD_CHANNEL_SOCKET");
     return brood;
@@ -67,7 +60,14 @@ void brood_close(struct brood *brood)
 {
     if (brood == NULL) return;
     close(brood->fd);
+    free(brood->input.text.bytes);
+    free(brood->open_calls);
     free(brood->new_state);
+    free(brood->prepared.objects.bytes);
+    free(brood->error.bytes);
+    free(brood->state);
+    free(brood->batch.objects.bytes);
+    free(brood->begun_calls.bytes);
     free(brood);
 }
 
@@ -111,6 +111,7 @@ static enum brood_kind kind_of(const char *type, bool has_id, bool failed)
     if (strcmp(type, "\"message\"") == 0) return has_id ? BROOD_CALL : BROOD_MESSAGE;
     if (strcmp(type, "\"result\"") == 0) return failed ? BROOD_FAILURE : BROOD_RESULT;
     if (strcmp(type, "\"alarm\"") == 0) return BROOD_ALARM;
+    if (strcmp(type, "\"undelivered\"") == 0) return BROOD_UNDELIVERED;
     if (strcmp(type, "\"saved\"") == 0) return BROOD_SAVED;
     if (strcmp(type, "\"begin_handoff\"") == 0) return BROOD_BEGIN_HANDOFF;
     if (strcmp(type, "\"end_handoff\"") == 0) return BROOD_END_HANDOFF;
@@ -135,6 +136,7 @@ static int parse(char *line, struct brood_event *event)
         match(member, "\"type\":", &type);
         match(member, "\"id\":", &id);
         match(member, "\"alarm_at\":", &alarm_at);
+        match(member, "\"at\":", &alarm_at);
         match(member, "\"body\":", &value);
         match(member, "\"state\":", &value);
         if (value == NULL) match(member, "\"reason\":", &value);
@@ -148,287 +150,118 @@ static int parse(char *line, struct brood_event *event)
     return value != NULL && event->value == NULL ? -1 : 1;
 }
 
-/* The next event of what was read; returns as parse, with 0 when no whole line is left. */
+static bool add_open_call(struct brood *brood, uint64_t id)
+{
+    if (brood->open_count == brood->open_capacity) {
+        uint64_t *calls = reallocarray(brood->open_calls, 2 * brood->open_count + 8, sizeof *calls);
+        if (calls == NULL) return false;
+        brood->open_calls = calls;
+        brood->open_capacity = 2 * brood->open_count + 8;
+    }
+    brood->open_calls[brood->open_count++] = id;
+    return true;
+}
+
+/* Notes what the event means for later changes. Returns false with errno. */
+static bool note_event(struct brood *brood, const struct brood_event *event)
+{
+    if (event->kind == BROOD_END_HANDOFF && event->value != NULL) {
+        free(brood->state);
+        brood->state = strdup(event->value);
+        brood->awaits_state = brood->state == NULL;
+        brood->knows_alarm = true;
+        brood->alarm_at_ms = event->alarm_at_ms;
+        return brood->state != NULL;
+    }
+    errno = EPROTO;
+    if (brood->awaits_state) return false;
+    bool is_call = event->kind == BROOD_CALL || event->kind == BROOD_UNDELIVERED;
+    return !is_call || add_open_call(brood, event->id);
+}
+
+static char *find_line_end(const struct input *input)
+{
+    if (input->removed == input->text.size) return NULL;
+    return memchr(input->text.bytes + input->removed, '\n', input->text.size - input->removed);
+}
+
+bool libbrood_has_line(const struct brood *brood)
+{
+    return find_line_end(&brood->input) != NULL;
+}
+
+/* Removes bytes that were peeked at from the socket, up to the offset `end`. */
+static bool remove_until(struct brood *brood, size_t end)
+{
+    struct input *input = &brood->input;
+    while (input->removed < end) {
+        ssize_t size =
+            recv(brood->fd, input->text.bytes + input->removed, end - input->removed, MSG_DONTWAIT);
+        if (size == 0) errno = ECONNRESET;
+        if (size <= 0 && errno != EINTR) return false;
+        if (size > 0) input->removed += (size_t)size;
+    }
+    return true;
+}
+
+/* The next event of what was peeked at; returns as parse, with 0 when no whole line is left. */
 static int next_event(struct brood *brood, struct brood_event *event)
 {
-    for (;;) {
-        char *start = brood->bytes + brood->consumed;
-        char *end = memchr(start, '\n', brood->size - brood->consumed);
-        if (end == NULL) break;
-        brood->consumed = (size_t)(end + 1 - brood->bytes);
-        bool skipped = brood->skipping;
-        brood->skipping = false;
+    struct input *input = &brood->input;
+    for (char *end; (end = find_line_end(input)) != NULL;) {
+        char *line = input->text.bytes + input->start;
+        if (!remove_until(brood, (size_t)(end + 1 - input->text.bytes))) return -1;
+        input->start = input->removed;
         *end = '\0';
-        if (skipped) continue;
-        int parsed = parse(start, event);
+        int parsed = input->is_skipping ? 0 : parse(line, event);
+        input->is_skipping = false;
         if (parsed != 0) return parsed;
     }
-    brood->size -= brood->consumed;
-    memmove(brood->bytes, brood->bytes + brood->consumed, brood->size);
-    brood->consumed = 0;
-    if (brood->size == sizeof brood->bytes) {
-        brood->skipping = true;
-        brood->size = 0;
-    }
+    if (!remove_until(brood, input->text.size)) return -1;
+    size_t size = input->text.size - input->start;
+    if (size > LINE_MAX_BYTES) input->is_skipping = true;
+    if (input->is_skipping) size = 0;
+    if (size > 0) memmove(input->text.bytes, input->text.bytes + input->start, size);
+    input->start = 0;
+    input->removed = input->text.size = size;
     return 0;
 }
 
-static long long now_ms(void)
+/* Returns false with errno if the channel is closed or broken. */
+static bool peek(struct brood *brood)
+{
+    struct text *text = &brood->input.text;
+    if (!libbrood_text_reserve(text, PEEK_BYTES)) return false;
+    ssize_t size = recv(brood->fd, text->bytes + text->size, PEEK_BYTES, MSG_PEEK | MSG_DONTWAIT);
+    if (size == 0) errno = ECONNRESET;
+    if (size > 0) text->size += (size_t)size;
+    return size > 0 || errno == EAGAIN || errno == EINTR;
+}
+
+long long libbrood_now_us(void)
 {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
-    return (long long)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+    return (long long)now.tv_sec * 1000000 + now.tv_nsec / 1000;
 }
 
 int brood_receive(struct brood *brood, struct brood_event *event, int timeout_ms)
 {
-    long long end_ms = now_ms() + timeout_ms;
+    long long end_ms = libbrood_now_us() / 1000 + timeout_ms;
     int result;
     while ((result = next_event(brood, event)) == 0) {
-        long long left_ms = end_ms - now_ms();
+        long long left_ms = end_ms - libbrood_now_us() / 1000;
         if (left_ms < 0) left_ms = 0;
         int wait_ms = timeout_ms < 0 ? -1 : (int)left_ms;
         struct pollfd polled = {.fd = brood->fd, .events = POLLIN};
         int ready = poll(&polled, 1, wait_ms);
         if (ready < 0 && errno == EINTR) return 0; /* a signal: the caller may want to know */
         if (ready <= 0) return ready;
-        ssize_t size = recv(brood->fd, brood->bytes + brood->size,
-                            sizeof brood->bytes - brood->size, MSG_DONTWAIT);
-        if (size < 0 && (errno == EAGAIN || errno == EINTR)) continue;
-        if (size == 0) errno = ECONNRESET;
-        if (size <= 0) return -1;
-        brood->size += (size_t)size;
+        if (!peek(brood)) return -1;
     }
-    return result;
-}
-
-/* ---- responding */
-
-static int send_all(const struct brood *brood, const char *text, size_t size)
-{
-    while (size > 0) {
-        ssize_t sent = send(brood->fd, text, size, MSG_NOSIGNAL);
-        if (sent < 0 && errno == EAGAIN) {
-            struct pollfd polled = {.fd = brood->fd, .events = POLLOUT};
-            poll(&polled, 1, -1);
-        } else if (sent < 0 && errno != EINTR) {
-            return -1;
-        } else if (sent > 0) {
-            text += sent;
-            size -= (size_t)sent;
-        }
-    }
-    return 0;
-}
-
-/* A line that is being composed. */
-struct line {
-    FILE *stream;
-    char *text;
-    size_t size;
-    bool too_large;
-};
-
-/* An `id` of 0 is omitted. Returns 0, after which line_send must be called, or -1 with errno. */
-static int line_begin(struct line *line, const char *type, uint64_t id)
-{
-    *line = (struct line){.text = NULL};
-    line->stream = open_memstream(&line->text, &line->size);
-    if (line->stream == NULL) return -1;
-    fprintf(line->stream, "{\"type\":\"%s\"", type);
-    if (id != 0) fprintf(line->stream, ",\"id\":%llu", (unsigned long long)id);
-    return 0;
-}
-
-/* A value that is too large is sent too: the agent then tells whoever is waiting for it. */
-static void line_add_value(struct line *line, const char *name, const char *value)
-{
-    if (value == NULL) value = "null";
-    if (strlen(value) > BROOD_BODY_MAX) line->too_large = true;
-    fprintf(line->stream, ",\"%s\":%s", name, value);
-}
-
-/* Adds nothing if `text` is NULL. */
-static void line_add_string(struct line *line, const char *name, const char *text)
-{
-    if (text == NULL) return;
-    fprintf(line->stream, ",\"%s\":\"", name);
-    for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++)
-        fprintf(line->stream, *at < ' ' || *at == '"' || *at == '\\' ? "\\u%04x" : "%c", *at);
-    fputc('"', line->stream);
-}
-
-/* Sends and releases the line. */
-static int line_send(const struct brood *brood, struct line *line)
-{
-    fputs("}\n", line->stream);
-    bool incomplete = ferror(line->stream) != 0;
-    int closed = fclose(line->stream);
-    if (incomplete || closed != 0 || line->text == NULL) {
-        free(line->text);
-        errno = ENOMEM;
-        return -1;
-    }
-    for (size_t i = 0; i < line->size - 1; i++)
-        if (line->text[i] == '\n') line->text[i] = ' '; /* in JSON it can only be white space */
-    int result = send_all(brood, line->text, line->size);
-    free(line->text);
-    if (result != 0 || !line->too_large) return result;
-    errno = EMSGSIZE;
+    if (result < 0 || note_event(brood, event)) return result;
+    int error = errno;
+    brood_event_clear(event);
+    errno = error;
     return -1;
-}
-
-/* Changes that could not be sent are kept, so that no later reply goes out without them. */
-static int line_send_with_changes(struct brood *brood, struct line *line)
-{
-    if (brood->new_state != NULL) line_add_value(line, "state", brood->new_state);
-    if (brood->has_new_alarm && brood->new_alarm_at_ms == 0) line_add_value(line, "alarm_at", NULL);
-    else if (brood->has_new_alarm)
-        fprintf(line->stream, ",\"alarm_at\":%lld", (long long)brood->new_alarm_at_ms);
-    int result = line_send(brood, line);
-    if (result != 0 && errno != EMSGSIZE) return result;
-    free(brood->new_state);
-    brood->new_state = NULL;
-    brood->has_new_alarm = false;
-    return result;
-}
-
-int brood_set_state(struct brood *brood, const char *state)
-{
-    char *copy = strdup(state != NULL ? state : "null");
-    if (copy == NULL) return -1;
-    free(brood->new_state);
-    brood->new_state = copy;
-    return 0;
-}
-
-void brood_set_alarm(struct brood *brood, int64_t at_ms)
-{
-    brood->has_new_alarm = true;
-    brood->new_alarm_at_ms = at_ms;
-}
-
-int brood_save(struct brood *brood, uint64_t id)
-{
-    struct line line;
-    if (line_begin(&line, "save", id) != 0) return -1;
-    return line_send_with_changes(brood, &line);
-}
-
-static int save_if_changed(struct brood *brood)
-{
-    if (brood->new_state == NULL && !brood->has_new_alarm) return 0;
-    return brood_save(brood, 0);
-}
-
-int brood_call(struct brood *brood, const struct brood_request *request)
-{
-    struct line line;
-    if (line_begin(&line, "call", request->id) != 0) return -1;
-    line_add_string(&line, "to", request->to);
-    line_add_string(&line, "key", request->key);
-    line_add_string(&line, "idempotency_key", request->idempotency_key);
-    if (request->timeout_ms != 0) fprintf(line.stream, ",\"timeout_ms\":%u", request->timeout_ms);
-    line_add_value(&line, "body", request->body);
-    return line_send(brood, &line);
-}
-
-int brood_reply(struct brood *brood, const struct brood_event *call, const char *body)
-{
-    struct line line;
-    if (line_begin(&line, "reply", call->id) != 0) return -1;
-    line_add_value(&line, "body", body);
-    return line_send_with_changes(brood, &line);
-}
-
-/* Unsent changes go first, because the process may be stopped right after its answer. */
-static int answer_handoff(struct brood *brood, const char *type, uint64_t id, const char *state)
-{
-    struct line line;
-    if (save_if_changed(brood) != 0) return -1;
-    if (line_begin(&line, type, id) != 0) return -1;
-    if (state != NULL) line_add_value(&line, "state", state);
-    return line_send(brood, &line);
-}
-
-int brood_resume(struct brood *brood, const struct brood_event *handoff, const char *state)
-{
-    return answer_handoff(brood, "resume", handoff->id, state != NULL ? state : "null");
-}
-
-int brood_restart(struct brood *brood, const struct brood_event *handoff)
-{
-    return answer_handoff(brood, "restart", handoff->id, NULL);
-}
-
-int brood_ignore(struct brood *brood, const struct brood_event *handoff)
-{
-    return answer_handoff(brood, "ignore", handoff->id, NULL);
-}
-
-/* ---- the loop */
-
-static int handle_call(struct brood *brood, const struct brood_callbacks *callbacks,
-                       const struct brood_event *event)
-{
-    char *body = NULL;
-    if (callbacks->call != NULL) body = callbacks->call(event->value, callbacks->data);
-    int result = brood_reply(brood, event, body);
-    free(body);
-    return result;
-}
-
-static int handle_handoff(struct brood *brood, const struct brood_callbacks *callbacks,
-                          const struct brood_event *event)
-{
-    char *state = NULL;
-    if (callbacks->begin_handoff != NULL)
-        state = callbacks->begin_handoff(event->value, callbacks->data);
-    if (state == NULL) return brood_restart(brood, event);
-    int result = brood_resume(brood, event, state);
-    free(state);
-    return result;
-}
-
-static int dispatch(struct brood *brood, const struct brood_callbacks *callbacks,
-                    const struct brood_event *event)
-{
-    void *data = callbacks->data;
-    switch (event->kind) {
-    case BROOD_MESSAGE:
-        if (callbacks->message != NULL) callbacks->message(event->value, data);
-        break;
-    case BROOD_CALL: return handle_call(brood, callbacks, event);
-    case BROOD_BEGIN_HANDOFF: return handle_handoff(brood, callbacks, event);
-    case BROOD_END_HANDOFF:
-        if (callbacks->end_handoff != NULL && event->value != NULL)
-            callbacks->end_handoff(event->value, data);
-        break;
-    case BROOD_RESOLVE_CONFLICT:
-        if (callbacks->resolve_conflict != NULL) callbacks->resolve_conflict(event->value, data);
-        break;
-    case BROOD_RESULT:
-    case BROOD_FAILURE:
-        if (callbacks->result != NULL)
-            callbacks->result(event->id, event->kind == BROOD_RESULT, event->value, data);
-        break;
-    case BROOD_ALARM:
-        if (callbacks->alarm != NULL) callbacks->alarm(data);
-        return brood_reply(brood, event, NULL);
-    case BROOD_SAVED:
-        if (callbacks->saved != NULL) callbacks->saved(event->id, data);
-        break;
-    case BROOD_OTHER: break;
-    }
-    return save_if_changed(brood);
-}
-
-int brood_step(struct brood *brood, const struct brood_callbacks *callbacks, int timeout_ms)
-{
-    struct brood_event event = {.value = NULL};
-    int received = brood_receive(brood, &event, timeout_ms);
-    if (received <= 0) return received;
-    int result = dispatch(brood, callbacks, &event);
-    brood_event_clear(&event);
-    return result < 0 && errno != EMSGSIZE ? -1 : 1;
 }

@@ -1,5 +1,6 @@
 # libbrood: for the programs that brood runs. It depends only on libc.
-LIBBROOD_SOURCES = lib/libbrood/brood.c lib/libbrood/brood.h lib/libbrood/notify.c
+LIBBROOD_SOURCES = lib/libbrood/brood.c lib/libbrood/brood.h lib/libbrood/internal.h lib/libbrood/notify.c \
+	lib/libbrood/send.c lib/libbrood/step.c lib/libbrood/text.c
 lib_LIBRARIES += lib/libbrood/libbrood.a
 lib_libbrood_libbrood_a_SOURCES = $(LIBBROOD_SOURCES)
 include_HEADERS += lib/libbrood/brood.h
@@ -7,7 +8,7 @@ pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA = lib/libbrood/brood.pc
 LIBBROOD_LIBS = lib/libbrood/libbrood.a
 
-# The shared one, of the same three files. To the linker it is a program, which spares libtool for all the others. Its number changes
+# The shared one, of the same files. To the linker it is a program, which spares libtool for all the others. Its number changes
 # when a program that was built before could break; new functions get a node of their own in libbrood.map.
 LIBBROOD_SO = libbrood.so.1
 sharedexecdir = $(libdir)

@@ -27,6 +27,7 @@ static const struct code_facts codes[FAULT_CODES] = {
     [FAULT_TOO_LARGE] = {"too_large", 413, false, "The request is too large"},
     [FAULT_UNSUPPORTED] = {"unsupported", 415, false, "The content type is not supported"},
     [FAULT_WRONG_CLUSTER] = {"wrong_cluster", 421, false, "The server belongs to another cluster"},
+    [FAULT_REJECTED] = {"rejected", 422, false, "The child has replied with an error"},
     [FAULT_THROTTLED] = {"throttled", 429, true, "Too many requests"},
     [FAULT_OVERLOADED] = {"overloaded", 429, true, "The client exceeds its share of the server"},
     [FAULT_INTERNAL] = {"internal", 500, false, "Internal server error"},

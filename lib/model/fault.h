@@ -22,6 +22,7 @@ enum fault_code {
     FAULT_TOO_LARGE,       /* 413 */
     FAULT_UNSUPPORTED,     /* 415 */
     FAULT_WRONG_CLUSTER,   /* 421 */
+    FAULT_REJECTED,        /* 422: the child has replied to a call with an error */
     FAULT_THROTTLED,       /* 429 */
     FAULT_OVERLOADED,      /* 429: the client is over its share; nothing was executed */
     FAULT_INTERNAL,        /* 500 */

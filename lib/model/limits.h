@@ -57,12 +57,21 @@
 /* Of its statuses, and again of its states, packed. Their JSON is up to three times as large. */
 #define LIMIT_REPORT_BYTES (256u * 1024)
 #define LIMIT_STATE_BYTES (64u * 1024) /* a child's stored state: each change is in the log */
-/* The receipts of one name's idempotent calls, which each write copies. */
+#define LIMIT_OUTBOX_BYTES                                                                         \
+    (128u * 1024)              /* the messages that it has sent, until they are delivered */
+#define LIMIT_ERROR_BYTES 8192 /* the error in a reply */
+/* The most recent receipts of one name's idempotent calls, and their replies. */
 #define LIMIT_RECEIPTS 1000
-#define LIMIT_RECEIPTS_BYTES (128u * 1024)
-/* How long a sleeping worker keeps them. Only ten minutes are promised, because a server that
- * starts with a wrong clock may advance the steady time by twenty. */
-#define LIMIT_RECEIPT_MS 1800000
+#define LIMIT_REPLY_RECEIPT_BYTES (128u * 1024)
+#define LIMIT_RECEIPT_S 600           /* no receipt is forgotten earlier */
+#define LIMIT_CURRENT_RECEIPTS 100000 /* of one name in that time; further calls are refused */
+/* The receipts of a service's workers, beyond which they are kept only as long as promised. */
+#define LIMIT_SERVICE_RECEIPT_BYTES (64u * 1024 * 1024)
+/* How long a sleeping worker keeps them, and how long beyond that limit. The latter exceeds the
+ * promise, because a server that starts with a wrong clock may advance the steady time by twenty
+ * minutes. */
+#define LIMIT_SLEEPER_RECEIPT_MS 86400000
+#define LIMIT_SLEEPER_RECEIPT_MIN_MS 1800000
 #define LIMIT_LIST_DEFAULT 100
 #define LIMIT_LIST_MAX 1000
 #define LIMIT_TRIED_NODES 3        /* nodes that try a child that cannot be started */

@@ -17,6 +17,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/saved_files.c lib/model/saved_files.h \
 	lib/model/stop_order.c lib/model/stop_order.h \
 	lib/model/stored_state.c lib/model/stored_state.h \
+	lib/model/call_receipts.c lib/model/call_receipts.h lib/model/state_patch.c lib/model/state_patch.h \
 	lib/model/auth/renewal.c lib/model/auth/renewal.h \
 	lib/model/auth/child_token.c lib/model/auth/child_token.h \
 	lib/model/auth/proxy_ticket.c lib/model/auth/proxy_ticket.h \

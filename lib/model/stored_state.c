@@ -1,11 +1,20 @@
 #include "lib/model/stored_state.h"
 #include "lib/base/message.h"
-#include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include <string.h>
 
-G_STATIC_ASSERT(LIMIT_RECEIPTS <= UINT16_MAX);
-G_STATIC_ASSERT(RECEIPT_ID_SIZE + LIMIT_MESSAGE_BYTES < LIMIT_RECEIPTS_BYTES);
+/* How many of the recent receipts are kept. */
+struct retention {
+    size_t count;
+    size_t surplus; /* so many more accumulate, because moving them copies the archive */
+    size_t reply_bytes;
+};
+#define RECEIPTS_SURPLUS 500
+static const struct retention usual = {LIMIT_RECEIPTS, RECEIPTS_SURPLUS, LIMIT_REPLY_RECEIPT_BYTES};
+static const struct retention sparing = {16, 48, 4096};
+
+G_STATIC_ASSERT(LIMIT_RECEIPTS + RECEIPTS_SURPLUS <= UINT16_MAX);
+G_STATIC_ASSERT(LIMIT_MESSAGE_BYTES <= LIMIT_REPLY_RECEIPT_BYTES);
 
 struct stored_state *stored_state_ref(const struct stored_state *stored)
 {
@@ -16,8 +25,9 @@ struct stored_state *stored_state_ref(const struct stored_state *stored)
 
 void stored_state_unref(struct stored_state *stored)
 {
-    if (stored == NULL) return;
-    if (g_atomic_int_dec_and_test(&stored->references)) g_free(stored);
+    if (stored == NULL || !g_atomic_int_dec_and_test(&stored->references)) return;
+    if (stored->archive != NULL) g_ref_string_release(stored->archive);
+    g_free(stored);
 }
 
 const char *stored_state_text(const struct stored_state *stored)
@@ -25,149 +35,198 @@ const char *stored_state_text(const struct stored_state *stored)
     return stored != NULL && stored->text_size > 0 ? stored->data : NULL;
 }
 
+const char *stored_state_outbox(const struct stored_state *stored)
+{
+    return stored != NULL ? stored->data + stored->text_size + stored->receipts_size + 2 : "";
+}
+
 uint64_t stored_state_text_index(const struct stored_state *stored)
 {
     return stored_state_text(stored) != NULL ? stored->index : 0;
 }
 
+uint64_t stored_state_due_ms(const struct stored_state *stored)
+{
+    if (stored == NULL) return 0;
+    if (stored->outbox_size == 0) return stored->alarm_at_ms;
+    uint64_t sent_ms = MAX(g_ascii_strtoull(stored_state_outbox(stored), NULL, 10), 1);
+    return stored->alarm_at_ms != 0 ? MIN(stored->alarm_at_ms, sent_ms) : sent_ms;
+}
+
 size_t stored_state_size(const struct stored_state *stored)
 {
-    return stored != NULL ? (size_t)stored->text_size + stored->receipts_size : 0;
+    return stored != NULL ? (size_t)stored->text_size + stored->outbox_size : 0;
 }
 
 /* ------------------------------------------------------------------ receipts */
 
-/* Consecutive receipts, oldest first. */
-struct receipts {
-    const char *text;
-    size_t size, count;
-};
-
-static struct receipts receipts_of_state(const struct stored_state *stored)
+static struct receipt_lines recent_receipts(const struct stored_state *stored)
 {
-    if (stored == NULL) return (struct receipts){.text = ""};
-    return (struct receipts){stored->data + stored->text_size + 1, stored->receipts_size,
-                             stored->receipt_count};
+    if (stored == NULL) return (struct receipt_lines){.text = ""};
+    return (struct receipt_lines){stored->data + stored->text_size + 1, stored->receipts_size,
+                                  stored->receipt_count};
 }
 
-static struct receipts receipts_of_change(const Brood__StoredState *change)
+size_t stored_state_receipt_bytes(const struct stored_state *stored)
 {
-    struct receipts receipts = {.text = change->receipts != NULL ? change->receipts : ""};
-    receipts.size = strlen(receipts.text);
-    for (const char *end = strchr(receipts.text, '\n'); end != NULL; end = strchr(end + 1, '\n'))
-        receipts.count++;
-    return receipts;
+    return stored != NULL ? stored->receipts_size + receipt_archive_size(stored->archive) : 0;
 }
 
-/* Removes the oldest receipt, and returns it without its newline. */
-static struct json_text receipts_pop(struct receipts *receipts)
+size_t stored_state_count_receipts(const struct stored_state *stored)
 {
-    const char *end = memchr(receipts->text, '\n', receipts->size);
-    g_assert(end != NULL);
-    struct json_text line = {receipts->text, (size_t)(end - receipts->text)};
-    receipts->text += line.size + 1;
-    receipts->size -= line.size + 1;
-    receipts->count--;
-    return line;
+    if (stored == NULL) return 0;
+    return stored->receipt_count + receipt_archive_size(stored->archive) / RECEIPT_RECORD_SIZE;
 }
 
-static struct json_text reply_of(struct json_text receipt)
+struct call_receipt stored_state_find_receipt(const struct stored_state *stored, const char *id)
 {
-    return (struct json_text){receipt.text + RECEIPT_ID_SIZE, receipt.size - RECEIPT_ID_SIZE};
+    struct call_receipt receipt = receipt_lines_find(recent_receipts(stored), id);
+    if (receipt.kind != RECEIPT_NONE || stored == NULL) return receipt;
+    return receipt_archive_find(stored->archive, id);
 }
 
-void receipt_id_make(char id[RECEIPT_ID_SIZE + 1], const char *caller, const char *key,
-                     struct json_text body)
+/* ------------------------------------------------------------------ checks */
+
+static bool check_receipts(const Brood__StoredState *change, struct fault *fault)
 {
-    g_autofree char *own_key = g_strconcat(caller, "\n", key, NULL);
-    g_autofree char *of_key = g_compute_checksum_for_string(G_CHECKSUM_SHA256, own_key, -1);
-    g_autofree char *of_body =
-        g_compute_checksum_for_string(G_CHECKSUM_SHA256, body.text, (gssize)body.size);
-    g_snprintf(id, RECEIPT_ID_SIZE + 1, "%.*s%s", RECEIPT_KEY_SIZE, of_key, of_body);
+    struct receipt_lines lines = receipt_lines_of(change->receipts);
+    bool is_valid = lines.count <= usual.count + usual.surplus && receipt_lines_are_valid(lines) &&
+                    receipt_lines_reply_bytes(lines) <= usual.reply_bytes;
+    if (is_valid && (change->archive == NULL || receipt_archive_is_valid(change->archive)))
+        return true;
+    return fault_set(fault, FAULT_INVALID, "", "the receipts of the state are invalid");
 }
 
-bool receipt_id_is_valid(const char *id)
+static bool check_outbox(const char *outbox, struct fault *fault)
 {
-    return strspn(id, "0123456789abcdef") >= RECEIPT_ID_SIZE;
-}
-
-enum receipt_match stored_state_find_receipt(const struct stored_state *stored, const char *id,
-                                             struct json_text *reply)
-{
-    for (struct receipts receipts = receipts_of_state(stored); receipts.count > 0;) {
-        struct json_text receipt = receipts_pop(&receipts);
-        if (memcmp(receipt.text, id, RECEIPT_KEY_SIZE) != 0) continue;
-        if (memcmp(receipt.text, id, RECEIPT_ID_SIZE) != 0) return RECEIPT_OTHER_BODY;
-        *reply = reply_of(receipt);
-        return RECEIPT_FOUND;
-    }
-    return RECEIPT_NONE;
-}
-
-/* ------------------------------------------------------------------ changes */
-
-static bool receipts_are_valid(struct receipts receipts)
-{
-    if (receipts.count > LIMIT_RECEIPTS || receipts.size > LIMIT_RECEIPTS_BYTES) return false;
-    while (receipts.count > 0) {
-        struct json_text receipt = receipts_pop(&receipts);
-        if (!receipt_id_is_valid(receipt.text)) return false;
-        struct json_text reply = reply_of(receipt);
-        if (reply.size > LIMIT_MESSAGE_BYTES) return false;
-        if (reply.size > 0 && !json_check(reply.text, reply.size, NULL)) return false;
-    }
-    return receipts.size == 0;
+    if (outbox == NULL || outbox[0] == '\0') return true;
+    size_t size = strlen(outbox);
+    if (size <= LIMIT_OUTBOX_BYTES && outbox[size - 1] == '\n' && g_utf8_validate(outbox, -1, NULL))
+        return true;
+    return fault_set(fault, FAULT_INVALID, "", "the outbox of the state is invalid");
 }
 
 bool stored_state_check(const Brood__StoredState *change, struct fault *fault)
 {
-    if (!receipts_are_valid(receipts_of_change(change)))
-        return fault_set(fault, FAULT_INVALID, "", "the receipts of the state are invalid");
+    if (!check_receipts(change, fault) || !check_outbox(change->outbox, fault)) return false;
     if (change->text == NULL) return true;
     size_t size = strlen(change->text);
     if (size > LIMIT_STATE_BYTES)
         return fault_set(fault, FAULT_TOO_LARGE, "", "the state exceeds the limit of %u bytes",
                          LIMIT_STATE_BYTES);
-    if (strchr(change->text, '\n') != NULL || !json_check(change->text, size, NULL))
-        return fault_set(fault, FAULT_INVALID, "", "the state is not one line of valid JSON");
+    if (size == 0 || strchr(change->text, '\n') != NULL || !g_utf8_validate(change->text, -1, NULL))
+        return fault_set(fault, FAULT_INVALID, "", "the state is not one line of text");
     return true;
 }
 
-static struct stored_state *allocate(const char *text, struct receipts kept, struct receipts added)
+/* ------------------------------------------------------------------ changes */
+
+/* The receipts of a new state: `first`, followed by `second`. */
+struct merged_receipts {
+    struct receipt_lines first, second;
+    GString *copy; /* that `first` refers to, or NULL */
+    char *archive;
+    uint32_t forgotten_s;
+};
+
+/* The usual change only appends, and so copies nothing here. */
+static void apply_retention(struct merged_receipts *receipts, const char *added_records,
+                            const struct retention *retention)
 {
-    size_t text_size = strlen(text), receipts_size = kept.size + added.size;
-    struct stored_state *stored = g_malloc(sizeof *stored + text_size + receipts_size + 2);
+    size_t count = receipts->first.count + receipts->second.count;
+    size_t reply_bytes =
+        receipt_lines_reply_bytes(receipts->first) + receipt_lines_reply_bytes(receipts->second);
+    bool archives = count > retention->count + retention->surplus;
+    if (!archives && reply_bytes <= retention->reply_bytes && added_records == NULL) return;
+
+    g_autoptr(GString) all = g_string_new_len(receipts->first.text, (gssize)receipts->first.size);
+    g_string_append_len(all, receipts->second.text, (gssize)receipts->second.size);
+    struct receipt_lines lines = {all->str, all->len, count};
+    struct receipt_lines old = receipt_lines_take(&lines, archives ? count - retention->count : 0);
+    if (archives || added_records != NULL) {
+        uint32_t newest_s = archives ? receipt_lines_time_s(lines) : 0;
+        g_autoptr(GRefString) former = receipts->archive;
+        receipts->archive = receipt_archive_merge(former, added_records, old,
+                                                  newest_s - MIN(newest_s, LIMIT_RECEIPT_S),
+                                                  &receipts->forgotten_s);
+    }
+    receipts->copy = g_string_sized_new(lines.size);
+    receipt_lines_copy(lines, retention->reply_bytes, receipts->copy);
+    receipts->first = (struct receipt_lines){receipts->copy->str, receipts->copy->len, lines.count};
+    receipts->second = receipt_lines_of(NULL);
+}
+
+static struct merged_receipts merge_receipts(const struct stored_state *old,
+                                             const Brood__StoredState *change,
+                                             const struct retention *retention)
+{
+    Brood__StoredState before = stored_state_message(old);
+    struct merged_receipts receipts = {
+        .first = recent_receipts(old),
+        .second = receipt_lines_of(change->receipts),
+        .archive = before.archive != NULL ? g_ref_string_acquire(before.archive) : NULL,
+        .forgotten_s = MAX(before.forgotten_s, change->forgotten_s)};
+    uint64_t new_count = MAX(before.receipt_total, change->receipt_total) - before.receipt_total;
+    if (receipts.second.count > new_count) /* an earlier attempt has stored the others */
+        receipt_lines_take(&receipts.second, receipts.second.count - new_count);
+    apply_retention(&receipts, change->archive, retention);
+    return receipts;
+}
+
+static struct stored_state *allocate(const char *text, const struct merged_receipts *receipts,
+                                     const char *outbox)
+{
+    size_t text_size = strlen(text), outbox_size = strlen(outbox);
+    size_t receipts_size = receipts->first.size + receipts->second.size;
+    struct stored_state *stored =
+        g_malloc(sizeof *stored + text_size + receipts_size + outbox_size + 3);
     *stored = (struct stored_state){.text_size = (uint32_t)text_size,
                                     .receipts_size = (uint32_t)receipts_size,
-                                    .receipt_count = (uint16_t)(kept.count + added.count)};
+                                    .outbox_size = (uint32_t)outbox_size,
+                                    .receipt_count =
+                                        (uint16_t)(receipts->first.count + receipts->second.count),
+                                    .forgotten_s = receipts->forgotten_s,
+                                    .archive = receipts->archive};
     g_atomic_ref_count_init(&stored->references);
     char *end = mempcpy(stored->data, text, text_size + 1);
-    end = mempcpy(end, kept.text, kept.size);
-    end = mempcpy(end, added.text, added.size);
+    end = mempcpy(end, receipts->first.text, receipts->first.size);
+    end = mempcpy(end, receipts->second.text, receipts->second.size);
     *end = '\0';
+    memcpy(end + 1, outbox, outbox_size + 1);
     return stored;
+}
+
+static struct stored_state *apply(const struct stored_state *old, const Brood__StoredState *change,
+                                  const struct retention *retention)
+{
+    Brood__StoredState before = stored_state_message(old);
+    struct merged_receipts receipts = merge_receipts(old, change, retention);
+    const char *text = change->text != NULL ? change->text : before.text;
+    const char *outbox = change->outbox != NULL ? change->outbox : before.outbox;
+    struct stored_state *next =
+        allocate(text != NULL ? text : "", &receipts, outbox != NULL ? outbox : "");
+    if (receipts.copy != NULL) g_string_free(receipts.copy, TRUE);
+    next->receipt_total = MAX(before.receipt_total, change->receipt_total);
+    next->has_outbox = outbox != NULL;
+    next->has_alarm_at = change->has_alarm_at || before.has_alarm_at;
+    next->alarm_at_ms = change->has_alarm_at ? change->alarm_at : before.alarm_at;
+    next->from_reply = change->has_from_reply ? change->from_reply : before.from_reply;
+    next->has_deletes_key = change->has_deletes_key || before.has_deletes_key;
+    next->deletes_key = change->has_deletes_key ? change->deletes_key : before.deletes_key;
+    next->index = change->has_index ? change->index : before.index;
+    return next;
 }
 
 struct stored_state *stored_state_apply(const struct stored_state *old,
                                         const Brood__StoredState *change)
 {
-    Brood__StoredState before = stored_state_message(old);
-    uint64_t receipt_total = MAX(before.receipt_total, change->receipt_total);
-    struct receipts kept = receipts_of_state(old), added = receipts_of_change(change);
-    while (added.count > receipt_total - before.receipt_total)
-        receipts_pop(&added); /* an earlier attempt has stored it */
-    while (kept.count + added.count > LIMIT_RECEIPTS ||
-           kept.size + added.size > LIMIT_RECEIPTS_BYTES)
-        receipts_pop(&kept);
+    return apply(old, change, &usual);
+}
 
-    const char *text = change->text != NULL ? change->text : before.text;
-    struct stored_state *next = allocate(text != NULL ? text : "", kept, added);
-    next->receipt_total = receipt_total;
-    next->has_alarm_at = change->has_alarm_at || before.has_alarm_at;
-    next->alarm_at_ms = change->has_alarm_at ? change->alarm_at : before.alarm_at;
-    next->from_reply = change->has_from_reply ? change->from_reply : before.from_reply;
-    next->index = change->has_index ? change->index : before.index;
-    return next;
+struct stored_state *stored_state_apply_sparingly(const struct stored_state *old,
+                                                  const Brood__StoredState *change)
+{
+    return apply(old, change, &sparing);
 }
 
 void stored_state_update(struct stored_state **stored, const Brood__StoredState *change)
@@ -182,10 +241,14 @@ Brood__StoredState stored_state_message(const struct stored_state *stored)
     Brood__StoredState message = BROOD__STORED_STATE__INIT;
     if (stored == NULL) return message;
     message.text = (char *)stored_state_text(stored);
-    if (stored->receipt_count > 0) message.receipts = (char *)receipts_of_state(stored).text;
+    if (stored->receipt_count > 0) message.receipts = (char *)recent_receipts(stored).text;
+    message.archive = stored->archive;
+    if (stored->has_outbox) message.outbox = (char *)stored_state_outbox(stored);
     if (stored->receipt_total != 0) MESSAGE_SET(&message, receipt_total, stored->receipt_total);
+    if (stored->forgotten_s != 0) MESSAGE_SET(&message, forgotten_s, stored->forgotten_s);
     if (stored->has_alarm_at) MESSAGE_SET(&message, alarm_at, stored->alarm_at_ms);
     if (stored->from_reply) MESSAGE_SET(&message, from_reply, true);
+    if (stored->has_deletes_key) MESSAGE_SET(&message, deletes_key, stored->deletes_key);
     if (stored->index != 0) MESSAGE_SET(&message, index, stored->index);
     return message;
 }
@@ -197,13 +260,16 @@ struct stored_state *stored_state_with_text(const struct stored_state *stored, c
     Brood__StoredState change = BROOD__STORED_STATE__INIT;
     change.text = (char *)text;
     MESSAGE_SET(&change, index, index);
+    if (stored != NULL && stored->deletes_key) MESSAGE_SET(&change, deletes_key, false);
     return stored_state_apply(stored, &change);
 }
 
 struct stored_state *stored_state_without_receipts(const struct stored_state *stored)
 {
-    if (stored == NULL || stored->receipt_count == 0) return stored_state_ref(stored);
+    if (stored_state_receipt_bytes(stored) == 0) return stored_state_ref(stored);
     Brood__StoredState message = stored_state_message(stored);
-    message.receipts = NULL;
+    uint32_t newest_s = receipt_lines_time_s(recent_receipts(stored));
+    MESSAGE_SET(&message, forgotten_s, MAX(stored->forgotten_s, newest_s));
+    message.receipts = message.archive = NULL;
     return stored_state_apply(NULL, &message);
 }

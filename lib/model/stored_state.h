@@ -1,13 +1,15 @@
-/* stored_state.h — what the cluster stores for a child with a channel: its state, its alarm, and
- * the receipts of its idempotent calls (docs/guides/state.md). Servers and agents apply changes
- * with the same function, so they agree on the result. Pure; any thread.
+/* stored_state.h — what the cluster stores for a child with a channel: its state, its alarm, its
+ * outbox, and the receipts of its idempotent calls (docs/guides/state.md). Servers and agents apply
+ * changes with the same function. Pure; any thread.
  *
- * A receipt is a line of text: the id of a call (see receipt_id_make), followed by its reply. */
+ * The outbox has a line for each message that the child has sent, until that is delivered. The line
+ * begins with the decimal time of sending, in ms since 1970; only agent/decide/outbox.h reads the
+ * rest. */
 #ifndef BROOD_MODEL_STORED_STATE_H
 #define BROOD_MODEL_STORED_STATE_H
 
+#include "lib/model/call_receipts.h"
 #include "lib/model/fault.h"
-#include "lib/model/json/json_text.h"
 #include "lib/model/schema/status.pb-c.h"
 #include <glib.h>
 
@@ -15,14 +17,19 @@
  * The message StoredState describes the fields. */
 struct stored_state {
     gatomicrefcount references;
-    uint32_t text_size, receipts_size; /* in bytes, without the terminators */
+    uint32_t text_size, receipts_size, outbox_size; /* in bytes, without the terminators */
+    uint32_t forgotten_s;
     uint16_t receipt_count;
-    bool has_alarm_at; /* the alarm has been set or cancelled */
-    bool from_reply;
+    bool has_alarm_at : 1; /* the alarm has been set or cancelled */
+    bool has_outbox : 1;   /* likewise, the outbox has been filled or emptied */
+    bool from_reply : 1;
+    bool has_deletes_key : 1;
+    bool deletes_key : 1;
     uint64_t alarm_at_ms; /* since 1970; 0: no alarm */
     uint64_t receipt_total;
     uint64_t index;
-    char data[]; /* the text and then the receipts, each zero-terminated */
+    char *archive; /* see call_receipts.h */
+    char data[];   /* the text, the recent receipts and the outbox, each zero-terminated */
 };
 struct stored_state *stored_state_ref(const struct stored_state *stored);
 void stored_state_unref(struct stored_state *stored);
@@ -31,18 +38,31 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(stored_state_scope, stored_state_unref)
 
 /* The child's state as one line of JSON, borrowed; NULL if it has none. */
 const char *stored_state_text(const struct stored_state *stored);
+/* Its outbox, borrowed; "" if it is empty. */
+const char *stored_state_outbox(const struct stored_state *stored);
 /* The index that conditional requests refer to: that of the last write, or 0 without a text. */
 uint64_t stored_state_text_index(const struct stored_state *stored);
-/* The bytes that count towards on_demand.max_state_bytes: the text and the receipts. */
+/* Since when, or from when on, the child must be awake for its alarm or its outbox, in ms since
+ * 1970; 0: it has neither. */
+uint64_t stored_state_due_ms(const struct stored_state *stored);
+/* The bytes that count towards on_demand.max_state_bytes: the text and the outbox. */
 size_t stored_state_size(const struct stored_state *stored);
+/* The bytes of all receipts. */
+size_t stored_state_receipt_bytes(const struct stored_state *stored);
 
-/* Returns false with a fault if a message from outside is malformed or exceeds a limit. */
+/* Returns false with a fault if a message from outside is malformed or exceeds a limit. The text
+ * must be one line of UTF-8. Whether it is JSON is left to whoever has received it from the child
+ * or the operator, because a patch would otherwise cost as much as the whole state. */
 bool stored_state_check(const Brood__StoredState *change, struct fault *fault);
-/* Returns a new state: `old` with the fields that the valid `change` sets. Receipts that `old` does
- * not have yet are appended, and the oldest are dropped beyond LIMIT_RECEIPTS and
- * LIMIT_RECEIPTS_BYTES. Applying a change twice has the same result as applying it once. */
+/* Returns a new state: `old` with the fields that the valid `change` sets, and with the receipts of
+ * both. Beyond LIMIT_RECEIPTS and LIMIT_REPLY_RECEIPT_BYTES, the oldest receipts lose their
+ * replies, and they are forgotten once they are LIMIT_RECEIPT_S older than the newest. Applying a
+ * change twice has the same result as applying it once. */
 struct stored_state *stored_state_apply(const struct stored_state *old,
                                         const Brood__StoredState *change);
+/* The same with far lower limits, for a service whose receipts take too much memory. */
+struct stored_state *stored_state_apply_sparingly(const struct stored_state *old,
+                                                  const Brood__StoredState *change);
 /* Replaces `*stored`, whose reference it releases, with the result of stored_state_apply. */
 void stored_state_update(struct stored_state **stored, const Brood__StoredState *change);
 /* The change that turns NULL into `stored`. It borrows its strings. */
@@ -53,22 +73,9 @@ struct stored_state *stored_state_with_text(const struct stored_state *stored, c
 /* Returns a new reference to the same state without its receipts. */
 struct stored_state *stored_state_without_receipts(const struct stored_state *stored);
 
-/* An id has hexadecimal digests of the Idempotency-Key (RECEIPT_KEY_SIZE) and of the body. */
-#define RECEIPT_KEY_SIZE 24
-#define RECEIPT_ID_SIZE 32
-/* `caller` names who sent the call, because each caller has its own keys. */
-void receipt_id_make(char id[RECEIPT_ID_SIZE + 1], const char *caller, const char *key,
-                     struct json_text body);
-/* Whether the string begins with a well-formed id. */
-bool receipt_id_is_valid(const char *id);
-
-enum receipt_match {
-    RECEIPT_NONE,
-    RECEIPT_FOUND,
-    RECEIPT_OTHER_BODY, /* the key was used for a different call */
-};
-/* Looks for the receipt of a call. With RECEIPT_FOUND, `*reply` borrows its reply. */
-enum receipt_match stored_state_find_receipt(const struct stored_state *stored, const char *id,
-                                             struct json_text *reply);
+/* The newest receipt of a call. Its reply is borrowed from `stored`. */
+struct call_receipt stored_state_find_receipt(const struct stored_state *stored, const char *id);
+/* The number of receipts, including those that could be forgotten. */
+size_t stored_state_count_receipts(const struct stored_state *stored);
 
 #endif

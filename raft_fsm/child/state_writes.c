@@ -1,5 +1,8 @@
 #include "raft_fsm/child/state_writes.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
+#include "lib/model/state_patch.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/trial_data.h"
@@ -7,6 +10,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/state_internal.h"
+#include <string.h>
 
 #define REFUSAL(kind) BROOD__STATE_RESPONSE__REFUSAL__##kind
 
@@ -54,6 +58,7 @@ bool state_replacement_check(const struct state *state, const struct spec *spec,
     Brood__StoredState change = BROOD__STORED_STATE__INIT;
     change.text = (char *)text;
     if (!stored_state_check(&change, fault)) return false;
+    if (text != NULL && !json_check(text, strlen(text), fault)) return false;
     g_autoptr(stored_state_scope) stored = stored_state_with_text(old, text, state->index);
     if (!exceeds_limit(state, spec, old, stored)) return true;
     return fault_set(fault, FAULT_THROTTLED, "",
@@ -106,16 +111,39 @@ static void store(struct state *state, const struct child_record *child,
     }
 }
 
+/* Returns the new text, for g_free, or NULL if the patch does not fit. */
+static char *patch_text(const struct stored_state *old, const Brood__StatePatch *patch)
+{
+    if (stored_state_text(old) == NULL || old->index != patch->base_index) return NULL;
+    return state_patch_apply((struct json_text){stored_state_text(old), old->text_size}, patch);
+}
+
+static bool has_too_many_receipts(const struct state *state, const struct child_record *child)
+{
+    return child->is_worker && state_key_totals(state, child->spec->service).receipt_bytes >
+                                   LIMIT_SERVICE_RECEIPT_BYTES;
+}
+
 static Brood__StateResponse__Refusal apply_change(struct state *state,
                                                   const struct child_record *child,
                                                   const Brood__StateRequest *request,
                                                   bool disk_is_low)
 {
     Brood__StoredState change = *request->change;
+    g_autofree char *patched = NULL;
+    if (request->patch != NULL) {
+        change.text = patched = patch_text(child->stored, request->patch);
+        if (patched == NULL) return REFUSAL(STALE_PATCH);
+    }
     MESSAGE_SET(&change, index, state->index);
     /* The hand-off has brought a state that no reply had stored. */
     if (request->handoff && !change.from_reply) MESSAGE_SET(&change, from_reply, false);
-    g_autoptr(stored_state_scope) stored = stored_state_apply(child->stored, &change);
+    g_autoptr(stored_state_scope) stored =
+        has_too_many_receipts(state, child) ? stored_state_apply_sparingly(child->stored, &change)
+                                            : stored_state_apply(child->stored, &change);
+    /* An agent refuses calls long before this, unless it is compromised. */
+    if (stored_state_count_receipts(stored) > 3 * LIMIT_CURRENT_RECEIPTS)
+        return REFUSAL(NOT_ASSIGNED);
 
     bool is_last_chance = request->resend || (request->handoff && child->want_down);
     Brood__StateResponse__Refusal refusal =
@@ -123,6 +151,25 @@ static Brood__StateResponse__Refusal apply_change(struct state *state,
     if (refusal == REFUSAL(NONE)) store(state, child, stored, request);
     else if (refusal == REFUSAL(LIMIT)) record_limit(state, child);
     return refusal;
+}
+
+static void record_send_error(struct state *state, const struct child_record *child,
+                              const char *error)
+{
+    g_autofree char *begun = g_strndup(error, LIMIT_TEXT_BYTES / 2);
+    g_autofree char *text = g_utf8_make_valid(begun, -1);
+    struct child_record *next = child_copy(child);
+    child_record_incident(state, next, text);
+    state_record_child(state, next, "send_failed", text);
+    child_store(state, next, NULL);
+}
+
+/* The deletion waits for the outbox, which would be deleted too. */
+static void delete_if_requested(struct state *state, const struct child_record *child)
+{
+    const struct stored_state *stored = child->stored;
+    if (child->is_worker && !child->removing && stored->deletes_key && stored->outbox_size == 0)
+        child_erase(state, child);
 }
 
 Brood__StateResponse *state_request_apply(struct state *state, const Brood__Report *report,
@@ -142,6 +189,9 @@ Brood__StateResponse *state_request_apply(struct state *state, const Brood__Repo
     Brood__StateResponse__Refusal refusal = is_holder ? REFUSAL(NONE) : REFUSAL(NOT_ASSIGNED);
     if (is_holder && request->change != NULL)
         refusal = apply_change(state, child, request, report->disk_is_low);
+    bool has_stored = is_holder && request->change != NULL && refusal == REFUSAL(NONE);
+    if (is_holder && request->send_error != NULL)
+        record_send_error(state, state_child(state, request->name), request->send_error);
 
     /* After a refusal, the agent cannot know whether an earlier attempt was applied. */
     bool returns_state = is_holder && (request->load || refusal != REFUSAL(NONE));
@@ -149,5 +199,8 @@ Brood__StateResponse *state_request_apply(struct state *state, const Brood__Repo
                                          ? state_response_new(state_child(state, request->name))
                                          : empty_response_new(request->name, request->epoch);
     if (refusal != REFUSAL(NONE)) MESSAGE_SET(response, refusal, refusal);
+    if (!has_stored) return response;
+    MESSAGE_SET(response, index, state->index);
+    delete_if_requested(state, state_child(state, request->name));
     return response;
 }

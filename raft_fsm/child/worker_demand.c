@@ -268,7 +268,7 @@ uint64_t worker_unwanted_at_ms(const struct child_record *child)
     if (child->state == CHILD(STOPPING)) return 0;
     if (child->rare->awaits_place && child->rare->woken_for_alarm) return 0;
     /* Nothing renews the demand of an alarm. The readiness timeout limits this first attempt. */
-    bool has_alarm = child->stored != NULL && child->stored->alarm_at_ms != 0;
+    bool has_alarm = stored_state_due_ms(child->stored) != 0;
     if (has_alarm && child->state == CHILD(STARTING) && child->rare->streak == 0 &&
         !child_is_unplaced(child))
         return 0;

@@ -104,7 +104,8 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
         result->states = g_ptr_array_new_with_free_func(message_free);
     EACH_REPEATED (const Brood__StateRequest, request, command->report, states) {
         g_ptr_array_add(result->states, state_request_apply(state, command, request));
-        result->changed |= request->change != NULL || request->has_served;
+        result->changed |=
+            request->change != NULL || request->has_served || request->send_error != NULL;
     }
     EACH_REPEATED (const Brood__ChildStatus, status, command->report, children)
         result->changed |= child_apply_status(state, command->node, status);

@@ -38,7 +38,10 @@ static const struct key_record *due_expiry(const struct state *state, const stru
 static const struct key_record *due_receipts(const struct key_table *table, uint64_t steady_ms)
 {
     const struct key_record *key = key_table_first(table, KEYS_WITH_RECEIPTS);
-    return key != NULL && key->used_ms + LIMIT_RECEIPT_MS <= steady_ms ? key : NULL;
+    bool has_too_many =
+        table->receipt_bytes + table->children.receipt_bytes > LIMIT_SERVICE_RECEIPT_BYTES;
+    uint64_t kept_ms = has_too_many ? LIMIT_SLEEPER_RECEIPT_MIN_MS : LIMIT_SLEEPER_RECEIPT_MS;
+    return key != NULL && key->used_ms + kept_ms <= steady_ms ? key : NULL;
 }
 
 /* The keys that a recovery has found are offered to their service once after each of its changes.

@@ -78,7 +78,8 @@ static int compare_alarms(const char *a, const char *b)
 
 static int compare_postponed_alarms(const char *a, const char *b)
 {
-    uint64_t left = record_of(a)->stored->alarm_at_ms, right = record_of(b)->stored->alarm_at_ms;
+    uint64_t left = stored_state_due_ms(record_of(a)->stored);
+    uint64_t right = stored_state_due_ms(record_of(b)->stored);
     return compare_unsigned(left, right) ?: strcmp(a, b);
 }
 
@@ -107,10 +108,10 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
         return key->rare != NULL &&
                (key->rare->save_error != NULL || key->rare->restore_error != NULL);
     case KEYS_ON_TRIAL: return key->rare != NULL && key->rare->trial != NULL;
-    case KEYS_WITH_RECEIPTS: return key->stored != NULL && key->stored->receipt_count > 0;
+    case KEYS_WITH_RECEIPTS: return stored_state_receipt_bytes(key->stored) > 0;
     case KEYS_WITHOUT_ALARM: return key->wake_at_ms == 0;
     case KEYS_WITH_POSTPONED_ALARM:
-        return key->stored != NULL && key->wake_at_ms > key->stored->alarm_at_ms;
+        return key->stored != NULL && key->wake_at_ms > stored_state_due_ms(key->stored);
     default: return key->wake_at_ms != 0;
     }
 }
@@ -136,6 +137,8 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
     }
     size_t size = stored_state_size(key_table_stored(table, key));
     table->state_bytes = one_more ? table->state_bytes + size : table->state_bytes - size;
+    size = stored_state_receipt_bytes(key_table_stored(table, key));
+    table->receipt_bytes = one_more ? table->receipt_bytes + size : table->receipt_bytes - size;
     if (key->rare != NULL)
         blobs_count_parameters(table->blobs, PARAMETERS_OF(key->rare), one_more ? 1 : -1);
     claims_count(table->claims, key->name, NULL, key->data, one_more);
@@ -218,7 +221,7 @@ void key_table_discard_states(struct key_table *table, uint64_t index)
 {
     /* That command may have stored keys already, but it cannot store another state. */
     table->head->discarded_index = index + 1;
-    table->state_bytes = 0;
+    table->state_bytes = table->receipt_bytes = 0;
     string_set(&table->head->sweep_after, "");
 }
 

@@ -22,12 +22,12 @@ struct key_table {
     struct name_set *indexes[KEY_INDEXES];
     GTree *claims; /* of the keys' data locations: see claims_new */
     /* Counts by node, whose iteration order is never used: */
-    GHashTable *by_node;  /* of the keys with a data location or with files that are not saved */
-    GHashTable *copies;   /* of the other keys with versions and a valid copy */
-    GTree *unsaved;       /* a name_set for each node on which keys have unsaved files */
-    GTree *by_home;       /* a name_set for each node and agent id to which keys are bound */
-    GHashTable *blobs;    /* see blobs_count_parameters */
-    uint64_t state_bytes; /* of the keys */
+    GHashTable *by_node; /* of the keys with a data location or with files that are not saved */
+    GHashTable *copies;  /* of the other keys with versions and a valid copy */
+    GTree *unsaved;      /* a name_set for each node on which keys have unsaved files */
+    GTree *by_home;      /* a name_set for each node and agent id to which keys are bound */
+    GHashTable *blobs;   /* see blobs_count_parameters */
+    uint64_t state_bytes, receipt_bytes; /* of the keys */
 
     /* Only while its service exists: */
     struct key_totals children; /* of the workers that have child records */

@@ -90,6 +90,8 @@ void keys_count_child(struct state *state, const struct child_record *child, boo
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     size_t size = stored_state_size(child->stored);
     totals->state_bytes = one_more ? totals->state_bytes + size : totals->state_bytes - size;
+    size = stored_state_receipt_bytes(child->stored);
+    totals->receipt_bytes = one_more ? totals->receipt_bytes + size : totals->receipt_bytes - size;
     if (!child_is_asleep(child)) {
         totals->awake += step;
         worker_places_count(&table->places, child, one_more);
@@ -105,9 +107,9 @@ void keys_count_child(struct state *state, const struct child_record *child, boo
 
 uint64_t sleeper_wake_at_ms(const struct state *state, const struct stored_state *stored)
 {
-    if (stored == NULL || stored->alarm_at_ms == 0) return 0;
-    if (stored->alarm_at_ms > state->stamp_ms) return stored->alarm_at_ms;
-    uint64_t overdue_ms = state->stamp_ms - stored->alarm_at_ms;
+    uint64_t due_ms = stored_state_due_ms(stored);
+    if (due_ms == 0 || due_ms > state->stamp_ms) return due_ms;
+    uint64_t overdue_ms = state->stamp_ms - due_ms;
     return state->stamp_ms + CLAMP(overdue_ms, ALARM_RETRY_MIN_MS, ALARM_RETRY_MAX_MS);
 }
 
@@ -378,6 +380,7 @@ struct key_totals state_key_totals(const struct state *state, const char *servic
     struct key_totals totals = table->children;
     totals.asleep += (uint32_t)name_set_count(table->keys);
     totals.state_bytes += table->state_bytes;
+    totals.receipt_bytes += table->receipt_bytes;
     return totals;
 }
 
@@ -413,10 +416,12 @@ static const char *check_table(const struct state *state, const struct key_table
         counted.awake += 1;
         if (worker_holds_place(worker)) holders += 1;
         counted.state_bytes += stored_state_size(worker->stored);
+        counted.receipt_bytes += stored_state_receipt_bytes(worker->stored);
     }
     EACH_KEY (key, walk_sleepers(state, service->name, NULL)) {
         counted.asleep += 1;
         counted.state_bytes += stored_state_size(key_table_stored(table, key));
+        counted.receipt_bytes += stored_state_receipt_bytes(key_table_stored(table, key));
         if (key->rare == NULL) continue;
         g_autoptr(child_scope) worker = key_as_child(state, key);
         const char *broken = child_check_invariants(worker);
@@ -424,7 +429,8 @@ static const char *check_table(const struct state *state, const struct key_table
     }
     struct key_totals totals = state_key_totals(state, service->name);
     if (totals.awake != counted.awake || totals.asleep != counted.asleep ||
-        totals.state_bytes != counted.state_bytes || table->places.holders != holders)
+        totals.state_bytes != counted.state_bytes ||
+        totals.receipt_bytes != counted.receipt_bytes || table->places.holders != holders)
         return "the totals of a service's keys are wrong";
     return NULL;
 }

@@ -25,8 +25,9 @@ static int compare_arrivals(const void *a, const void *b)
 /* 0 if it has no alarm. */
 static uint64_t alarm_date(const struct child_record *worker)
 {
-    if (worker->stored == NULL || worker->stored->alarm_at_ms == 0) return 0;
-    return worker->stored->alarm_at_ms + (child_serves(worker) ? ALARM_HANDLING_MS : 0);
+    uint64_t due_ms = stored_state_due_ms(worker->stored);
+    if (due_ms == 0) return 0;
+    return due_ms + (child_serves(worker) ? ALARM_HANDLING_MS : 0);
 }
 
 static int compare_alarms(const void *a, const void *b)
@@ -233,9 +234,9 @@ struct pending_alarm service_first_alarm(const struct state *state, const char *
     for (size_t i = 0; i < G_N_ELEMENTS(sleepers); i++) {
         if (sleepers[i] == NULL) continue;
         const struct stored_state *stored = key_table_stored(table, sleepers[i]);
-        if (stored == NULL || stored->alarm_at_ms == 0) continue;
-        if (first.worker == NULL || stored->alarm_at_ms < first.at_ms)
-            first = (struct pending_alarm){sleepers[i]->name, stored->alarm_at_ms};
+        uint64_t due_ms = stored_state_due_ms(stored);
+        if (due_ms != 0 && (first.worker == NULL || due_ms < first.at_ms))
+            first = (struct pending_alarm){sleepers[i]->name, due_ms};
     }
     return first;
 }

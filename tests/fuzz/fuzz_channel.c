@@ -6,6 +6,7 @@
  * In an input the byte 1 stands for the id of the call, 2 for that of the question. */
 #include "agent/decide/state_writer.h"
 #include "agent/messages/channel.h"
+#include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "tests/fuzz/fuzz.h"
@@ -47,17 +48,21 @@ static void on_done(enum channel_outcome outcome, const struct channel_line *lin
     g_assert(outcome != CHANNEL_TIMEOUT);
     if (line == NULL) return;
     check_value(line->body);
+    check_value(line->error);
     check_value(line->state);
 }
 
-static void on_line(const struct channel_origin *origin, const struct channel_line *line,
-                    enum line_role role, void *writer)
+static void on_lines(const struct channel_origin *origin, const GArray *lines, void *writer)
 {
     (void)origin;
-    state_writer_take_line(writer, line, role, 0);
+    state_writer_take_lines(writer, lines, &(struct line_context){.date_ms = 1000});
     if (!state_writer_has_request(writer)) return;
     message_autofree Brood__StateRequest *request = state_writer_begin_request(writer);
     g_assert(stored_state_check(request->change, NULL));
+    const char *outbox = request->change->outbox != NULL ? request->change->outbox : "";
+    g_autoptr(GArray) messages = outbox_find_deliverable(outbox, outbox);
+    EACH_ELEMENT (const struct outbox_message, message, messages)
+        g_assert(json_check(message->line.text, message->line.size, NULL));
     state_writer_fail_request(writer, true);
 }
 
@@ -115,9 +120,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     epoch += 1;
     g_assert(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) == 0);
     g_assert(fcntl(pair[0], F_SETFL, O_NONBLOCK) == 0);
-    struct state_writer *writer = state_writer_new();
+    struct state_writer *writer = state_writer_new(true);
     state_writer_load(writer, &(Brood__StoredState)BROOD__STORED_STATE__INIT);
-    channels_set_observer(channels, &(struct channel_observer){.data = writer, .line = on_line});
+    channels_set_observer(channels, &(struct channel_observer){.data = writer, .lines = on_lines});
     channels_attach(channels, "fuzz", epoch, 1, pair[0], false);
     struct channel_request request = {.name = "fuzz",
                                       .epoch = epoch,
@@ -152,6 +157,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 void fuzz_seed(GPtrArray *corpus)
 {
     static const char *const seeds[] = {
+        "[{\"type\":\"save\",\"calls\":[\1, "
+        "5],\"state\":1},{\"type\":\"send\",\"to\":\"a\",\"body\":2}]\n",
+        "[{\"type\":\"reply\",\"id\":\1,\"error\":{\"code\":\"exception\"},\"delete\":true}]\n",
+        "{\"type\":\"send\",\"id\":4,\"to\":\"a\",\"key\":\"b\",\"body\":[],\"state\":0}\n",
         "{\"type\":\"reply\",\"id\":\1,\"body\":12,\"state\":{\"n\": [1]},\"alarm_at\":1.5e12}\n",
         "{\"type\":\"save\",\"id\":3,\"state\":\"\\n\",\"alarm_at\":null}\n",
         "{\"type\":\"reply\",\"id\":\1,\"body\":{\"a\":[1,2,{\"b\":\"c\"}]}}\n",

@@ -120,14 +120,19 @@ static void wake_agent(struct program *program)
     if (program->poll != NULL) loop_turn_in(program->poll->loop, 100, poll_channel, NULL, program);
 }
 
+static void write_line(const struct program *program, const char *line)
+{
+    if (send(program->fd, line, strlen(line), MSG_NOSIGNAL) != (ssize_t)strlen(line))
+        g_error("cannot write to a channel: %s", g_strerror(errno));
+}
+
 /* `members` are further ones of the line, each after a comma. */
 static void respond(const struct program *program, const struct channel_line *request,
                     const char *type, const char *members)
 {
     g_autofree char *line =
         g_strdup_printf("{\"type\":\"%s\",\"id\":%" PRIu64 "%s}\n", type, request->id, members);
-    if (send(program->fd, line, strlen(line), MSG_NOSIGNAL) != (ssize_t)strlen(line))
-        g_error("cannot write to a channel: %s", g_strerror(errno));
+    write_line(program, line);
 }
 
 static void change_state(struct program *program, struct counter_attempt *attempt,
@@ -157,8 +162,17 @@ static void handle_call(struct program *program, const struct channel_line *call
         change_state(program, attempt, alarm_at_ms);
         g_string_append_printf(members, ",\"state\":%u", program->version);
     }
-    g_string_append_printf(members, ",\"body\":%u", program->version);
-    respond(program, call, "reply", members->str);
+    if (program->habits / 1000 % 2 == 0) {
+        g_string_append_printf(members, ",\"body\":%u", program->version);
+        respond(program, call, "reply", members->str);
+        return;
+    }
+    /* As the libraries do. */
+    g_autofree char *group =
+        g_strdup_printf("[{\"type\":\"save\",\"calls\":[]%s},"
+                        "{\"type\":\"reply\",\"id\":%" PRIu64 ",\"body\":%u}]\n",
+                        members->str, call->id, program->version);
+    write_line(program, group);
 }
 
 static void handle_handoff(struct program *program, const struct channel_line *request)
@@ -178,9 +192,9 @@ static bool handle_line(const char *text, size_t size, void *data)
 {
     struct program *program = data;
     struct fault fault = {.code = FAULT_NONE};
-    struct channel_line line;
-    if (!channel_line_parse(text, size, &line, &fault))
-        g_error("the agent wrote: %s", fault.detail);
+    g_autoptr(GArray) lines = channel_line_parse(text, size, &fault);
+    if (lines == NULL) g_error("the agent wrote: %s", fault.detail);
+    struct channel_line line = g_array_index(lines, struct channel_line, 0);
     if (strcmp(line.type, "end_handoff") == 0) {
         coverage_count(COVERED_HANDOFF_DELIVERED);
         program->version = (unsigned)strtoul(line.state.text, NULL, 10);

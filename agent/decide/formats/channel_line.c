@@ -15,36 +15,104 @@ static uint64_t read_number(struct json_text text)
     return number >= 1 && number < ID_MAX ? (uint64_t)number : 0;
 }
 
-static void read_alarm(struct channel_line *line)
+static bool is_text(struct json_text text, const char *wanted)
 {
-    struct json_text text;
-    line->has_alarm = json_text_member(line->whole, "alarm_at", &text);
-    if (!line->has_alarm) return;
-    bool is_null = text.text[0] == 'n';
-    line->alarm_at_ms = read_number(text);
-    line->alarm_is_invalid = line->alarm_at_ms == 0 && !is_null;
+    return text.size == strlen(wanted) && memcmp(text.text, wanted, text.size) == 0;
 }
 
-bool channel_line_parse(const char *text, size_t size, struct channel_line *line,
-                        struct fault *fault)
+static bool is_array_of_ids(struct json_text value)
 {
-    struct json_text whole = {text, size}, type, id;
-    *line = (struct channel_line){.whole = whole};
-    if (!json_check(text, size, fault)) return false;
-    if (!json_text_member(whole, "type", &type))
+    if (value.text[0] != '[') return false;
+    for (size_t i = 1; i + 1 < value.size; i++)
+        if (strchr("0123456789, \t\r", value.text[i]) == NULL) return false;
+    return true;
+}
+
+struct parsing {
+    GArray *lines;
+    struct channel_line line; /* the current object */
+    struct json_text type;
+    struct fault *fault;
+};
+
+static void read_member(struct json_text key, struct json_text value, void *data)
+{
+    struct parsing *parsing = data;
+    struct channel_line *line = &parsing->line;
+    if (is_text(key, "type")) {
+        parsing->type = value;
+    } else if (is_text(key, "id")) {
+        line->id = read_number(value);
+    } else if (is_text(key, "body")) {
+        line->body = value;
+    } else if (is_text(key, "state")) {
+        line->state = value;
+    } else if (is_text(key, "error")) {
+        if (!is_text(value, "null")) line->error = value;
+    } else if (is_text(key, "idempotency_key")) {
+        line->has_idempotency_key = true;
+    } else if (is_text(key, "calls")) {
+        if (is_array_of_ids(value)) line->calls = value;
+        else line->is_invalid = true;
+    } else if (is_text(key, "delete")) {
+        line->deletes_key = is_text(value, "true");
+        line->is_invalid |= !line->deletes_key && !is_text(value, "false");
+    } else if (is_text(key, "alarm_at")) {
+        line->has_alarm = true;
+        line->alarm_at_ms = read_number(value);
+        line->is_invalid |= line->alarm_at_ms == 0 && !is_text(value, "null");
+    }
+}
+
+static bool end_object(struct json_text object, void *data)
+{
+    struct parsing *parsing = data;
+    struct channel_line *line = &parsing->line;
+    struct fault *fault = parsing->fault;
+    struct json_text type;
+    if (parsing->type.size == 0)
         return fault_set(fault, FAULT_INVALID, "/type",
                          "expected a JSON object with a 'type' field");
-    if (!json_text_plain_string(type, &type))
+    if (!json_text_plain_string(parsing->type, &type))
         return fault_set(fault, FAULT_INVALID, "/type", "'type' must be a string without escapes");
     if (type.size >= sizeof line->type)
         return fault_set(fault, FAULT_INVALID, "/type", "'type' is too long");
+    if (parsing->lines->len == CHANNEL_GROUP_MAX)
+        return fault_set(fault, FAULT_TOO_LARGE, "", "a group has too many objects");
     memcpy(line->type, type.text, type.size);
-    if (json_text_member(whole, "id", &id)) line->id = read_number(id);
-    json_text_member(whole, "body", &line->body);
-    json_text_member(whole, "state", &line->state);
-    read_alarm(line);
-    line->too_large = line->body.size > LIMIT_MESSAGE_BYTES || line->state.size > LIMIT_STATE_BYTES;
+    line->whole = object;
+    line->too_large = line->body.size > LIMIT_MESSAGE_BYTES ||
+                      line->state.size > LIMIT_STATE_BYTES || line->error.size > LIMIT_ERROR_BYTES;
+    g_array_append_val(parsing->lines, *line);
+    *parsing = (struct parsing){.lines = parsing->lines, .fault = fault};
     return true;
+}
+
+GArray *channel_line_parse(const char *text, size_t size, struct fault *fault)
+{
+    g_autoptr(GArray) lines = g_array_new(FALSE, FALSE, sizeof(struct channel_line));
+    struct parsing parsing = {.lines = lines, .fault = fault};
+    struct json_visitor visitor = {&parsing, read_member, end_object};
+    return json_check_objects(text, size, &visitor, fault) ? g_steal_pointer(&lines) : NULL;
+}
+
+bool channel_calls_next(struct json_text *calls, uint64_t *id)
+{
+    size_t at = 0;
+    while (at < calls->size && !g_ascii_isdigit(calls->text[at]))
+        at++;
+    if (at == calls->size) return false;
+    char *end; /* at the latest, the closing bracket */
+    *id = g_ascii_strtoull(calls->text + at, &end, 10);
+    *calls = (struct json_text){end, calls->size - (size_t)(end - calls->text)};
+    return true;
+}
+
+bool channel_error_is_transient(struct json_text error)
+{
+    struct json_text code;
+    if (!json_text_member(error, "code", &code)) return false;
+    return is_text(code, "\"exception\"") || is_text(code, "\"too_large\"");
 }
 
 /* Whether the text contains `word`, or is partial and breaks off in it. */
@@ -59,13 +127,43 @@ static bool mentions(const char *text, size_t size, const char *word, bool is_pa
 
 bool channel_text_mentions_state(const char *text, size_t size, bool is_partial)
 {
-    return mentions(text, size, "\"state\"", is_partial) ||
-           mentions(text, size, "\"alarm_at\"", is_partial);
+    static const char *const words[] = {"\"state\"", "\"alarm_at\"", "\"send\"", "\"delete\""};
+    if (is_partial && size > 0 && text[0] == '[') return true;
+    for (size_t i = 0; i < G_N_ELEMENTS(words); i++)
+        if (mentions(text, size, words[i], is_partial)) return true;
+    return false;
 }
 
 bool channel_id_is_idempotent(uint64_t id)
 {
     return id % 2 == 1;
+}
+
+/* Node.js 26, Bun and Deno split lines at U+2028 and U+2029, Python's splitlines also at U+0085,
+ * and many readers at a carriage return. In valid JSON, the first three occur only in strings, and
+ * the last only as white space. */
+static void append_without_separators(GString *line, struct json_text value)
+{
+    static const struct {
+        const char *raw, *replacement;
+    } separators[] = {{"\xe2\x80\xa8", "\\u2028"},
+                      {"\xe2\x80\xa9", "\\u2029"},
+                      {"\xc2\x85", "\\u0085"},
+                      {"\r", " "}};
+    size_t copied = 0;
+    for (size_t at = 0; at < value.size; at++) {
+        char c = value.text[at];
+        if (c != '\xe2' && c != '\xc2' && c != '\r') continue;
+        for (size_t i = 0; i < G_N_ELEMENTS(separators); i++) {
+            size_t size = strlen(separators[i].raw);
+            if (size > value.size - at || memcmp(value.text + at, separators[i].raw, size) != 0)
+                continue;
+            g_string_append_len(line, value.text + copied, (gssize)(at - copied));
+            g_string_append(line, separators[i].replacement);
+            copied = at + size;
+        }
+    }
+    g_string_append_len(line, value.text + copied, (gssize)(value.size - copied));
 }
 
 GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct json_text value)
@@ -78,7 +176,7 @@ GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct
     g_string_append(line, member);
     if (key != NULL) {
         g_string_append_printf(line, ",\"%s\":", key);
-        g_string_append_len(line, value.text, (gssize)value.size);
+        append_without_separators(line, value);
     }
     g_string_append(line, "}\n");
     return g_string_free_to_bytes(line);

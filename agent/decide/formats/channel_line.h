@@ -1,10 +1,8 @@
-/* channel_line.h — the lines on a channel: one JSON object each, as bytes. Pure.
+/* channel_line.h — the lines on a channel, as bytes (docs/reference/channel.md). Pure.
  *
- * To a child:   {"type":"message","body":…}           a message that wants no response
- *               {"type":"message","id":7,"body":…}    a call: {"type":"reply","id":7,"body":…}
- *               {"type":"begin_handoff","id":8}       and so on: the response is identified by its
- * type; it may name the id An empty line, or one that is no such object, is skipped by both sides:
- * it is the rest of a line whose writer ended in the middle of it. */
+ * A line is a JSON object. A child may also write an array of such objects, a group, whose changes
+ * are committed together. Both sides skip any other line, because it is the rest of one whose
+ * writer has died. */
 #ifndef BROOD_AGENT_DECIDE_FORMATS_CHANNEL_LINE_H
 #define BROOD_AGENT_DECIDE_FORMATS_CHANNEL_LINE_H
 
@@ -15,28 +13,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CHANNEL_LINE_BYTES                                                                         \
-    (LIMIT_MESSAGE_BYTES + LIMIT_STATE_BYTES + 1024) /* without the newline */
+#define CHANNEL_LINE_BYTES (384u * 1024) /* without the newline */
+#define CHANNEL_GROUP_MAX 2048           /* objects */
 #define CHANNEL_TYPE_SIZE 32
-
-/* A line from a child. `body` and `state` point into the parsed text. */
-struct channel_line {
-    struct json_text whole;
-    char type[CHANNEL_TYPE_SIZE];
-    uint64_t id;            /* 0: it names none */
-    struct json_text body;  /* size 0: there is none */
-    struct json_text state; /* likewise */
-    bool has_alarm, alarm_is_invalid;
-    uint64_t alarm_at_ms; /* since 1970; 0 cancels the alarm */
-    bool too_large;       /* the line or its value exceeds the limit; do not use the values */
-};
-/* Returns false with `fault` if the line is malformed. */
-bool channel_line_parse(const char *text, size_t size, struct channel_line *line,
-                        struct fault *fault);
-
-/* Whether a malformed line, or the beginning of a line (`is_partial`), may have a state or an
- * alarm. */
-bool channel_text_mentions_state(const char *text, size_t size, bool is_partial);
 
 /* What a line from a child means for its stored state. */
 enum line_role {
@@ -44,9 +23,36 @@ enum line_role {
     LINE_REPLY,
     LINE_LATE_REPLY, /* nobody waits for it any more */
     LINE_SAVE,
+    LINE_CALL,
+    LINE_SEND,
     LINE_HANDOFF,   /* the response to begin_handoff */
-    LINE_MALFORMED, /* and it mentions a state */
+    LINE_MALFORMED, /* and it may have had a change */
 };
+
+/* An object from a child. The values point into the parsed text, and have size 0 if absent. */
+struct channel_line {
+    struct json_text whole;
+    char type[CHANNEL_TYPE_SIZE];
+    enum line_role role; /* LINE_OTHER until the channel has compared it with its calls */
+    uint64_t id;         /* 0: it names none */
+    struct json_text body, error, state;
+    struct json_text calls; /* the array of the unanswered calls that have a part in its changes */
+    bool has_alarm, deletes_key, has_idempotency_key;
+    uint64_t alarm_at_ms; /* since 1970; 0 cancels the alarm */
+    bool is_invalid;      /* its `alarm_at`, `calls` or `delete` has an impossible value */
+    bool too_large;       /* the line or a value exceeds its limit; do not use the values */
+};
+/* Returns the objects of a line (struct channel_line), or NULL with `fault` if it is malformed. */
+GArray *channel_line_parse(const char *text, size_t size, struct fault *fault);
+
+/* Reads the next id in the `calls` of a valid line, and advances `calls`. Returns false at its end.
+ */
+bool channel_calls_next(struct json_text *calls, uint64_t *id);
+/* Whether the error of a reply says that the call has had no effect, and may succeed later. */
+bool channel_error_is_transient(struct json_text error);
+
+/* Whether a malformed line, or the beginning of a line (`is_partial`), may have a change. */
+bool channel_text_mentions_state(const char *text, size_t size, bool is_partial);
 
 /* Calls with an Idempotency-Key have odd ids, so that the next agent recognises their replies. */
 bool channel_id_is_idempotent(uint64_t id);
@@ -56,9 +62,11 @@ enum channel_mark {
     MARK_NEW,   /* it has not been sent the state */
     MARK_CLEAN, /* every state that was read from it is committed */
     MARK_DIRTY,
+    MARK_IN_CALL, /* clean, but it may not have answered a call with an Idempotency-Key */
 };
 
-/* A line with its newline. `id` 0: none; `key` NULL: no value. `value` is one line of JSON. */
+/* A line with its newline. `id` 0: none; `key` NULL: no value. `value` is one line of JSON. The
+ * result has none of the other characters at which some line readers split. */
 GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct json_text value);
 
 /* Splits a byte stream into lines, and calls `handle_line` for each until it returns false. A line

@@ -120,7 +120,8 @@ struct manager *manager_new(void);
 void manager_free(struct manager *manager);
 
 struct child_calls {
-    bool are_in_progress; /* calls, or requests that a proxy has sent or may yet send */
+    bool are_in_progress; /* calls to or from it, or requests that a proxy has sent or may send */
+    bool have_callers;    /* some are calls to it, each of which ends at its caller's timeout */
     bool hold_gate;       /* a planned stop should keep serving for a proxied request */
     bool await_state;     /* the process has yet to be sent its stored state */
     bool store_state;     /* it stores its state with its replies */
@@ -163,6 +164,8 @@ const Brood__ChildStatus *manager_status(const struct manager *manager, const ch
 /* Whether the child's gate is open: its process is ready and has
  * not passed the delay of a planned stop. Only then may it be given calls and messages. */
 bool manager_admits_calls(const struct manager *manager, const char *name);
+/* For a child that admits no calls: whether the only reason is a stop that waits for its calls. */
+bool manager_lets_calls_finish(const struct manager *manager, const char *name);
 /* Whether a planned stop of the child has begun, but may not have closed its gate yet. */
 bool manager_delays_stop(const struct manager *manager, const char *name);
 /* Whether any process of the child's epoch can have had clients outside its channel. */

@@ -395,6 +395,10 @@ void child_record_exit(struct child *child, const struct child_exit *exit, uint6
         !child_wants_up(child) && child->failing == BROOD__CHILD_STATUS__FAILURE__NONE;
     if (program_ran && was_planned && stop_has_failed(child->assignment->spec, exit))
         status->stop_failure = g_strdup(child->why);
+    if (was_planned && exit->cut_off_calls > 0) {
+        g_autofree char *failure = status->stop_failure;
+        status->stop_failure = stop_reason_of_cut_off_calls(exit, failure);
+    }
     record_stop(child, exit);
     if (status->runner != NULL && status->runner->hook_error != NULL)
         append_why(child, status->runner->hook_error);

@@ -95,15 +95,27 @@ bool manager_falls_asleep(const struct manager *manager, const char *name)
 
 /* ---------------------------------------------------------------- the gate */
 
-bool manager_admits_calls(const struct manager *manager, const char *name)
+/* Whether nothing but a planned stop can close the child's gate. Accepts NULL. */
+static bool can_serve(const struct child *child)
 {
-    const struct child *child = g_tree_lookup(manager->children, name);
     if (child == NULL || !child_is_ready(child) || child->conflict || child->announced_stop)
         return false;
     if (child->reload != NULL && child->reload->unready != NULL) return false;
-    if (manager_awaits_conflict_state(child)) return false;
+    return !manager_awaits_conflict_state(child);
+}
+
+bool manager_admits_calls(const struct manager *manager, const char *name)
+{
+    const struct child *child = g_tree_lookup(manager->children, name);
+    if (!can_serve(child)) return false;
     if (child->stop.phase >= STOP_DRAINING || child_has_handed_off(child)) return false;
     return child->delay_began_ms == 0 || manager->now_ms < child_delay_end_ms(child);
+}
+
+bool manager_lets_calls_finish(const struct manager *manager, const char *name)
+{
+    const struct child *child = g_tree_lookup(manager->children, name);
+    return can_serve(child) && child->stop.phase != STOP_ASKING && !child_has_handed_off(child);
 }
 
 bool manager_delays_stop(const struct manager *manager, const char *name)
@@ -136,12 +148,19 @@ static void follow_requests(const struct manager *manager, struct child *child)
     else child->requests_ms = now_ms - child->delay_began_ms;
 }
 
+/* A call whose caller is still waiting gets as long as the process has to exit. */
+static uint64_t finishing_ms(const struct manager *manager, const struct child *child)
+{
+    if (!query_calls(manager, child).have_callers) return LIMIT_CALL_DEFAULT_MS;
+    int64_t shutdown_ms = child->assignment->spec->shutdown_ms;
+    return shutdown_ms < 0 ? LIMIT_CALL_MS : MAX((uint64_t)shutdown_ms, LIMIT_CALL_DEFAULT_MS);
+}
+
 uint64_t manager_calls_ms(const struct manager *manager, const struct child *child)
 {
     if (manager->queries.calls == NULL || child_has_handed_off(child)) return 0;
-    if (child->assignment->workload != NULL) return LIMIT_CALL_DEFAULT_MS;
-    bool takes_calls = child->assignment->spec->channel;
-    return takes_calls && !child->assignment->has_stop_cause ? LIMIT_CALL_DEFAULT_MS : 0;
+    bool takes_calls = child->assignment->spec->channel && !child->assignment->has_stop_cause;
+    return takes_calls || child->assignment->workload != NULL ? finishing_ms(manager, child) : 0;
 }
 
 bool manager_awaits_calls(const struct manager *manager, const struct child *child)
@@ -233,12 +252,12 @@ static void begin(struct manager *manager, struct child *child)
 }
 
 /* Under a deadline, the calls get half of the time before the signal. */
-static uint64_t calls_end_ms(const struct child *child, bool asks)
+static uint64_t calls_end_ms(const struct manager *manager, const struct child *child, bool asks)
 {
     uint64_t since_ms = child->stop.since_ms;
     uint64_t left_ms = MAX(child_signal_by_ms(child), since_ms) - since_ms;
     uint64_t limit_ms =
-        asks ? (uint64_t)child->assignment->spec->handoff_timeout_ms : LIMIT_CALL_DEFAULT_MS;
+        asks ? (uint64_t)child->assignment->spec->handoff_timeout_ms : finishing_ms(manager, child);
     return since_ms + MIN(limit_ms, left_ms / 2);
 }
 
@@ -257,7 +276,7 @@ static bool drain(struct manager *manager, struct child *child)
         return false;
     }
     bool waits = calls.are_in_progress || (asks && calls.await_state);
-    if (waits && now_ms < calls_end_ms(child, asks)) {
+    if (waits && now_ms < calls_end_ms(manager, child, asks)) {
         stop->poll_ms = next_poll_ms(now_ms, stop->since_ms);
         return false;
     }

@@ -9,6 +9,7 @@
 #define BROOD_MODEL_JSON_JSON_H
 
 #include "lib/model/fault.h"
+#include "lib/model/json/json_text.h"
 #include "lib/model/schema/spec.pb-c.h"
 #include <cjson/cJSON.h>
 #include <protobuf-c/protobuf-c.h>
@@ -26,6 +27,18 @@ cJSON *json_parse_source(const char *text, size_t size, int first_line, struct f
 /* Checks only the grammar of RFC 8259, for a value that is passed on as text: it may have any
  * depth, repeated keys, U+0000, and numbers of any length. `fault` may be NULL. */
 bool json_check(const char *text, size_t size, struct fault *fault);
+
+struct json_visitor {
+    void *data;
+    /* `key` is without its quotes, and its escapes are not decoded. */
+    void (*member)(struct json_text key, struct json_text value, void *data);
+    /* Follows the members of each object. Returning false fails the check. */
+    bool (*end)(struct json_text object, void *data);
+};
+/* Like json_check for an object, or an array of one or more objects. Shows their members to the
+ * visitor in the same pass, so it may have seen some before an error is found. */
+bool json_check_objects(const char *text, size_t size, const struct json_visitor *visitor,
+                        struct fault *fault);
 
 /* Creates a message from a JSON object. `null` leaves a field unset. Refuses a wrong type, a number
  * with a fraction or out of the field's range, an unknown enum value (naming the known ones), an

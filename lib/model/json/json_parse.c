@@ -17,7 +17,8 @@ struct scan {
 };
 
 /* Reports the line and column, because invalid JSON has no JSON Pointers. */
-static bool refuse_at(const char *text, size_t position, struct fault *fault, const char *what)
+G_GNUC_NO_INLINE static bool refuse_at(const char *text, size_t position, struct fault *fault,
+                                       const char *what)
 {
     size_t line = 1, column = 1;
     for (size_t i = 0; i < position; i++) {
@@ -60,11 +61,21 @@ static bool scan_escape(struct scan *scan)
     return true;
 }
 
+static bool is_plain(unsigned char c)
+{
+    return c >= 0x20 && c < 0x80 && c != '"' && c != '\\';
+}
+
 static bool scan_string(struct scan *scan)
 {
     scan->position++;
-    while (scan->position < scan->size) {
-        unsigned char c = (unsigned char)scan->text[scan->position];
+    for (;;) {
+        size_t at = scan->position;
+        while (at < scan->size && is_plain((unsigned char)scan->text[at]))
+            at++;
+        scan->position = at;
+        if (at == scan->size) break;
+        unsigned char c = (unsigned char)scan->text[at];
         if (c == '"') {
             scan->position++;
             return true;
@@ -72,14 +83,11 @@ static bool scan_string(struct scan *scan)
             if (!scan_escape(scan)) return false;
         } else if (c < 0x20) {
             return scan_refuse(scan, "a control character in a string must be escaped");
-        } else if (c < 0x80) {
-            scan->position++;
         } else {
-            const char *at = scan->text + scan->position;
-            gunichar character =
-                g_utf8_get_char_validated(at, (gssize)(scan->size - scan->position));
+            const char *first = scan->text + at;
+            gunichar character = g_utf8_get_char_validated(first, (gssize)(scan->size - at));
             if ((gint32)character < 0) return scan_refuse(scan, "invalid UTF-8");
-            scan->position += (size_t)(g_utf8_next_char(at) - at);
+            scan->position += (size_t)(g_utf8_next_char(first) - first);
         }
     }
     return scan_refuse(scan, "unterminated string");
@@ -150,6 +158,7 @@ static bool walk(const cJSON *item, const struct json_path *path, struct fault *
 /* The position of the first byte from `position` on that is not white space, or `size`. */
 static size_t skip_white_space(const char *text, size_t position, size_t size)
 {
+    if (position < size && text[position] > ' ') return position;
     while (position < size && (text[position] == ' ' || text[position] == '\t' ||
                                text[position] == '\r' || text[position] == '\n')) {
         position++;
@@ -194,35 +203,53 @@ static bool scan_key(struct scan *scan)
     return true;
 }
 
-static bool scan_document(const char *text, size_t size, bool opaque, struct fault *fault)
+/* `closers` is a stack for the brackets that are due. */
+static bool scan_nested(struct scan *scan, char *closers, size_t depth_max)
 {
-    struct scan scan = {.text = text, .size = size, .opaque = opaque, .fault = fault};
-    size_t depth_max = opaque ? size : LIMIT_JSON_DEPTH;
-    g_autofree char *closers = g_malloc(depth_max + 1); /* a stack of the brackets that are due */
     size_t depth = 0;
     for (;;) {
         if (depth > 0 && closers[depth - 1] == '}') {
-            if (!scan_key(&scan)) return false;
+            if (!scan_key(scan)) return false;
         }
-        char closer = '\0';
-        if (scan_take(&scan, '{')) closer = '}';
-        else if (scan_take(&scan, '[')) closer = ']';
-        else if (!scan_scalar(&scan)) return false;
-        if (closer != '\0') {
-            if (depth == depth_max) return scan_refuse(&scan, "nested too deeply");
-            bool is_empty = scan_take(&scan, closer);
+        scan->position = skip_white_space(scan->text, scan->position, scan->size);
+        char first = scan_peek(scan);
+        if (first == '{' || first == '[') {
+            char closer = first == '{' ? '}' : ']';
+            scan->position++;
+            if (depth == depth_max) return scan_refuse(scan, "nested too deeply");
+            bool is_empty = scan_take(scan, closer);
             if (!is_empty) {
                 closers[depth++] = closer;
                 continue;
             }
+        } else if (!scan_scalar(scan)) {
+            return false;
         }
-        while (depth > 0) {
-            if (!scan_take(&scan, closers[depth - 1])) break;
+        while (depth > 0 && !scan_take(scan, ',')) {
+            if (!scan_take(scan, closers[depth - 1]))
+                return scan_refuse(scan, "expected ',' or a closing bracket");
             depth--;
         }
-        if (depth == 0) break;
-        if (!scan_take(&scan, ',')) return scan_refuse(&scan, "expected ',' or a closing bracket");
+        if (depth == 0) return true;
     }
+}
+
+/* Every state passes through here. With a local copy and no calls, the position stays in a
+ * register. */
+__attribute__((flatten)) static bool scan_value(struct scan *scan, char *closers, size_t depth_max)
+{
+    struct scan local = *scan;
+    bool is_valid = scan_nested(&local, closers, depth_max);
+    scan->position = local.position;
+    return is_valid;
+}
+
+static bool scan_document(const char *text, size_t size, bool opaque, struct fault *fault)
+{
+    struct scan scan = {.text = text, .size = size, .opaque = opaque, .fault = fault};
+    size_t depth_max = opaque ? size : LIMIT_JSON_DEPTH;
+    g_autofree char *closers = g_malloc(depth_max + 1);
+    if (!scan_value(&scan, closers, depth_max)) return false;
     scan.position = skip_white_space(text, scan.position, size);
     if (scan.position != size) return scan_refuse(&scan, "unexpected data after the document");
     return true;
@@ -231,6 +258,41 @@ static bool scan_document(const char *text, size_t size, bool opaque, struct fau
 bool json_check(const char *text, size_t size, struct fault *fault)
 {
     return scan_document(text, size, true, fault);
+}
+
+static bool scan_members(struct scan *scan, char *closers, const struct json_visitor *visitor)
+{
+    if (!scan_take(scan, '{')) return scan_refuse(scan, "expected an object");
+    size_t object_at = scan->position - 1;
+    for (bool has_more = !scan_take(scan, '}'); has_more;) {
+        size_t key_at = skip_white_space(scan->text, scan->position, scan->size) + 1;
+        if (!scan_key(scan)) return false;
+        const char *quote = memrchr(scan->text + key_at, '"', scan->position - key_at);
+        size_t value_at = skip_white_space(scan->text, scan->position, scan->size);
+        if (!scan_value(scan, closers, scan->size)) return false;
+        visitor->member(
+            (struct json_text){scan->text + key_at, (size_t)(quote - scan->text) - key_at},
+            (struct json_text){scan->text + value_at, scan->position - value_at}, visitor->data);
+        has_more = scan_take(scan, ',');
+        if (!has_more && !scan_take(scan, '}')) return scan_refuse(scan, "expected ',' or '}'");
+    }
+    return visitor->end((struct json_text){scan->text + object_at, scan->position - object_at},
+                        visitor->data);
+}
+
+bool json_check_objects(const char *text, size_t size, const struct json_visitor *visitor,
+                        struct fault *fault)
+{
+    struct scan scan = {.text = text, .size = size, .opaque = true, .fault = fault};
+    g_autofree char *closers = g_malloc(size + 1);
+    bool is_array = scan_take(&scan, '[');
+    do {
+        if (!scan_members(&scan, closers, visitor)) return false;
+    } while (is_array && scan_take(&scan, ','));
+    if (is_array && !scan_take(&scan, ']')) return scan_refuse(&scan, "expected ',' or ']'");
+    scan.position = skip_white_space(text, scan.position, size);
+    if (scan.position != size) return scan_refuse(&scan, "unexpected data after the document");
+    return true;
 }
 
 cJSON *json_parse(const char *text, size_t size, struct fault *fault)

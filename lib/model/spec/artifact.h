@@ -8,6 +8,7 @@
 
 #define SHA256_DIGITS 64
 #define ARTIFACTS_DIRECTORY "artifacts" /* below an agent's data directory */
+#define LIBRARIES_DIRECTORY "libraries" /* likewise: brood's own libraries for workers */
 
 /* 64 hexadecimal digits in lower case, as sha256sum prints them. */
 bool sha256_is_valid(const char *text);

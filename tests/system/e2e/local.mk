@@ -14,3 +14,11 @@ noinst_PROGRAMS += tests/system/e2e/web_worker
 tests_system_e2e_web_worker_SOURCES = tests/system/e2e/web_worker.c
 tests_system_e2e_web_worker_CFLAGS = $(tests_system_e2e_witness_CFLAGS) -pthread
 tests_system_e2e_web_worker_LDFLAGS =
+
+# The programs of the conformance suite. They are sanitized with the library.
+noinst_PROGRAMS += tests/system/e2e/libraries/worker tests/system/e2e/libraries/bank
+tests_system_e2e_libraries_worker_SOURCES = tests/system/e2e/libraries/worker.c
+tests_system_e2e_libraries_worker_LDADD = $(LIBBROOD_LIBS) $(CJSON_LIBS)
+tests_system_e2e_libraries_bank_SOURCES = tests/system/e2e/libraries/bank.c
+tests_system_e2e_libraries_bank_LDADD = $(LIBBROOD_LIBS) $(CJSON_LIBS)
+EXTRA_DIST += tests/system/e2e/libraries/worker.js tests/system/e2e/libraries/runtimes

@@ -6,7 +6,7 @@ whoever fixes a fault must delete its function."""
 
 import typing
 
-from tests.system.product.model import TIMER, WEB
+from tests.system.product.model import WEB
 
 KNOWN_FAULTS = {}  # by name
 
@@ -47,13 +47,3 @@ def a_low_disk_on_the_leader_stops_all_workers(violation, seen):
     target = violation.target
     needs_write = "calls" in target.labels or (target != WEB and not seen.users.is_awake(target))
     return needs_write and seen.after.faults.get(seen.driver.leader()) == "low disk"
-
-
-# ---------------------------------------------------------------- keys
-
-
-@known_fault("every_alarm_fires", example="reminders_for_the_same_time")
-def an_alarm_that_is_set_to_the_same_time_is_lost(violation, seen):
-    """brood takes the time in the reply to an alarm for unchanged, and clears the alarm."""
-    is_second = violation.text.startswith("1 ") and violation.target == TIMER
-    return is_second and "reminders_for_the_same_time" in seen.after.situations

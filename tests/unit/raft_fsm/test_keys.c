@@ -211,14 +211,15 @@ START_TEST(a_sleeper_keeps_its_receipts_for_a_limited_time)
     wake("a");
     Brood__Command *write = report_state(state, name_of("a"), "7");
     Brood__StoredState *change = write->report->report->states[0]->change;
-    change->receipts = g_strdup_printf("%0*dtrue\n", RECEIPT_ID_SIZE, 0);
+    change->receipts = g_strdup_printf("%0*datrue\n", RECEIPT_RECORD_SIZE - 1, 0);
     MESSAGE_SET(change, receipt_total, 1);
     DO(write);
     complete(name_of("a"));
-    run_timers(START_MS + LIMIT_RECEIPT_MS - 1);
-    ck_assert_uint_gt(state_key_totals(state, "web").state_bytes, RECEIPT_ID_SIZE);
-    run_timers(START_MS + LIMIT_RECEIPT_MS);
+    run_timers(START_MS + LIMIT_SLEEPER_RECEIPT_MS - 1);
+    ck_assert_uint_gt(state_key_totals(state, "web").receipt_bytes, RECEIPT_ID_SIZE);
     ck_assert_uint_eq(state_key_totals(state, "web").state_bytes, 1);
+    run_timers(START_MS + LIMIT_SLEEPER_RECEIPT_MS);
+    ck_assert_uint_eq(state_key_totals(state, "web").receipt_bytes, 0);
     ck_assert_str_eq(state_of(name_of("a")), "7");
 }
 END_TEST

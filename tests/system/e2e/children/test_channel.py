@@ -9,11 +9,24 @@ import sys
 
 import pytest
 
-from tests.lib.harness import ROOT, wait_until
+from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.children.test_messages import call, call_group, speaker, wait_heard
 
-COUNTER = (ROOT / "examples/counter.py").read_text()
+# It uses the socket path, and no library.
+COUNTER = """
+import json, os, socket
+channel = socket.socket(socket.AF_UNIX)
+channel.connect(os.environ["BROOD_CHANNEL_SOCKET"])
+total = 0
+for line in map(json.loads, filter(bytes.strip, channel.makefile("rb"))):
+    if line["type"] == "end_handoff":
+        total = line["state"]
+    elif "id" in line:
+        total += line["body"] if isinstance(line.get("body"), int) else 0
+        reply = {"type": "reply", "id": line["id"], "body": total, "state": total}
+        channel.sendall(json.dumps(reply).encode() + b"\\n")
+"""
 # Like npm, this stays the program's parent and does not pass descriptor 3 on.
 LAUNCHER = ["/bin/sh", "-c", 'exec 3<&-; "$@"; exit', "launcher"]
 # Connects only when a line is waiting in the descriptor.
@@ -192,7 +205,7 @@ def test_a_childs_own_calls_get_their_results_in_a_restart_of_the_agent(cluster,
         lines = cluster.get("/v1/children/caller/logs?tail=10000").text.splitlines()
         return [json.loads(line) for line in lines if '"result"' in line]
 
-    cluster.put(speaker("web"))
+    cluster.put(speaker("web", shutdown_ms=5000))  # its stop waits that long for the calls
     spec = python("caller", CALLER, may_call=["web"])
     spec["command"].append(json.dumps({"do": callee, "ms": 100}))
     cluster.put(spec)

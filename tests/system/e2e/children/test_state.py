@@ -11,6 +11,7 @@ import pytest
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import assert_stays, process_alive, wait_until
 from tests.lib.managed import ManagedCluster
+from tests.lib.programs import connect, send_request
 from tests.system.e2e.security.test_authorization import holder
 
 # A counter that ignores begin_handoff. The body of a call says what else to do.
@@ -267,3 +268,94 @@ def test_an_imported_state_survives_a_bad_release_and_a_mistaken_option(cluster)
     assert cluster.api("GET", "/v1/services/counter")["spec"]["command"] != broken["command"]
     assert "SERVICE/KEY" in cluster.run("rm", "counter", "--key", "b").stderr
     assert call(cluster, to="services/counter/workers/a") == 7
+
+
+# Saves or calls as the body says, and replies when `pause` seconds have passed.
+RAW_WORKER = """
+import json, os, threading
+def say(line): os.write(3, json.dumps(line).encode() + b"\\n")
+for line in map(json.loads, filter(str.strip, open(3))):
+    if line["type"] == "result":
+        say({"type": "reply", "id": line["id"], "body": line.get("body", "failed")})
+    elif line["type"] == "message":
+        body = line["body"]
+        open(os.environ["FLAGS"] + "/" + os.environ["BROOD_KEY"], "w").close()
+        out = {"type": "reply", "id": line["id"], "body": "done"}
+        if "key" in body:
+            out = {"type": "call", "id": line["id"], "to": "raw", "key": body["key"], "body": {}}
+            out["timeout_ms"] = 20000
+        threading.Timer(body.get("pause", 0), say, [out]).start()
+"""
+
+
+def deploy_raw_workers(cluster, **fields):
+    service = {"count": "on_demand", "channel": True, "may_call": ["raw"], **fields}
+    service["command"] = ["/usr/bin/python3", "-Sc", RAW_WORKER]
+    service["env"] = {"FLAGS": str(cluster.public_directory())}
+    cluster.api("PUT", "/v1/services/raw", service)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.timeout(120)
+def test_a_stop_lets_long_calls_and_calls_between_workers_finish(cluster):
+    deploy_raw_workers(cluster)
+    bodies = {"a": {"key": "b", "pause": 3}, "b": {"key": "a", "pause": 3}, "c": {"pause": 7}}
+    with ThreadPoolExecutor() as pool:
+        calls = [
+            pool.submit(call, cluster, to=f"services/raw/workers/{key}", **body)
+            for key, body in bodies.items()
+        ]
+        wait_until("all have begun", lambda: all(flag(cluster, key).exists() for key in bodies))
+        assert cluster.run("restart", "raw", timeout=90).returncode == 0
+        assert [each.result() for each in calls] == ["done"] * 3
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.timeout(120)
+def test_the_outcome_of_a_stop_names_the_calls_that_it_has_cut_off(cluster):
+    deploy_raw_workers(cluster, shutdown_ms=1000)
+    with ThreadPoolExecutor() as pool:
+        lost = pool.submit(call, cluster, status=504, to="services/raw/workers/a", pause=60)
+        wait_until("it has begun", flag(cluster, "a").exists)
+        assert "1 call was cut off" in cluster.run("stop", "raw").stderr
+        lost.result()
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_process_that_has_not_read_its_state_cannot_overwrite_it(cluster):
+    source = "import select, os, time; select.select([3], [], []); "
+    source += """os.write(3, b'{"type":"save","state":0}\\n'); time.sleep(60)"""
+    service = {"count": "on_demand", "channel": True, "command": ["python3", "-Sc", source]}
+    cluster.api("PUT", "/v1/services/hasty", service)
+    cluster.api("PUT", "/v1/services/hasty/workers/a/state", b"7")
+    cluster.api("PUT", "/v1/services/hasty/workers/a?async", status=202)
+    wait_until("it is restarted", lambda: cluster.child("hasty/a")["restarts"] > 0)
+    assert cluster.api("GET", "/v1/services/hasty/workers/a/state") == 7
+
+
+# Answers a request at once, although its save is not committed.
+HASTY_SERVER = """
+import http.server, os
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        os.write(3, b'{"type":"save","state":%s}\\n' % self.path[1:].encode())
+        self.send_response(200); self.send_header("Content-Length", "0"); self.end_headers()
+http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
+"""
+
+
+@pytest.mark.cluster(agents=1, lease_ms=60000, proxy=True)
+@pytest.mark.timeout(120)
+def test_a_response_through_the_proxy_waits_for_the_commit(cluster):
+    def visit(number):
+        with contextlib.closing(connect(cluster.proxy_address)) as connection:
+            return send_request(connection, "GET", f"/{number}", None, {"Host": "room.localhost"})
+
+    command = ["/usr/bin/python3", "-Sc", HASTY_SERVER]
+    cluster.put({"name": "room", "command": command, "channel": True, "expose": True})
+    for number in range(1, 20):
+        assert visit(number).status == 200
+        assert cluster.api("GET", "/v1/children/room/state") == number
+    with without_quorum(cluster):
+        assert visit(19).status == 200, "nothing is pending"
+        assert visit(20).status == 502

@@ -52,7 +52,7 @@ ALLOWED = {
     "call operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST groups/{group}/messages,
         POST groups/{group}/call, PUT services/{name}/workers/{key},
-        POST services/{name}/workers/{key}/call""",
+        POST services/{name}/workers/{key}/call, POST services/{name}/workers/{key}/messages""",
     "operate here admin": """
         DELETE services/{name}/workers/{key}, POST children/{name}/start,
         POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,

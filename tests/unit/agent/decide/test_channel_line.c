@@ -5,10 +5,9 @@
 static struct channel_line good(const char *text)
 {
     struct fault fault = {.code = FAULT_NONE};
-    struct channel_line line;
-    ck_assert_msg(channel_line_parse(text, strlen(text), &line, &fault), "%s: %s", text,
-                  fault.detail);
-    return line;
+    g_autoptr(GArray) lines = channel_line_parse(text, strlen(text), &fault);
+    ck_assert_msg(lines != NULL, "%s", fault.detail);
+    return g_array_index(lines, struct channel_line, lines->len - 1);
 }
 
 static void expect_text(struct json_text value, const char *expected)
@@ -45,6 +44,10 @@ START_TEST(malformed_channel_lines_are_rejected)
     static const char *const bad[] = {"x",
                                       "7",
                                       "[]",
+                                      "[{\"type\":\"save\"},1]",
+                                      "[{\"type\":\"save\"},]",
+                                      "{\"type\":\"save\",}",
+                                      "{\"type\":\"save\"}{}",
                                       "{}",
                                       "{\"type\":7}",
                                       "{\"id\":7}",
@@ -54,8 +57,7 @@ START_TEST(malformed_channel_lines_are_rejected)
                                       "{\"type\":\"a type that is much longer than any is\"}"};
     for (size_t i = 0; i < G_N_ELEMENTS(bad); i++) {
         struct fault fault = {.code = FAULT_NONE};
-        struct channel_line line;
-        ck_assert_msg(!channel_line_parse(bad[i], strlen(bad[i]), &line, &fault), "%s", bad[i]);
+        ck_assert_msg(channel_line_parse(bad[i], strlen(bad[i]), &fault) == NULL, "%s", bad[i]);
         ck_assert_int_ne(fault.code, FAULT_NONE);
     }
 }
@@ -65,13 +67,10 @@ START_TEST(a_body_has_at_most_64_kib)
 {
     for (int over = 0; over < 2; over++) {
         g_autoptr(GString) text = g_string_new("{\"type\":\"reply\",\"id\":1,\"body\":\"");
-        struct fault fault = {.code = FAULT_NONE};
-        struct channel_line line;
         for (size_t i = 0; i < LIMIT_MESSAGE_BYTES - 2 + (size_t)over; i++)
             g_string_append_c(text, 'x');
         g_string_append(text, "\"}");
-        ck_assert(channel_line_parse(text->str, text->len, &line, &fault));
-        ck_assert_int_eq(line.too_large, over > 0);
+        ck_assert_int_eq(good(text->str).too_large, over > 0);
     }
 }
 END_TEST
@@ -85,6 +84,27 @@ START_TEST(a_line_is_one_object_and_a_newline)
                 "{\"type\":\"message\",\"id\":9,\"body\":[1]}\n");
     expect_text((struct json_text){g_bytes_get_data(bare, NULL), g_bytes_get_size(bare)},
                 "{\"type\":\"begin_handoff\"}\n");
+}
+END_TEST
+
+START_TEST(no_line_reader_splits_a_value)
+{
+    const char *value = "[\"a\xe2\x80\xa8\xe2\x80\xa9\xc2\x85\xe2\x82\xac\",\r1]";
+    g_autoptr(GBytes) line =
+        channel_line_make("message", 0, "body", (struct json_text){value, strlen(value)});
+    expect_text((struct json_text){g_bytes_get_data(line, NULL), g_bytes_get_size(line)},
+                "{\"type\":\"message\",\"body\":[\"a\\u2028\\u2029\\u0085\xe2\x82\xac\", 1]}\n");
+}
+END_TEST
+
+START_TEST(each_object_of_a_group_has_its_own_members)
+{
+    struct channel_line line =
+        good("[{\"type\":\"save\",\"state\":1} , {\"type\":\"reply\",\"error\":\"no\"}]");
+    expect_text(line.whole, "{\"type\":\"reply\",\"error\":\"no\"}");
+    expect_text(line.error, "\"no\"");
+    ck_assert_uint_eq(line.state.size, 0);
+    ck_assert(good("{\"type\":\"save\",\"calls\":[1,[3]]}").is_invalid);
 }
 END_TEST
 
@@ -138,6 +158,8 @@ Suite *suite_channel_line(void)
     tcase_add_test(tests, a_line_is_one_object_and_a_newline);
     tcase_add_test(tests, lines_are_reassembled_from_chunks_of_any_size);
     tcase_add_test(tests, a_line_without_an_end_takes_no_more_memory_than_the_longest);
+    tcase_add_test(tests, no_line_reader_splits_a_value);
+    tcase_add_test(tests, each_object_of_a_group_has_its_own_members);
     suite_add_tcase(suite, tests);
     return suite;
 }

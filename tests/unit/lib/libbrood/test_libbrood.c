@@ -4,6 +4,7 @@
 #include <check.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -56,6 +57,38 @@ static void expect_event(enum brood_kind kind, uint64_t id, const char *value)
     ck_assert_pstr_eq(event.value, value);
     brood_event_clear(&event);
 }
+
+static bool is_readable(void)
+{
+    return poll(&(struct pollfd){.fd = brood_fd(brood), .events = POLLIN}, 1, 0) == 1;
+}
+
+static void step_while_readable(const struct brood_callbacks *callbacks)
+{
+    while (is_readable())
+        ck_assert_int_eq(brood_step(brood, callbacks, 0), 1);
+}
+
+START_TEST(the_descriptor_is_readable_while_an_event_is_waiting)
+{
+    say("{\"type\":\"end_handoff\",\"state\":1}\n{\"type\":\"message\",\"body\":2}\n");
+    expect_event(BROOD_END_HANDOFF, 0, "1");
+    ck_assert(is_readable());
+    expect_event(BROOD_MESSAGE, 0, "2");
+    ck_assert(!is_readable());
+}
+END_TEST
+
+START_TEST(a_call_takes_the_changes_with_it_and_names_the_calls_in_progress)
+{
+    say("{\"type\":\"message\",\"id\":7,\"body\":1}\n");
+    expect_event(BROOD_CALL, 7, "1");
+    ck_assert_int_eq(brood_set_state(brood, "90"), 0);
+    ck_assert_int_eq(brood_call(brood, &(struct brood_request){.id = 1, .to = "b"}), 0);
+    expect_answer("[{\"type\":\"save\",\"calls\":[7],\"state\":90},"
+                  "{\"type\":\"send\",\"id\":1,\"to\":\"b\",\"body\":null}]\n");
+}
+END_TEST
 
 START_TEST(opening_fails_without_a_channel)
 {
@@ -119,7 +152,10 @@ START_TEST(oversized_replies_fail_and_oversized_messages_are_skipped)
     ck_assert_int_eq(brood_reply(brood, &event, large), -1);
     ck_assert_int_eq(errno, EMSGSIZE);
     say("{\"type\":\"message\",\"body\":\"");
-    say(large); /* the socket holds it all */
+    for (int i = 0; i < 4; i++) {
+        say(large);
+        ck_assert_int_eq(brood_receive(brood, &event, 0), 0);
+    }
     say("\"}\n{\"type\":\"message\",\"body\":1}\n");
     expect_event(BROOD_MESSAGE, 0, "1");
 }
@@ -181,9 +217,7 @@ START_TEST(the_callback_loop_sends_replies_automatically)
         "{\"type\":\"begin_handoff\",\"id\":4}\n{\"type\":\"end_handoff\",\"state\":[5]}\n"
         "{\"type\":\"resolve_conflict\",\"state\":6}\n{\"type\":\"resolve_conflict\",\"id\":9}\n"
         "{\"type\":\"other\"}\n");
-    for (int i = 0; i < 7; i++)
-        ck_assert_int_eq(brood_step(brood, &callbacks, 10000), 1);
-    ck_assert_int_eq(brood_step(brood, &callbacks, 0), 0);
+    step_while_readable(&callbacks);
     ck_assert_str_eq(heard, "message 1;state [5];state 6;");
     expect_answer("{\"type\":\"reply\",\"id\":3,\"body\":\"x\"}\n");
     expect_answer("{\"type\":\"resume\",\"id\":4,\"state\":7}\n");
@@ -215,13 +249,15 @@ START_TEST(a_call_is_one_line_and_has_a_result_or_an_error)
 {
     struct brood_request request = {.id = 2, .to = "ledger", .idempotency_key = "k"};
     ck_assert_int_eq(brood_call(brood, &request), 0);
-    expect_answer("{\"type\":\"call\",\"id\":2,\"to\":\"ledger\",\"idempotency_key\":\"k\","
-                  "\"body\":null}\n");
+    expect_answer("[{\"type\":\"save\",\"calls\":[]},{\"type\":\"call\",\"id\":2,\"to\":\"ledger\","
+                  "\"idempotency_key\":\"k\","
+                  "\"body\":null}]\n");
     request = (struct brood_request){
         .id = 1, .to = "room", .key = "a\"b", .body = "[1,\n2]", .timeout_ms = 50};
     ck_assert_int_eq(brood_call(brood, &request), 0);
-    expect_answer("{\"type\":\"call\",\"id\":1,\"to\":\"room\",\"key\":\"a\\u0022b\","
-                  "\"timeout_ms\":50,\"body\":[1, 2]}\n");
+    expect_answer("[{\"type\":\"save\",\"calls\":[]},{\"type\":\"call\",\"id\":1,\"to\":\"room\","
+                  "\"key\":\"a\\u0022b\","
+                  "\"timeout_ms\":50,\"body\":[1, 2]}]\n");
     say("{\"type\":\"result\",\"id\":1,\"body\":{\"error\":1}}\n");
     expect_event(BROOD_RESULT, 1, "{\"error\":1}");
     say("{\"type\":\"result\",\"id\":2,\"error\":{}}\n");
@@ -242,10 +278,10 @@ START_TEST(a_change_is_sent_once_with_the_next_reply_or_save)
     expect_answer("{\"type\":\"reply\",\"id\":8,\"body\":3}\n");
     brood_set_alarm(brood, 0);
     ck_assert_int_eq(brood_save(brood, 5), 0);
-    expect_answer("{\"type\":\"save\",\"id\":5,\"alarm_at\":null}\n");
+    expect_answer("{\"type\":\"save\",\"id\":5,\"calls\":[],\"alarm_at\":null}\n");
     ck_assert_int_eq(brood_set_state(brood, NULL), 0);
     ck_assert_int_eq(brood_restart(brood, &call), 0);
-    expect_answer("{\"type\":\"save\",\"state\":null}\n");
+    expect_answer("{\"type\":\"save\",\"calls\":[],\"state\":null}\n");
     expect_answer("{\"type\":\"restart\",\"id\":8}\n");
 }
 END_TEST
@@ -270,11 +306,11 @@ START_TEST(the_callback_loop_sends_what_a_callback_has_set)
 {
     struct brood_callbacks callbacks = {
         .data = brood, .message = store_message, .alarm = repeat_alarm, .saved = on_saved};
-    say("{\"type\":\"message\",\"body\":1}\n{\"type\":\"saved\",\"id\":5}\n"
-        "{\"type\":\"alarm\",\"id\":9}\n");
-    for (int i = 0; i < 3; i++)
-        ck_assert_int_eq(brood_step(brood, &callbacks, 10000), 1);
-    expect_answer("{\"type\":\"save\",\"state\":1}\n");
+    say("{\"type\":\"saved\",\"id\":5}\n{\"type\":\"message\",\"body\":1}\n");
+    step_while_readable(&callbacks);
+    expect_answer("{\"type\":\"save\",\"calls\":[],\"state\":1}\n");
+    say("{\"type\":\"alarm\",\"id\":9,\"at\":30}\n");
+    step_while_readable(&callbacks);
     expect_answer("{\"type\":\"reply\",\"id\":9,\"body\":null,\"alarm_at\":60}\n");
     ck_assert_str_eq(heard, "saved 5");
 }
@@ -294,7 +330,7 @@ START_TEST(an_oversized_state_fails_its_reply)
 {
     static char large[BROOD_BODY_MAX + 2];
     memset(large, '1', sizeof large - 1);
-    ck_assert_int_eq(brood_set_state(brood, large), 0);
+    ck_assert_int_eq(brood_set_state(brood, large), -1);
     ck_assert_int_eq(brood_reply(brood, &(struct brood_event){.id = 1}, NULL), -1);
     ck_assert_int_eq(errno, EMSGSIZE);
 }
@@ -306,8 +342,7 @@ START_TEST(without_callbacks_every_question_has_an_answer)
     say("{\"type\":\"message\",\"body\":1}\n{\"type\":\"message\",\"id\":3,\"body\":1}\n"
         "{\"type\":\"begin_handoff\",\"id\":4}\n{\"type\":\"end_handoff\",\"state\":1}\n"
         "{\"type\":\"resolve_conflict\",\"state\":1}\n");
-    for (int i = 0; i < 5; i++)
-        ck_assert_int_eq(brood_step(brood, &callbacks, 10000), 1);
+    step_while_readable(&callbacks);
     expect_answer("{\"type\":\"reply\",\"id\":3,\"body\":null}\n");
     expect_answer("{\"type\":\"restart\",\"id\":4}\n");
 }
@@ -360,6 +395,8 @@ int main(void)
     tcase_add_test(tests, the_callback_loop_sends_what_a_callback_has_set);
     tcase_add_test(tests, the_first_event_has_the_stored_alarm);
     tcase_add_test(tests, an_oversized_state_fails_its_reply);
+    tcase_add_test(tests, the_descriptor_is_readable_while_an_event_is_waiting);
+    tcase_add_test(tests, a_call_takes_the_changes_with_it_and_names_the_calls_in_progress);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -42,6 +42,7 @@ Suite *constraint_suite(void);
 Suite *cron_suite(void);
 Suite *restart_policy_suite(void);
 Suite *saved_files_suite(void);
+Suite *state_patch_suite(void);
 Suite *signals_suite(void);
 Suite *pattern_suite(void);
 Suite *secrets_suite(void);

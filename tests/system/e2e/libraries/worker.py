@@ -1,0 +1,52 @@
+"""The conformance suite's worker in Python. test_conformance.py describes the requests."""
+
+import asyncio
+import os
+import time
+
+import brood
+
+
+async def handle(worker, request):
+    state = worker.state
+    total = state["total"]
+    if "pause_ms" in request:
+        await asyncio.sleep(request["pause_ms"] / 1000)
+    state["total"] = total + request.get("add", 0)
+    if "note" in request:
+        state["notes"].append(request["note"])
+    if "alarms" in request:
+        state["alarms"] = request["alarms"]
+        worker.alarm = time.time() + 0.2
+    for message in request.get("send", []):
+        worker.send(message["to"], message["body"], key=message["key"])
+    if request.get("delete"):
+        worker.delete()
+    if "call" in request:
+        call = request["call"]
+        result = await worker.call(call["to"], call["body"], key=call["key"])
+        state["total"] += request.get("then_add", 0)
+        return {"total": state["total"], "result": result}
+    if request.get("fail") == "refuse":
+        raise brood.Error("not today", "closed")
+    if request.get("fail") == "exception":
+        raise ValueError("a bug")
+    return {"total": state["total"], "pid": os.getpid()}
+
+
+def handle_alarm(worker):
+    worker.state["alarms"] -= 1
+    if worker.state["alarms"] > 0:
+        worker.alarm = worker.alarm
+
+
+def handle_undelivered(worker, message, error):
+    worker.state["notes"].append(f"{message.key} {error.code}")
+
+
+brood.run(
+    handle,
+    state={"total": 0, "notes": [], "alarms": 0},
+    on_alarm=handle_alarm,
+    on_undelivered=handle_undelivered,
+)
