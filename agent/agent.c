@@ -725,6 +725,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
             store_identity(agent->store)->id);
     }
     if (!write_pid(agent, error)) return false;
+    launch_provide_libraries(agent->launch);
     if (!agent_recall(agent, error)) return false;
     agent->saves = saves_open(agent, error);
     if (agent->saves == NULL) return false;

@@ -153,7 +153,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
         if (facts->notify_socket != NULL && is_of_notify(secret.key)) continue;
         add_own(variables, 0, &secret); /* 0: no substitution */
     }
-    if (spec->channel && facts->libraries_dir != NULL) {
+    if (facts->libraries_dir != NULL) {
         extend_search_path(variables, "PYTHONPATH", facts->libraries_dir, "python");
         extend_search_path(variables, "NODE_PATH", facts->libraries_dir, "javascript");
     }

@@ -10,10 +10,9 @@
 
 struct environment_facts {
     const char *node;
-    const char *address; /* the host that the node advertises */
-    const char *url;     /* of an exposed child; else NULL */
-    const char
-        *libraries_dir; /* that has python/ and javascript/, for a spec with a channel; or NULL */
+    const char *address;          /* the host that the node advertises */
+    const char *url;              /* of an exposed child; else NULL */
+    const char *libraries_dir;    /* that has python/ and javascript/, or NULL */
     const char *program_dir;      /* of the agent's executable, for a spec with `api`; or NULL */
     const char *key;              /* of a worker; else NULL */
     struct parameters parameters; /* that were given for the key */

@@ -278,6 +278,9 @@ static bool add_brood(struct plan *plan)
 
 static bool add_libraries(struct plan *plan)
 {
+    const char *search_path = variable(plan, "PYTHONPATH");
+    if (search_path == NULL || !g_str_has_suffix(search_path, "/" LIBRARIES_DIRECTORY "/python"))
+        return true;
     g_autofree char *agent = exec_context_agent_directory(plan->context);
     g_autofree char *path = g_build_filename(agent, LIBRARIES_DIRECTORY, NULL);
     return !g_file_test(path, G_FILE_TEST_IS_DIR) || add(plan, path, OWN_READ_ONLY);
@@ -294,7 +297,7 @@ static bool add_own_files(struct plan *plan)
         if (!add(plan, directory, OWN_READ_ONLY)) return false;
     }
     if (variable(plan, "BROOD_TOKEN_FILE") != NULL && !add_brood(plan)) return false;
-    if (plan->context->spec->channel && !add_libraries(plan)) return false;
+    if (!add_libraries(plan)) return false;
     const char *artifacts = variable(plan, "BROOD_ARTIFACTS");
     return artifacts == NULL || add(plan, artifacts, OWN_READ_ONLY);
 }

@@ -16,6 +16,7 @@ struct command_launch {
     char *program; /* of the command; `request` may start a runner instead */
     bool weak;     /* the node has no cgroups */
     bool attached;
+    bool with_libraries;
     struct start_failure failure;
     bool is_done, is_good, is_unwanted;
     command_launch_callback *found;
@@ -37,9 +38,9 @@ static void request_prepare(uv_work_t *work)
     struct command_launch *launch_request = work->data;
     const struct account *account =
         launch_request->account.name != NULL ? &launch_request->account : NULL;
-    launch_request->is_good =
-        launch_prepare(launch_request->launch, launch_request->assignment, launch_request->status,
-                       account, &launch_request->launch_request, &launch_request->failure);
+    launch_request->is_good = launch_prepare_command(
+        launch_request->launch, launch_request->assignment, launch_request->status, account,
+        launch_request->with_libraries, &launch_request->launch_request, &launch_request->failure);
     if (!launch_request->is_good) return;
     launch_request->program = g_strdup(launch_request->launch_request.arguments[0]);
     if (launch_request->attached)
@@ -113,6 +114,7 @@ struct command_launch *command_launch_begin(uv_loop_t *loop, struct launch *laun
     launch_request->assignment = with_command(assignment, request->command, request->count);
     launch_request->status = message_copy(&request->status->base);
     launch_request->weak = request->weak;
+    launch_request->with_libraries = assignment->spec->channel;
     launch_request->attached = request->attached;
     launch_request->found = found;
     launch_request->data = data;

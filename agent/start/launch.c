@@ -55,10 +55,14 @@ struct launch *launch_new(const char *node, const char *data_dir, struct port_ra
     launch->owners = port_owners_new();
     g_autofree char *program = g_file_read_link("/proc/self/exe", NULL);
     if (program != NULL) launch->program_dir = g_path_get_dirname(program);
-    launch->libraries_dir = worker_libraries_install(data_dir);
     launch->own_name = geteuid() == 0 ? g_strdup("root") : g_strdup_printf("%u", geteuid());
     g_mutex_init(&launch->mutex);
     return launch;
+}
+
+void launch_provide_libraries(struct launch *launch)
+{
+    launch->libraries_dir = worker_libraries_install(launch->data_dir);
 }
 
 void launch_set_runtime_dir(struct launch *launch, const char *runtime_dir)
@@ -532,6 +536,15 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_request *request, struct start_failure *failure)
 {
+    return launch_prepare_command(launch, assignment, status, account, assignment->spec->channel,
+                                  request, failure);
+}
+
+bool launch_prepare_command(struct launch *launch, const Brood__Assignment *assignment,
+                            const Brood__ChildStatus *status, const struct account *account,
+                            bool with_libraries, struct launch_request *request,
+                            struct start_failure *failure)
+{
     g_assert(account != NULL || launch_keeps_own_user(launch, assignment->spec));
     const Brood__ChildSpec *spec = assignment->spec;
     if (!check_secrets(spec, failure)) return false;
@@ -551,7 +564,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .address = launch->address,
         .url = assignment->url,
         .program_dir = launch->program_dir,
-        .libraries_dir = launch->libraries_dir,
+        .libraries_dir = with_libraries ? launch->libraries_dir : NULL,
         .data_dir = data_dir,
         .channel_socket = channel_socket,
         .artifacts = artifacts,

@@ -27,6 +27,9 @@ void launch_set_address(struct launch *launch, const char *address);
 /* For a node with TLS: gives applications their own users, prevents a user from inheriting another
  * user's data directory, and sets BROOD_CACERT. Call it before launch_prepare. */
 void launch_set_secured(struct launch *launch);
+/* Gives children with a channel the libraries of worker_libraries.h. Call it once, when the agent
+ * holds its data directory, and before the first start. */
+void launch_provide_libraries(struct launch *launch);
 /* Returns a borrowed name or number for the agent's user, without consulting the name service. */
 const char *launch_own_user(const struct launch *launch);
 /* A child runs as the user that its spec names, as a dynamic user, or else as the agent's user.
@@ -75,6 +78,12 @@ bool launch_needs_owner_change(const struct launch *launch, const Brood__Assignm
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_request *request, struct start_failure *failure);
+/* The same for a command beside a child. It has no channel, but may import the child's libraries.
+ */
+bool launch_prepare_command(struct launch *launch, const Brood__Assignment *assignment,
+                            const Brood__ChildStatus *status, const struct account *account,
+                            bool with_libraries, struct launch_request *request,
+                            struct start_failure *failure);
 /* Fills in the fields that depend only on the spec: umask, stop, channel and limits. */
 void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec);
 /* Looks up the agent's user, unless an earlier call has found it. The account has no supplementary

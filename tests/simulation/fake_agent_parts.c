@@ -1,6 +1,7 @@
 /* fake_agent_parts.c — empty versions of the agent's parts that the simulation does not need
  * (output, HTTP, status, usage), and agent/warden_link.h over the simulated kernel. */
 #include "agent/loop_thread.h"
+#include "agent/start/worker_libraries.h"
 #include "agent/stop_signal.h"
 #include "agent/warden/kernel/node_memory.h"
 #include "lib/base/error.h"
@@ -13,6 +14,12 @@
 #include <string.h>
 
 static char nothing;
+
+char *worker_libraries_install(const char *data_dir)
+{
+    (void)data_dir;
+    return NULL;
+}
 
 struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_options options,
                        GError **error)

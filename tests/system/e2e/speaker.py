@@ -32,6 +32,8 @@ def dispatch(message, body):
         return
     if word == "large":
         reply(message, b'"' + b"x" * (body["size"] - 2) + b'"')
+    elif word == "refuse":
+        say(b'{"type":"reply","id":%d,"error":{"code":"no","detail":"refused"}}' % message["id"])
     elif word == "raw":
         reply(message, body["text"].encode())
     elif word == "late":

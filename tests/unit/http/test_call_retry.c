@@ -8,7 +8,8 @@ START_TEST(only_an_undelivered_message_is_repeated)
         ck_assert(!call_retry_may_repeat(result));
     }
     for (enum frame_kind result = FRAME_NOT_READY; result < FRAME_DONE; result++) {
-        bool is_final = result == FRAME_BUSY || result == FRAME_KEY_REUSED;
+        bool is_final =
+            result == FRAME_BUSY || result == FRAME_KEY_REUSED || result == FRAME_TOO_MANY_KEYS;
         ck_assert(!call_retry_maybe_delivered(result));
         ck_assert_int_eq(call_retry_may_repeat(result), !is_final);
     }

@@ -205,6 +205,48 @@ START_TEST(sleepers_do_not_fill_a_supervisor_and_an_alarm_waits_while_it_is_full
 }
 END_TEST
 
+static void write_outbox(const char *outbox, bool deletes_key)
+{
+    Brood__Command *write = report_state(state, name_of("a"), "7");
+    Brood__StoredState *change = write->report->report->states[0]->change;
+    change->outbox = g_strdup(outbox);
+    if (deletes_key) MESSAGE_SET(change, deletes_key, true);
+    DO(write);
+}
+
+START_TEST(a_key_that_deletes_itself_is_woken_for_its_outbox_and_then_removed)
+{
+    deploy(web_with(1, ON_DEMAND));
+    wake("a");
+    write_outbox("1-a message\n", true);
+    ck_assert(!state_child(state, name_of("a"))->removing);
+    complete(name_of("a"));
+    ck_assert_uint_ne(state_sleeper(state, name_of("a"))->wake_at_ms, 0);
+    wake("a");
+    write_outbox("", false);
+    ck_assert(state_child(state, name_of("a"))->removing);
+}
+END_TEST
+
+START_TEST(a_patch_applies_only_to_its_base)
+{
+    deploy(web_with(1, ON_DEMAND));
+    wake("a");
+    DO(report_state(state, name_of("a"), "123"));
+    uint64_t base_index = state_child(state, name_of("a"))->stored->index;
+    for (int attempt = 0; attempt < 2; attempt++) {
+        Brood__Command *write = report_state(state, name_of("a"), "0");
+        Brood__StateRequest *request = write->report->report->states[0];
+        g_clear_pointer(&request->change->text, g_free);
+        request->patch = message_of(&brood__state_patch__descriptor,
+                                    "{'pieces':[{'text':'9','offset':0,'size':3}]}");
+        MESSAGE_SET(request->patch, base_index, base_index);
+        DO(write);
+        ck_assert_str_eq(state_of(name_of("a")), "9123");
+    }
+}
+END_TEST
+
 START_TEST(a_sleeper_keeps_its_receipts_for_a_limited_time)
 {
     deploy(web_with(1, ON_DEMAND));
@@ -213,6 +255,8 @@ START_TEST(a_sleeper_keeps_its_receipts_for_a_limited_time)
     Brood__StoredState *change = write->report->report->states[0]->change;
     change->receipts = g_strdup_printf("%0*datrue\n", RECEIPT_RECORD_SIZE - 1, 0);
     MESSAGE_SET(change, receipt_total, 1);
+    change->archive = g_strnfill(RECEIPT_RECORD_SIZE, 'd');
+    MESSAGE_SET(change, forgotten_s, 5);
     DO(write);
     complete(name_of("a"));
     run_timers(START_MS + LIMIT_SLEEPER_RECEIPT_MS - 1);
@@ -841,6 +885,8 @@ Suite *suite_keys(void)
     tcase_add_test(tests, workers_that_wait_for_a_place_or_for_memory_make_their_service_crowded);
     tcase_add_test(tests, an_alarm_that_was_not_handled_is_retried_ever_later);
     tcase_add_test(tests, sleepers_do_not_fill_a_supervisor_and_an_alarm_waits_while_it_is_full);
+    tcase_add_test(tests, a_key_that_deletes_itself_is_woken_for_its_outbox_and_then_removed);
+    tcase_add_test(tests, a_patch_applies_only_to_its_base);
     tcase_add_test(tests, a_sleeper_keeps_its_receipts_for_a_limited_time);
     tcase_add_test(tests, discarded_states_are_gone_at_once_and_are_freed_in_batches);
     tcase_add_test(tests, many_keys_are_paged_saved_in_parts_and_expired_in_batches);

@@ -48,6 +48,7 @@ NOT_PROVOKED = {
     (409, "servers with different secrets keys"): "resealSecrets",
     (409, "a failing save: see files/test_versions.py"): "getChildFiles",
     (410, "a damaged object: see files/test_versions.py"): "getChildFiles putChildFiles",
+    (410, "an interrupted call: see libraries/test_conformance.py"): "callChild callWorker",
     (410, "more events than are kept"): "streamEvents",
     (
         429,
@@ -288,6 +289,8 @@ def messages(api):
         ("callGroup", 200),
     ):
         exercise(api, name, status)
+    api("callChild", 422, {"do": "refuse"})
+    api("callGroup", 200, {"do": "refuse"})
     api("relayCall", 200)
     api("relayCall", 409, epoch=1)
     api("callChild", 504, {"do": "silent"}, timeout_ms=1)
@@ -380,8 +383,10 @@ def services(api):
     exercise(api, "wakeWorker", 200)
     api("wakeWorker", 202, **{"async": True})
     exercise(api, "callWorker", 200)
+    api("callWorker", 422, {"do": "refuse"})
+    exercise(api, "sendWorkerMessage", 202)
     exercise(api, "deleteWorker", 202)
-    for name in ("wakeWorker", "callWorker", "deleteWorker"):
+    for name in ("wakeWorker", "callWorker", "sendWorkerMessage", "deleteWorker"):
         api(name, 409, name="api")
     api("deleteChild", 409, name="api-0")
     api("putChild", 201, NOWHERE, name="api-2")

@@ -165,9 +165,10 @@ def test_a_failed_trial_leaves_states_and_files_as_they_were(cluster, tmp_path):
 # Spoils its state when it starts, and then answers calls without storing anything.
 SPOILER = """
 import json, os
-os.write(3, b'{"type":"save","state":-100}\\n')
 for line in filter(str.strip, open(3)):
     message = json.loads(line)
+    if message["type"] == "end_handoff":
+        os.write(3, b'{"type":"save","state":-100}\\n')
     if message["type"] == "message":
         os.write(3, json.dumps({"type": "reply", "id": message["id"], "body": 0}).encode() + b"\\n")
 """
