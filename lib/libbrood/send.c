@@ -18,7 +18,8 @@ static int fail_with(int error)
 
 static void changes_reset(struct changes *changes)
 {
-    *changes = (struct changes){.objects = {changes->objects.bytes, 0, changes->objects.capacity}};
+    *changes = (struct changes){
+        .objects = {.bytes = changes->objects.bytes, .capacity = changes->objects.capacity}};
 }
 
 /* A value that is too large is sent too: the agent then tells whoever is waiting for it. */

@@ -157,8 +157,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 void fuzz_seed(GPtrArray *corpus)
 {
     static const char *const seeds[] = {
-        "[{\"type\":\"save\",\"calls\":[\1, "
-        "5],\"state\":1},{\"type\":\"send\",\"to\":\"a\",\"body\":2}]\n",
+        "[{\"type\":\"save\",\"calls\":[\1, 5]},{\"type\":\"send\",\"to\":\"a\",\"body\":2}]\n",
         "[{\"type\":\"reply\",\"id\":\1,\"error\":{\"code\":\"exception\"},\"delete\":true}]\n",
         "{\"type\":\"send\",\"id\":4,\"to\":\"a\",\"key\":\"b\",\"body\":[],\"state\":0}\n",
         "{\"type\":\"reply\",\"id\":\1,\"body\":12,\"state\":{\"n\": [1]},\"alarm_at\":1.5e12}\n",
