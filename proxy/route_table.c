@@ -501,7 +501,7 @@ enum cause routes_resolve(const struct routes *routes, const char *host, struct 
 bool routes_may_be_outdated(const struct routes *routes, bool has_asked)
 {
     enum view_state state = server_view_state(routes->view);
-    return state == VIEW_UNKNOWN || (state == VIEW_CURRENT && !has_asked);
+    return state == VIEW_UNKNOWN || (state != VIEW_DENIED && !has_asked);
 }
 
 void routes_await_list(struct routes *routes, struct route_request *request)

@@ -1,7 +1,9 @@
 """Releases behind the proxy that `brood dev` starts."""
 
 import itertools
+import os
 import pathlib
+import signal
 
 import pytest
 
@@ -30,9 +32,23 @@ def test_a_stopping_process_keeps_the_port_that_its_own_spec_exposed(cluster):
     ports = {"http": 0, "admin": 0}
     site = Site(cluster, ports=ports, expose="http", stop_delay_ms=600000, update={"stable_ms": 0})
     site.release()
+    site.wait_served(cluster.proxy_address)
     spec = cluster.child("site")["spec"]
     cluster.api("PUT", "/v1/children/site?adopt", spec | {"expose": "admin"})
     log = pathlib.Path(cluster.data, "agent-n1.log")
     wait_until("the stop has begun", lambda: "stop delayed" in log.read_text())
     assert site.visit(cluster.proxy_address).status == 200
     cluster.api("PUT", "/v1/children/site?adopt", spec | {"expose": "admin", "stop_delay_ms": 0})
+
+
+@pytest.mark.cluster(servers=3, agents=1, proxy=True)
+def test_a_new_service_is_served_at_once_after_an_election(cluster):
+    site = Site(cluster, update={"stable_ms": 0})
+    frozen = [cluster.kill(f"server-{number}", signal.SIGSTOP) for number in (2, 3)]
+    wait_until("there is no leader", lambda: cluster.get("/v1/children").status == 503)
+    assert site.visit(cluster.proxy_address).status == 404
+    for pid in frozen:
+        os.kill(pid, signal.SIGCONT)
+    cluster.wait_leader()
+    site.release()
+    assert site.visit(cluster.proxy_address).status == 200
