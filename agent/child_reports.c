@@ -77,7 +77,7 @@ static bool put_recorded_report(struct agent *agent, const Brood__ChildStatus *s
     if (is_saving) obstacle = "exited; saving its files";
     else if (!may_report(agent, status))
         obstacle = "exited, but the node cannot record the exit: check the node's disk";
-    else if (status->ended && states_hold_end(agent->states, status->name, status->epoch))
+    else if (status->ended && states_hold_end(agent->states, status))
         obstacle = "exited; delivering the messages that it has sent";
     if (obstacle != NULL) {
         reported.state = BROOD__CHILD_STATE__STOPPING;

@@ -555,7 +555,7 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     process->address = address_parse_mapped(offer->address);
     process->drain_ms = offer->drain_ms;
     process->route.is_withdrawn = false;
-    if (offer->durable_responses) process->route.is_durable = true;
+    if (offer->awaits_commits) process->route.is_durable = true;
     send_withdrawn(process);
     set_busy(process, is_used(process));
     resume_saves(process);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #define SINCE_SIZE 10
+#define ID_PREFIX "{\"id\":" /* of the line of an awaited message */
 #define BACKED_UP_ATTEMPTS 3
 #define FULL_OUTBOX_ATTEMPTS 10
 
@@ -72,7 +73,15 @@ static char *recipient_of(struct json_text line)
 
 static bool is_awaited(const struct outbox_message *message)
 {
-    return g_str_has_prefix(message->line.text, "{\"id\":");
+    return g_str_has_prefix(message->line.text, ID_PREFIX);
+}
+
+struct json_text outbox_line_members(const char *line)
+{
+    const char *first = line + (*line != '\0');
+    if (g_str_has_prefix(line, ID_PREFIX) && strchr(line, ',') != NULL)
+        first = strchr(line, ',') + 1;
+    return (struct json_text){first, MAX(strlen(first), 1) - 1};
 }
 
 static void set_since(char *outbox, const struct outbox_message *message, uint32_t since_s)

@@ -47,6 +47,9 @@ char *outbox_with_since(const char *outbox, const char *id, uint32_t since_s);
  * ones of that kind to the same recipient. */
 GArray *outbox_find_deliverable(const char *current, const char *committed);
 
+/* The members of a message's JSON object, without its `id` and its braces. Borrows from `line`. */
+struct json_text outbox_line_members(const char *line);
+
 /* What follows from an attempt to deliver a message. */
 enum send_step {
     SEND_DONE,    /* the recipient has handled it */

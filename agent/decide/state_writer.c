@@ -61,8 +61,7 @@ const char *write_outcome_describe(enum write_outcome outcome)
                             "keep larger data in saved files, under BROOD_DATA_DIR",
         [WRITE_INVALID] = "the state was not stored, because its JSON, 'alarm_at', 'calls', "
                           "'delete' or 'send' is invalid",
-        [WRITE_OUTBOX_FULL] =
-            "the state was not stored, because the undelivered messages would exceed 128 KiB",
+        [WRITE_OUTBOX_FULL] = "the state was not stored, because the outbox would exceed 128 KiB",
         [WRITE_LIMIT] = "the state was not stored, because on_demand.max_state_bytes is reached",
         [WRITE_NO_SPACE] = "the state was not stored, because the leader's disk is nearly full",
         [WRITE_DISCARDED] = "the state was not stored, because the process no longer owns it",

@@ -1,6 +1,7 @@
 #include "agent/messages/outbox_sender.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
+#include <inttypes.h>
 #include <string.h>
 
 #define ATTEMPT_MS 30000 /* enough to wake the recipient, or to restart it on another node */
@@ -39,12 +40,20 @@ struct delivery {
     struct deadline timer;
 };
 
+/* Gives a process that awaits the delivery its result. Without a `reply`, it gets no line. */
+static void end_wait(struct delivery *delivery, const char *reply)
+{
+    if (!delivery->is_awaited) return;
+    delivery->is_awaited = false;
+    channel_return(delivery->sender->channels, &delivery->origin, reply != NULL ? "body" : NULL,
+                   (struct json_text){reply, reply != NULL ? strlen(reply) : 0});
+}
+
 static void delivery_free(void *data)
 {
     struct delivery *delivery = data;
     if (delivery->notice != NULL) channel_cancel(delivery->notice);
-    if (delivery->is_awaited)
-        channel_return(delivery->sender->channels, &delivery->origin, NULL, (struct json_text){0});
+    end_wait(delivery, NULL);
     child_call_clear(&delivery->call);
     g_free(delivery->line);
     g_free(delivery->recipient);
@@ -77,17 +86,19 @@ static void report(const struct delivery *delivery, const char *what, const char
                              delivery->origin.epoch, text);
 }
 
-/* Frees the delivery. `key` and `value` are the result for a process that awaits it. */
-static void finish(struct delivery *delivery, const char *key, const char *value)
+/* Frees the delivery. */
+static void finish(struct delivery *delivery)
 {
     struct outbox_sender *sender = delivery->sender;
-    if (delivery->is_awaited && value != NULL) {
-        delivery->is_awaited = false;
-        channel_return(sender->channels, &delivery->origin, key,
-                       (struct json_text){value, strlen(value)});
-    }
     states_end_send(sender->states, delivery->origin.name, delivery->origin.epoch, delivery->id);
     g_hash_table_remove(sender->deliveries, delivery);
+}
+
+static bool has_live_waiter(const struct delivery *delivery)
+{
+    const struct channel_origin *origin = &delivery->origin;
+    return delivery->is_awaited && channel_is_open(delivery->sender->channels, origin->name,
+                                                   origin->epoch, origin->incarnation);
 }
 
 static void try_again(struct delivery *delivery, const char *detail)
@@ -109,7 +120,7 @@ static void drop(struct delivery *delivery)
 {
     report(delivery, "has been dropped",
            delivery->refusal_detail ?: "its sender did not finish handling its return");
-    finish(delivery, NULL, NULL);
+    finish(delivery);
 }
 
 static void on_notice_done(enum channel_outcome outcome, const struct channel_line *line,
@@ -124,14 +135,27 @@ static void on_notice_done(enum channel_outcome outcome, const struct channel_li
     if (!is_stored || channel_error_is_transient(line->error))
         try_again(delivery, "it was refused, and its sender has not handled that");
     else if (line->error.size > 0) drop(delivery);
-    else finish(delivery, NULL, NULL);
+    else finish(delivery);
 }
 
+/* The notice's body, and the members after it. For g_free. */
+static char *describe_return(const struct delivery *delivery)
+{
+    struct json_text members = outbox_line_members(delivery->line);
+    GString *text = g_string_new(NULL);
+    g_string_printf(text, "{%.*s,\"error\":%s}", (int)members.size, members.text,
+                    delivery->refusal);
+    if (has_live_waiter(delivery))
+        g_string_append_printf(text, ",\"send_id\":%" PRIu64, delivery->origin.id);
+    return g_string_free(text, FALSE);
+}
+
+/* A process that awaits the message gets a notice too, and not a result, because the message must
+ * stay in the outbox until the reaction to its refusal is committed. */
 static bool send_notice(struct delivery *delivery, const char *receipt_id)
 {
     const struct outbox_sender *sender = delivery->sender;
-    g_autofree char *body = g_strdup_printf("%.*s,\"error\":%s}", (int)strlen(delivery->line) - 1,
-                                            delivery->line, delivery->refusal);
+    g_autofree char *body = describe_return(delivery);
     struct channel_request request = {.name = delivery->origin.name,
                                       .epoch = delivery->origin.epoch,
                                       .type = "undelivered",
@@ -139,6 +163,8 @@ static bool send_notice(struct delivery *delivery, const char *receipt_id)
                                       .value = {body, strlen(body)},
                                       .timeout_ms = ATTEMPT_MS,
                                       .sender = SENDER_AGENT,
+                                      /* A stop waits for the handler that awaits it. */
+                                      .control = has_live_waiter(delivery),
                                       .is_idempotent = true,
                                       .done = on_notice_done,
                                       .data = delivery};
@@ -146,6 +172,7 @@ static bool send_notice(struct delivery *delivery, const char *receipt_id)
     delivery->notice = channel_call(sender->channels, &request, &refusal);
     if (delivery->notice == NULL) return false;
     states_begin_call(sender->states, &request, delivery->notice, receipt_id);
+    end_wait(delivery, NULL);
     return true;
 }
 
@@ -159,8 +186,7 @@ static enum admission admit_notice(struct delivery *delivery, char receipt_id[RE
         states_admit(delivery->sender->states, delivery->origin.name, delivery->origin.epoch,
                      (struct arrival){.receipt_id = receipt_id}, &receipt);
     if (admission != ADMISSION_REPLAY) return admission;
-    if (receipt.kind == RECEIPT_REPLY || receipt.kind == RECEIPT_NO_REPLY)
-        finish(delivery, NULL, NULL);
+    if (receipt.kind == RECEIPT_REPLY || receipt.kind == RECEIPT_NO_REPLY) finish(delivery);
     else drop(delivery);
     return ADMISSION_REPLAY;
 }
@@ -176,13 +202,6 @@ static void return_to_sender(struct delivery *delivery)
 
 /* ------------------------------------------------------------------ delivering a message */
 
-static bool has_live_waiter(const struct delivery *delivery)
-{
-    const struct channel_origin *origin = &delivery->origin;
-    return delivery->is_awaited && channel_is_open(delivery->sender->channels, origin->name,
-                                                   origin->epoch, origin->incarnation);
-}
-
 static void refuse(struct delivery *delivery, struct child_call_result result)
 {
     /* An earlier attempt may have been handled by a key that has been deleted since. */
@@ -192,8 +211,7 @@ static void refuse(struct delivery *delivery, struct child_call_result result)
     delivery->refusal = child_call_describe_failure(&result);
     delivery->refusal_detail = g_strdup(result.detail);
     delivery->pause_ms = 0;
-    if (has_live_waiter(delivery)) finish(delivery, "error", delivery->refusal);
-    else return_to_sender(delivery);
+    return_to_sender(delivery);
 }
 
 static void on_result(const struct child_call_result *result, void *data)
@@ -201,7 +219,8 @@ static void on_result(const struct child_call_result *result, void *data)
     struct delivery *delivery = data;
     count_attempts(delivery, -1);
     if (result->code == NULL) {
-        finish(delivery, "body", result->body);
+        end_wait(delivery, result->body);
+        finish(delivery);
         return;
     }
     struct send_failure failure = {.code = result->code,
@@ -212,7 +231,7 @@ static void on_result(const struct child_call_result *result, void *data)
                                    .is_backed_up = states_outbox_is_backed_up(
                                        delivery->sender->states, delivery->origin.name)};
     switch (outbox_step_after(&failure, has_live_waiter(delivery))) {
-    case SEND_DONE: finish(delivery, NULL, NULL); break;
+    case SEND_DONE: finish(delivery); break;
     case SEND_REFUSED: refuse(delivery, *result); break;
     case SEND_AGAIN:
         if (result->delivered == DELIVERED_UNKNOWN && delivery->call.since_s == 0)

@@ -13,8 +13,9 @@
 #define ALARM_PAUSE_MAX_MS LIMIT_CALL_MS
 #define REFUSED_RETRY_MS 1000
 #define END_HOLD_MS 10000
-#define SENDING_AWAKE_MS 30000 /* afterwards, the servers wake the worker at growing intervals */
-#define WAITS_MAX 4096         /* of one child, beyond which its saves are not acknowledged */
+#define COMPLETION_HOLD_MS 60000 /* enough for the recipient to restart on another node */
+#define SENDING_AWAKE_MS 30000   /* afterwards, the servers wake the worker at growing intervals */
+#define WAITS_MAX 4096           /* of one child, beyond which its saves are not acknowledged */
 
 struct states {
     uv_loop_t *loop;
@@ -43,9 +44,9 @@ struct entry {
     uint64_t alarm_pause_ms, alarm_retry_ms; /* after errors in the replies to its alarm */
     GHashTable *sending; /* id → enum send_permit, of the sender's messages; or NULL */
     enum { END_UNKNOWN, END_HELD, END_RELEASED } end; /* see states_hold_end */
-    uint64_t end_held_ms;
-    uint64_t sending_awake_ms; /* until then, they keep a worker awake */
-    uint64_t created_ms;       /* by the cluster's time of day */
+    uint64_t end_hold_ms;                             /* until then */
+    uint64_t sending_awake_ms;                        /* until then, they keep a worker awake */
+    uint64_t created_ms;                              /* by the cluster's time of day */
     uint32_t lost_incarnation; /* the last process whose changes were not all stored */
     uint64_t retry_ms;         /* when a refused request is repeated; UINT64_MAX: none waits */
     GQueue waits;              /* struct commit_wait, by position */
@@ -367,7 +368,7 @@ static const char *find_restart(const struct entry *entry, bool *is_failure)
 static uint64_t end_release_ms(const struct entry *entry)
 {
     if (entry->end != END_HELD) return UINT64_MAX;
-    return state_writer_has_messages(entry->writer) ? entry->end_held_ms + END_HOLD_MS : 0;
+    return state_writer_has_messages(entry->writer) ? entry->end_hold_ms : 0;
 }
 
 static void release_end(struct entry *entry)
@@ -377,7 +378,7 @@ static void release_end(struct entry *entry)
     if (state_writer_has_messages(entry->writer))
         state_writer_report_send_error(
             entry->writer,
-            "it has ended with undelivered messages, which wait until it runs again");
+            "it has ended with messages in its outbox, which wait until it runs again");
     hooks->report_child(entry->name, hooks->data);
 }
 
@@ -703,13 +704,14 @@ void states_set_send_since(struct states *states, const char *name, uint64_t epo
     update_and_report(entry);
 }
 
-bool states_hold_end(struct states *states, const char *name, uint64_t epoch)
+bool states_hold_end(struct states *states, const Brood__ChildStatus *status)
 {
-    struct entry *entry = find_entry(states, name, epoch);
-    if (entry == NULL || worker_name_key(name) != NULL) return false;
+    struct entry *entry = find_entry(states, status->name, status->epoch);
+    if (entry == NULL || worker_name_key(status->name) != NULL) return false;
     if (entry->end == END_UNKNOWN && state_writer_has_messages(entry->writer)) {
         entry->end = END_HELD;
-        entry->end_held_ms = clock_boot_ms();
+        bool has_completed = status->state == BROOD__CHILD_STATE__COMPLETED;
+        entry->end_hold_ms = clock_boot_ms() + (has_completed ? COMPLETION_HOLD_MS : END_HOLD_MS);
         deadline_set(&entry->timer, 0);
     }
     return entry->end == END_HELD;

@@ -123,9 +123,9 @@ void states_report_send_error(struct states *states, const char *name, uint64_t 
                               const char *text);
 /* Whether the child has messages on their way that are recent enough to keep it awake. */
 bool states_is_sending(const struct states *states, const char *name);
-/* Whether the end of this epoch must not be reported yet. Nothing would wake a child that is not a
+/* Whether the end in this status must not be reported yet. Nothing would wake a child that is not a
  * worker for its outbox, so that gets some time to empty. The hook `report_child` follows. */
-bool states_hold_end(struct states *states, const char *name, uint64_t epoch);
+bool states_hold_end(struct states *states, const Brood__ChildStatus *status);
 /* See state_writer_is_backed_up. */
 bool states_outbox_is_backed_up(const struct states *states, const char *name);
 

@@ -66,7 +66,7 @@ ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
     "'brood name rm {}'")
 ROW(WORKER_LIMIT_NEAR, WARNING, SERVICE, "A limit of an on-demand service is at least 80 % used",
     "raise the limit, delete keys, or shorten on_demand.expire")
-ROW(ALARMS_OVERDUE, WARNING, SERVICE,
+ROW(WAKEUPS_OVERDUE, WARNING, SERVICE,
     "Alarms or sent messages of an on-demand service are over ten seconds late",
     "repair the worker or its recipient, or raise the limit that holds it up")
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")

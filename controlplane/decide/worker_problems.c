@@ -38,7 +38,7 @@ static void find_overdue_alarm(struct problem_list *list, const struct state *st
     if (alarm.worker == NULL || alarm.at_ms + ALARM_OVERDUE_MS > state_date_of(state, now_ms))
         return;
     g_autofree char *cause = explain_delay(state, service, alarm.worker);
-    problem_raise(list, PROBLEM_ALARMS_OVERDUE, service->name,
+    problem_raise(list, PROBLEM_WAKEUPS_OVERDUE, service->name,
                   "the alarm of %s, or a message that it has sent, is overdue: %s", alarm.worker,
                   cause);
 }

@@ -268,7 +268,7 @@ static const struct {
                          "an earlier attempt may have been delivered, and is too old to be "
                          "recognised"},
     [FRAME_STATE_OUTBOX_FULL] = {"error", FAULT_LIMIT,
-                                 NOT_STORED("its undelivered messages would exceed 128 KiB")},
+                                 NOT_STORED("its outbox would exceed 128 KiB")},
     [FRAME_STATE_UNKNOWN] = {"error", FAULT_UNKNOWN_OUTCOME,
                              "the child replied, but no leader has confirmed that its state or "
                              "files are stored: the call may or may not take effect"},

@@ -61,7 +61,8 @@ void brood_close(struct brood *brood)
     if (brood == NULL) return;
     close(brood->fd);
     free(brood->input.text.bytes);
-    free(brood->open_calls);
+    free(brood->open_calls.items);
+    free(brood->awaited.items);
     free(brood->new_state);
     free(brood->prepared.objects.bytes);
     free(brood->error.bytes);
@@ -125,7 +126,7 @@ static enum brood_kind kind_of(const char *type, bool has_id, bool failed)
  * not a message, such as a partial line whose writer died. */
 static int parse(char *line, struct brood_event *event)
 {
-    const char *type = NULL, *id = "0", *alarm_at = "0", *value = NULL;
+    const char *type = NULL, *id = "0", *send_id = "0", *alarm_at = "0", *value = NULL;
     bool failed = false;
     for (bool more = *line == '{'; more;) {
         char *member = line + 1;
@@ -135,6 +136,7 @@ static int parse(char *line, struct brood_event *event)
         *line = '\0';
         match(member, "\"type\":", &type);
         match(member, "\"id\":", &id);
+        match(member, "\"send_id\":", &send_id);
         match(member, "\"alarm_at\":", &alarm_at);
         match(member, "\"at\":", &alarm_at);
         match(member, "\"body\":", &value);
@@ -144,26 +146,61 @@ static int parse(char *line, struct brood_event *event)
     }
     if (type == NULL) return 0;
     event->id = strtoull(id, NULL, 10);
+    event->request_id = strtoull(send_id, NULL, 10);
     event->alarm_at_ms = strtoll(alarm_at, NULL, 10);
     event->kind = kind_of(type, event->id != 0, failed);
     event->value = value != NULL ? strdup(value) : NULL;
     return value != NULL && event->value == NULL ? -1 : 1;
 }
 
-static bool add_open_call(struct brood *brood, uint64_t id)
+char *libbrood_copy_error(char *notice)
 {
-    if (brood->open_count == brood->open_capacity) {
-        uint64_t *calls = reallocarray(brood->open_calls, 2 * brood->open_count + 8, sizeof *calls);
-        if (calls == NULL) return false;
-        brood->open_calls = calls;
-        brood->open_capacity = 2 * brood->open_count + 8;
+    const char *error;
+    for (char *end = notice; *end == '{' || *end == ',';) {
+        char *member = end + 1;
+        end = member_end(member);
+        if (end == NULL) break;
+        if (match(member, "\"error\":", &error)) return strndup(error, (size_t)(end - error));
     }
-    brood->open_calls[brood->open_count++] = id;
+    return strdup("{}");
+}
+
+bool libbrood_ids_add(struct ids *ids, uint64_t id)
+{
+    if (ids->count == ids->capacity) {
+        uint64_t *items = reallocarray(ids->items, 2 * ids->count + 8, sizeof *items);
+        if (items == NULL) return false;
+        ids->items = items;
+        ids->capacity = 2 * ids->count + 8;
+    }
+    ids->items[ids->count++] = id;
+    return true;
+}
+
+/* Returns the count if it is missing. */
+static size_t find_id(const struct ids *ids, uint64_t id)
+{
+    size_t at = 0;
+    while (at < ids->count && ids->items[at] != id)
+        at++;
+    return at;
+}
+
+bool libbrood_ids_contain(const struct ids *ids, uint64_t id)
+{
+    return find_id(ids, id) < ids->count;
+}
+
+bool libbrood_ids_remove(struct ids *ids, uint64_t id)
+{
+    size_t at = find_id(ids, id);
+    if (at == ids->count) return false;
+    ids->items[at] = ids->items[--ids->count];
     return true;
 }
 
 /* Notes what the event means for later changes. Returns false with errno. */
-static bool note_event(struct brood *brood, const struct brood_event *event)
+static bool note_event(struct brood *brood, struct brood_event *event)
 {
     if (event->kind == BROOD_END_HANDOFF && event->value != NULL) {
         free(brood->state);
@@ -175,8 +212,12 @@ static bool note_event(struct brood *brood, const struct brood_event *event)
     }
     errno = EPROTO;
     if (brood->awaits_state) return false;
+    bool is_outcome = event->kind == BROOD_RESULT || event->kind == BROOD_FAILURE;
+    if (is_outcome && !libbrood_ids_remove(&brood->awaited, event->id)) event->kind = BROOD_OTHER;
+    if (event->request_id != 0 && !libbrood_ids_remove(&brood->awaited, event->request_id))
+        event->request_id = 0;
     bool is_call = event->kind == BROOD_CALL || event->kind == BROOD_UNDELIVERED;
-    return !is_call || add_open_call(brood, event->id);
+    return !is_call || libbrood_ids_add(&brood->open_calls, event->id);
 }
 
 static char *find_line_end(const struct input *input)

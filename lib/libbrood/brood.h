@@ -37,16 +37,18 @@ enum brood_kind {
     BROOD_END_HANDOFF,   /* value: the stored state. If there is one, this is the first event */
     BROOD_RESOLVE_CONFLICT, /* value: the state of another process that ran under this name */
     BROOD_RESULT,           /* value: the reply to the brood_call with this id */
-    BROOD_FAILURE,     /* that call has failed; value: {"code", "detail", "delivered", "error"} */
+    BROOD_FAILURE,     /* that call, which was not stored, has failed; value: {"code", "detail",
+                          "delivered", "error"} */
     BROOD_ALARM,       /* the alarm is due; it is repeated until you respond with brood_reply */
     BROOD_SAVED,       /* the brood_save with this id has been committed */
-    BROOD_UNDELIVERED, /* a message was refused; value: {"to", "key", "body", "error"}. Respond with
-                          brood_reply */
+    BROOD_UNDELIVERED, /* a message or a stored call was refused; value: {"to", "key", "body",
+                          "error"}. Respond with brood_reply */
     BROOD_OTHER,       /* from a later version; ignore it */
 };
 struct brood_event {
     enum brood_kind kind;
     uint64_t id;
+    uint64_t request_id; /* BROOD_UNDELIVERED: that of this process's brood_call, or 0 */
     char *value;         /* NULL: none */
     int64_t alarm_at_ms; /* BROOD_END_HANDOFF and BROOD_ALARM: the stored alarm, or 0 */
 };
@@ -105,9 +107,9 @@ void brood_set_error(struct brood *brood, const char *code, const char *detail);
 /* Sends the changes outside a call, without waiting. Unless `id` is 0, BROOD_SAVED follows with
  * that id. Returns as brood_reply. */
 int brood_save(struct brood *brood, uint64_t id);
-/* Sends the changes, and a message whose reply is wanted: BROOD_RESULT or BROOD_FAILURE follows
- * with the request's id. If the call is not stored and the agent crashes, neither may follow.
- * Returns as brood_reply. */
+/* Sends the changes, and a message whose reply is wanted. BROOD_RESULT follows with the request's
+ * id, or else BROOD_UNDELIVERED. A call that is not stored fails with BROOD_FAILURE, and has no
+ * outcome if the agent crashes. Returns as brood_reply. */
 int brood_call(struct brood *brood, const struct brood_request *request);
 
 /* ---- or a loop with callbacks, each of which may be NULL */
@@ -124,7 +126,8 @@ struct brood_callbacks {
      * program that reads brood_state in each callback does not need it. */
     void (*end_handoff)(const char *state, void *data);
     void (*resolve_conflict)(const char *state, void *data);
-    /* The outcome of a brood_call: `value` is the reply if `ok`, and otherwise the error. */
+    /* The outcome of a brood_call: `value` is the reply if `ok`, and otherwise the error. If this
+     * callback uses brood_set_error after a refusal, the message goes on to `undelivered`. */
     void (*result)(uint64_t id, bool ok, const char *value, void *data);
     void (*alarm)(void *data);
     void (*saved)(uint64_t id, void *data);

@@ -14,6 +14,12 @@ struct text {
     bool has_failed;
 };
 
+/* A set, in any order. */
+struct ids {
+    uint64_t *items;
+    size_t count, capacity;
+};
+
 /* What has been read. An event is removed from the socket only when it is returned, so that the
  * socket is readable while another is waiting, and a call that the program never saw goes to the
  * next process. */
@@ -38,8 +44,8 @@ struct brood {
     struct input input;
     bool awaits_state; /* it has been announced */
     /* The calls that were received, and that the agent does not know to be answered or begun. */
-    uint64_t *open_calls;
-    size_t open_count, open_capacity;
+    struct ids open_calls;
+    struct ids awaited; /* of the program's own calls, whose outcome a new agent may repeat */
 
     /* What the program is preparing. */
     char *new_state; /* or NULL */
@@ -57,6 +63,7 @@ struct brood {
 
     /* During brood_step. */
     bool is_batching, has_discarded_state;
+    bool has_failed;                        /* the current callback has used brood_set_error */
     const struct brood_event *current_call; /* NULL: none, or it has been deferred */
 };
 
@@ -74,11 +81,20 @@ void libbrood_text_add_string(struct text *text, const char *label, const char *
 /* ---- brood.c */
 
 long long libbrood_now_us(void);
+/* Returns false if out of memory. */
+bool libbrood_ids_add(struct ids *ids, uint64_t id);
+bool libbrood_ids_contain(const struct ids *ids, uint64_t id);
+/* Returns whether it was there. */
+bool libbrood_ids_remove(struct ids *ids, uint64_t id);
+/* The error in the value of BROOD_UNDELIVERED, for free; NULL if out of memory. */
+char *libbrood_copy_error(char *notice);
 /* Whether a whole line has been seen in the socket. */
 bool libbrood_has_line(const struct brood *brood);
 
 /* ---- send.c */
 
+/* Discards the prepared changes. */
+void libbrood_discard_changes(struct brood *brood);
 /* Completes the prepared changes, as a reply would. */
 void libbrood_complete(struct brood *brood);
 /* Writes the completed changes. Returns as brood_reply. */

@@ -91,7 +91,7 @@ int brood_send(struct brood *brood, const struct brood_request *request)
     return brood->prepared.is_too_large ? fail_with(EMSGSIZE) : 0;
 }
 
-static void discard_changes(struct brood *brood)
+void libbrood_discard_changes(struct brood *brood)
 {
     if (brood->new_state != NULL) brood->has_discarded_state = true;
     free(brood->new_state);
@@ -101,7 +101,8 @@ static void discard_changes(struct brood *brood)
 
 void brood_set_error(struct brood *brood, const char *code, const char *detail)
 {
-    discard_changes(brood);
+    libbrood_discard_changes(brood);
+    brood->has_failed = true;
     brood->error.size = 0;
     libbrood_text_add_string(&brood->error, "{\"code\":", code ?: "rejected", CODE_BYTES);
     libbrood_text_add_string(&brood->error, ",\"detail\":", detail, DETAIL_BYTES);
@@ -113,9 +114,9 @@ void brood_set_error(struct brood *brood, const char *code, const char *detail)
 /* Any call that the program has received, and not answered, may have had a part in the changes. */
 static void begin_open_calls(struct brood *brood)
 {
-    for (size_t i = 0; i < brood->open_count; i++)
-        libbrood_text_add_number(&brood->begun_calls, ",", brood->open_calls[i]);
-    brood->open_count = 0;
+    for (size_t i = 0; i < brood->open_calls.count; i++)
+        libbrood_text_add_number(&brood->begun_calls, ",", brood->open_calls.items[i]);
+    brood->open_calls.count = 0;
 }
 
 void libbrood_complete(struct brood *brood)
@@ -245,29 +246,23 @@ int brood_save(struct brood *brood, uint64_t id)
 
 int brood_call(struct brood *brood, const struct brood_request *request)
 {
+    if (!libbrood_ids_add(&brood->awaited, request->id)) return fail_with(ENOMEM);
     bool is_stored = request->timeout_ms == 0 && request->idempotency_key == NULL;
     add_request(&brood->prepared, is_stored ? "send" : "call", request->id, request);
     return brood_save(brood, 0);
-}
-
-static void close_call(struct brood *brood, uint64_t id)
-{
-    for (size_t i = 0; i < brood->open_count; i++)
-        if (brood->open_calls[i] == id)
-            brood->open_calls[i] = brood->open_calls[--brood->open_count];
 }
 
 int brood_reply(struct brood *brood, const struct brood_event *call, const char *body)
 {
     struct changes *batch = &brood->batch;
     bool is_error = brood->error.size > 0;
-    if (is_error) discard_changes(brood);
+    if (is_error) libbrood_discard_changes(brood);
     bool is_too_large = (brood->new_state != NULL && strlen(brood->new_state) > BROOD_BODY_MAX) ||
                         (!is_error && body != NULL && strlen(body) > BROOD_BODY_MAX) ||
                         brood->prepared.is_too_large;
     /* Its refusal must not take the earlier calls with it. */
     if (is_too_large && libbrood_flush(brood) != 0 && errno != EMSGSIZE) return -1;
-    close_call(brood, call->id);
+    libbrood_ids_remove(&brood->open_calls, call->id);
     libbrood_complete(brood);
     brood->batch_is_plain_reply = batch->object_count == 0 && !is_error;
     begin_object(batch, "reply", call->id);

@@ -28,6 +28,13 @@ static void fail_if_too_large(struct brood *brood, const struct brood_callbacks 
                     "under BROOD_DATA_DIR");
 }
 
+static void restore_state(struct brood *brood, const struct brood_callbacks *callbacks)
+{
+    if (brood->has_discarded_state && callbacks->end_handoff != NULL && brood->state != NULL)
+        callbacks->end_handoff(brood->state, callbacks->data);
+    brood->has_discarded_state = false;
+}
+
 static int reply(struct brood *brood, const struct brood_callbacks *callbacks,
                  const struct brood_event *event, const char *body)
 {
@@ -62,6 +69,27 @@ static int handle_undelivered(struct brood *brood, const struct brood_callbacks 
     if (callbacks->undelivered != NULL) callbacks->undelivered(event->value, callbacks->data);
     else brood_set_error(brood, "unhandled", "the worker has no handler for undelivered messages");
     return reply(brood, callbacks, event, NULL);
+}
+
+/* The refusal of a brood_call goes to `result`, and to `undelivered` only if that has failed. */
+static int handle_refusal(struct brood *brood, const struct brood_callbacks *callbacks,
+                          const struct brood_event *event)
+{
+    if (event->request_id == 0 || callbacks->result == NULL)
+        return handle_undelivered(brood, callbacks, event);
+    char *error = libbrood_copy_error(event->value);
+    if (error == NULL) return -1;
+    brood->has_failed = false;
+    callbacks->result(event->request_id, false, error, callbacks->data);
+    free(error);
+    fail_if_too_large(brood, callbacks);
+    if (brood->error.size > 0) libbrood_discard_changes(brood);
+    brood->error.size = 0;
+    bool has_no_effect = libbrood_ids_contain(&brood->open_calls, event->id);
+    if (!brood->has_failed || !has_no_effect || callbacks->undelivered == NULL)
+        return brood_reply(brood, event, NULL);
+    restore_state(brood, callbacks);
+    return handle_undelivered(brood, callbacks, event);
 }
 
 static int handle_handoff(struct brood *brood, const struct brood_callbacks *callbacks,
@@ -102,7 +130,7 @@ static int dispatch(struct brood *brood, const struct brood_callbacks *callbacks
     case BROOD_SAVED:
         if (callbacks->saved != NULL) callbacks->saved(event->id, data);
         break;
-    case BROOD_UNDELIVERED: return handle_undelivered(brood, callbacks, event);
+    case BROOD_UNDELIVERED: return handle_refusal(brood, callbacks, event);
     case BROOD_OTHER: break;
     }
     return 0;
@@ -119,9 +147,7 @@ static int handle(struct brood *brood, const struct brood_callbacks *callbacks,
 {
     int result = dispatch(brood, callbacks, event);
     if (is_fatal(result)) return result;
-    if (brood->has_discarded_state && callbacks->end_handoff != NULL && brood->state != NULL)
-        callbacks->end_handoff(brood->state, callbacks->data);
-    brood->has_discarded_state = false;
+    restore_state(brood, callbacks);
     brood->error.size = 0; /* a message has nobody to fail for */
     /* A state that is too large must reach the agent, and not be replaced by a later one. */
     bool is_refused = brood->new_state != NULL && strlen(brood->new_state) > BROOD_BODY_MAX;

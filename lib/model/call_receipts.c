@@ -216,6 +216,15 @@ char *receipt_archive_merge(const char *archive, const char *records, struct rec
     return merged->len > 0 ? g_ref_string_new_len(merged->str, (gssize)merged->len) : NULL;
 }
 
+uint32_t receipt_archive_time_s(const char *archive)
+{
+    uint32_t newest_s = 0;
+    size_t size = receipt_archive_size(archive);
+    for (size_t at = 0; at < size; at += RECEIPT_RECORD_SIZE)
+        newest_s = MAX(newest_s, time_of(archive + at));
+    return newest_s;
+}
+
 size_t receipt_archive_count(const char *archive, uint32_t since_s)
 {
     char since[TIME_SIZE + 1];

@@ -53,6 +53,11 @@ uint64_t stored_state_due_ms(const struct stored_state *stored)
     return stored->alarm_at_ms != 0 ? MIN(stored->alarm_at_ms, sent_ms) : sent_ms;
 }
 
+bool stored_state_has_data(const struct stored_state *stored)
+{
+    return stored_state_size(stored) > 0 || stored_state_due_ms(stored) != 0;
+}
+
 size_t stored_state_size(const struct stored_state *stored)
 {
     return stored != NULL ? (size_t)stored->text_size + stored->outbox_size : 0;
@@ -256,7 +261,7 @@ Brood__StoredState stored_state_message(const struct stored_state *stored)
 struct stored_state *stored_state_with_text(const struct stored_state *stored, const char *text,
                                             uint64_t index)
 {
-    if (text == NULL) return NULL;
+    if (text == NULL) return stored_state_without_data(stored);
     Brood__StoredState change = BROOD__STORED_STATE__INIT;
     change.text = (char *)text;
     MESSAGE_SET(&change, index, index);
@@ -264,11 +269,27 @@ struct stored_state *stored_state_with_text(const struct stored_state *stored, c
     return stored_state_apply(stored, &change);
 }
 
+/* The receipts move to the archive, so that the numbers of later ones can begin at 1 again. */
+struct stored_state *stored_state_without_data(const struct stored_state *stored)
+{
+    if (stored == NULL || (stored_state_receipt_bytes(stored) == 0 && stored->forgotten_s == 0))
+        return NULL;
+    struct merged_receipts receipts = {.first = receipt_lines_of(""),
+                                       .second = receipt_lines_of(""),
+                                       .forgotten_s = stored->forgotten_s};
+    if (stored->receipt_count > 0)
+        receipts.archive = receipt_archive_merge(stored->archive, NULL, recent_receipts(stored), 0,
+                                                 &receipts.forgotten_s);
+    else if (stored->archive != NULL) receipts.archive = g_ref_string_acquire(stored->archive);
+    return allocate("", &receipts, "");
+}
+
 struct stored_state *stored_state_without_receipts(const struct stored_state *stored)
 {
     if (stored_state_receipt_bytes(stored) == 0) return stored_state_ref(stored);
     Brood__StoredState message = stored_state_message(stored);
-    uint32_t newest_s = receipt_lines_time_s(recent_receipts(stored));
+    uint32_t newest_s =
+        MAX(receipt_lines_time_s(recent_receipts(stored)), receipt_archive_time_s(stored->archive));
     MESSAGE_SET(&message, forgotten_s, MAX(stored->forgotten_s, newest_s));
     message.receipts = message.archive = NULL;
     return stored_state_apply(NULL, &message);

@@ -40,6 +40,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(stored_state_scope, stored_state_unref)
 const char *stored_state_text(const struct stored_state *stored);
 /* Its outbox, borrowed; "" if it is empty. */
 const char *stored_state_outbox(const struct stored_state *stored);
+/* Whether it has a text, an alarm or a message. */
+bool stored_state_has_data(const struct stored_state *stored);
 /* The index that conditional requests refer to: that of the last write, or 0 without a text. */
 uint64_t stored_state_text_index(const struct stored_state *stored);
 /* Since when, or from when on, the child must be awake for its alarm or its outbox, in ms since
@@ -67,9 +69,13 @@ struct stored_state *stored_state_apply_sparingly(const struct stored_state *old
 void stored_state_update(struct stored_state **stored, const Brood__StoredState *change);
 /* The change that turns NULL into `stored`. It borrows its strings. */
 Brood__StoredState stored_state_message(const struct stored_state *stored);
-/* Returns a new state with another valid text, written at `index`; NULL if `text` is NULL. */
+/* Returns a new state with another valid text, written at `index`. With a NULL `text`, it is
+ * stored_state_without_data. */
 struct stored_state *stored_state_with_text(const struct stored_state *stored, const char *text,
                                             uint64_t index);
+/* Returns a new reference to what outlasts a deletion of the state: its receipts, without their
+ * replies, so that no repeated call takes effect again. NULL if it has never had any. */
+struct stored_state *stored_state_without_data(const struct stored_state *stored);
 /* Returns a new reference to the same state without its receipts. */
 struct stored_state *stored_state_without_receipts(const struct stored_state *stored);
 

@@ -109,7 +109,11 @@ void child_create(struct state *state, const char *name, const struct revision *
     g_assert(removed == NULL || removed->removing);
     struct child_record *next =
         removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
-    if (next->is_worker) next->rare->key_number = dynamic_users_number_key(state);
+    if (next->is_worker) {
+        next->rare->key_number = dynamic_users_number_key(state);
+        child_set_stored(next,
+                         key_table_take_receipts(state_key_table(state, spec->service), name));
+    }
     PARAMETERS_SET(next->rare, origin->parameters);
     begin_generation(state, next, revision);
     next->create_index = state->index;

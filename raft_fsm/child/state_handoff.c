@@ -30,7 +30,8 @@ static void overwrite_state(struct state *state, struct child_record *next, cons
 
 void handoff_discard(struct state *state, struct child_record *next)
 {
-    if (next->stored != NULL) state_record_child(state, next, "handoff_discarded", NULL);
+    if (stored_state_has_data(next->stored))
+        state_record_child(state, next, "handoff_discarded", NULL);
     overwrite_state(state, next, NULL);
 }
 
@@ -173,7 +174,8 @@ bool handoff_apply_status(struct state *state, const struct child_record *child,
 void handoff_apply_end(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status)
 {
-    if (handoff_is_unwanted(state, next)) child_set_stored(next, NULL);
+    if (handoff_is_unwanted(state, next))
+        child_set_stored(next, stored_state_without_data(next->stored));
     if (!child_owes_handoff(next) || stores_with_replies(next)) return;
     /* In any other state, it has ended by itself before its agent saw the request. */
     if (status == NULL || status->state == BROOD__CHILD_STATE__LOST)

@@ -169,7 +169,7 @@ static void delete_if_requested(struct state *state, const struct child_record *
 {
     const struct stored_state *stored = child->stored;
     if (child->is_worker && !child->removing && stored->deletes_key && stored->outbox_size == 0)
-        child_erase(state, child);
+        worker_delete(state, child);
 }
 
 Brood__StateResponse *state_request_apply(struct state *state, const Brood__Report *report,

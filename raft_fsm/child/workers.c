@@ -76,6 +76,15 @@ void worker_put_to_sleep(struct state *state, const struct child_record *worker,
     child_store(state, next, "stop");
 }
 
+void worker_delete(struct state *state, const struct child_record *worker)
+{
+    g_assert(worker->is_worker);
+    if (!worker->removing)
+        key_table_keep_receipts(state_key_table(state, worker->spec->service), worker->name,
+                                worker->stored, state->steady_ms);
+    child_erase(state, worker);
+}
+
 static void set_spec(struct state *state, struct child_record *next,
                      const struct revision *revision)
 {

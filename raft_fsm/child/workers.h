@@ -21,6 +21,8 @@ void worker_fall_asleep(struct child_record *next);
 /* Puts a stored worker without a node to sleep. Its key remembers `failure`, which is copied. */
 void worker_put_to_sleep(struct state *state, const struct child_record *worker,
                          const char *failure);
+/* Deletes the key of a worker that has a child record, with its state and files. */
+void worker_delete(struct state *state, const struct child_record *worker);
 /* Wakes an existing worker, for which worker_check_record must pass, in that revision of its
  * service. One that is still stopping keeps its spec, and starts again afterwards. For one that is
  * awake, this only records the request. Borrows `spec`.

@@ -44,6 +44,12 @@ static const struct key_record *due_receipts(const struct key_table *table, uint
     return key != NULL && key->used_ms + kept_ms <= steady_ms ? key : NULL;
 }
 
+static bool is_deletion_old(const struct key_table *table, uint64_t steady_ms)
+{
+    const struct key_record *deleted = key_table_first_deleted(table);
+    return deleted != NULL && deleted->used_ms + LIMIT_SLEEPER_RECEIPT_MIN_MS <= steady_ms;
+}
+
 /* The keys that a recovery has found are offered to their service once after each of its changes.
  * Returns their table while that is due. Its confirmed_index and sweep_after show the progress. */
 static struct key_table *due_found_keys(const struct state *state, const struct key_table *table)
@@ -61,7 +67,7 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
         if (table->head->sweep_after != NULL || due_alarm(state, table, date_ms) != NULL ||
             due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL ||
-            due_found_keys(state, table) != NULL ||
+            is_deletion_old(table, steady_ms) || due_found_keys(state, table) != NULL ||
             worker_queue_is_due(state, table->head->workload, steady_ms))
             g_ptr_array_add(services, table->head->workload);
     }
@@ -115,6 +121,13 @@ static bool drop_receipts(struct state *state, struct key_table *table)
     return true;
 }
 
+static bool forget_deleted_key(struct state *state, struct key_table *table)
+{
+    if (!is_deletion_old(table, state->steady_ms)) return false;
+    key_table_forget_first_deleted(table);
+    return true;
+}
+
 static bool offer_found_key(struct state *state, struct key_table *table)
 {
     struct key_table *found = due_found_keys(state, table);
@@ -136,8 +149,7 @@ static bool free_discarded_state(struct state *state, struct key_table *table)
     string_set(&table->head->sweep_after, key != NULL ? key->name : NULL);
     if (key == NULL || key_table_stored(table, key) == key->stored) return true;
     struct key_record *next = key_copy(key);
-    g_clear_pointer(&next->stored, stored_state_unref);
-    next->wake_at_ms = 0;
+    key_discard_state(next);
     key_table_put(table, next);
     return true;
 }
@@ -146,8 +158,9 @@ void apply_advance_keys(struct state *state, const Brood__AdvanceKeys *command,
                         struct apply_result *result)
 {
     typedef bool (*key_timer)(struct state *state, struct key_table *table);
-    static const key_timer timers[] = {wake_for_alarm, advance_queue,        expire_key,
-                                       drop_receipts,  free_discarded_state, offer_found_key};
+    static const key_timer timers[] = {wake_for_alarm, advance_queue,      expire_key,
+                                       drop_receipts,  forget_deleted_key, free_discarded_state,
+                                       offer_found_key};
     struct key_table *table = state_key_table(state, command->service);
     if (table == NULL) return; /* it has been removed since */
     for (size_t i = 0; i < G_N_ELEMENTS(timers); i++) {

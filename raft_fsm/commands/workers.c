@@ -170,7 +170,7 @@ static void apply_remove(struct state *state, const char *name)
 {
     const struct key_record *sleeper = state_sleeper(state, name);
     if (sleeper != NULL) sleeper_delete(state, sleeper, NULL);
-    else child_erase(state, state_child(state, name));
+    else worker_delete(state, state_child(state, name));
 }
 
 static void apply_replace_state(struct state *state, const Brood__WorkerRequest *command,

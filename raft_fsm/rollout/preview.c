@@ -32,7 +32,7 @@ static bool removes_data(const struct state *state, const struct workload *workl
     bool renames = count_renames_children(workload->wanted->count, count);
     g_autoptr(GPtrArray) children = workload_children(state, workload->name);
     EACH_POINTER (const struct child_record, child, children) {
-        bool has_data = child->stored != NULL || child->files != NULL;
+        bool has_data = stored_state_has_data(child->stored) || child->files != NULL;
         if (has_data && (renames || replica_index(workload->name, child->name) >= count))
             return true;
     }
@@ -45,7 +45,7 @@ void plan_step_add_data(const struct state *state, Brood__PlanStep *step, const 
     const struct workload *now = state_workload(state, step->name);
     if (now == NULL) {
         const struct key_table *table = removed_table_for(state, step->name, application, count);
-        if (table == NULL) return;
+        if (table == NULL || name_set_count(table->keys) == 0) return;
         step->data = g_strdup("restored");
         if (count == COUNT_ON_DEMAND)
             MESSAGE_SET(step, keys, (uint32_t)name_set_count(table->keys));

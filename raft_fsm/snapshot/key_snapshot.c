@@ -19,7 +19,8 @@
     COPY(to, from, worked_spec);                                                                   \
     COPY(to, from, exits_at_once);                                                                 \
     COPY(to, from, has_run);                                                                       \
-    COPY(to, from, has_files)
+    COPY(to, from, has_files);                                                                     \
+    COPY(to, from, is_deleted)
 
 void key_append(GByteArray *bytes, const Brood__KeyTable *head, const struct key_record *key)
 {

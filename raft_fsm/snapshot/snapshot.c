@@ -133,6 +133,7 @@ static void keep_key_tables(struct snapshot *snapshot, GTree *tables)
     EACH_TREE_VALUE (const struct key_table, table, tables) {
         keep(snapshot, KIND(KEY_TABLE), message_copy(&table->head->base), message_free);
         keep(snapshot, KIND(KEY), name_set_copy(table->keys), (GDestroyNotify)name_set_free);
+        keep(snapshot, KIND(KEY), name_set_copy(table->deleted), (GDestroyNotify)name_set_free);
     }
 }
 
@@ -402,11 +403,19 @@ static void append_entry(GByteArray *bytes, const struct snapshot *snapshot,
     }
 }
 
-/* For an entry that is a name_set. Keys follow the entry of their table. */
+/* The entries of keys follow that of their table. */
+static const Brood__KeyTable *table_of_keys(const struct entry *entry)
+{
+    while (entry->kind != KIND(KEY_TABLE))
+        entry--;
+    return entry->record;
+}
+
+/* For an entry that is a name_set. */
 static void append_named(GByteArray *bytes, const struct snapshot *snapshot,
                          const struct entry *entry, const char *name)
 {
-    if (entry->kind == KIND(KEY)) key_append(bytes, entry[-1].record, key_of_name(name));
+    if (entry->kind == KIND(KEY)) key_append(bytes, table_of_keys(entry), key_of_name(name));
     else if (entry->kind == KIND(WORKLOAD))
         workload_append(bytes, workload_set_get(entry->record, name));
     else append_child(bytes, child_map_get(entry->record, name), snapshot->workloads);

@@ -33,6 +33,13 @@ struct key_record *key_copy(const struct key_record *key)
     return copy;
 }
 
+void key_discard_state(struct key_record *key)
+{
+    g_autoptr(stored_state_scope) stored = key->stored;
+    key->stored = stored_state_without_data(stored);
+    key->wake_at_ms = 0;
+}
+
 void key_unref(struct key_record *key)
 {
     if (!g_atomic_int_dec_and_test(&key->references)) return;
@@ -128,17 +135,24 @@ static void count_in_set(GTree *sets, const char *set, const struct key_record *
     if (name_set_count(keys) == 0) g_tree_remove(sets, set);
 }
 
+static void count_in_index(struct name_set *index, const struct key_record *key, bool one_more)
+{
+    if (one_more) name_set_put(index, (char *)key->name);
+    else name_set_remove(index, key->name);
+}
+
 static void count_key(struct key_table *table, const struct key_record *key, bool one_more)
 {
-    for (enum key_index index = 0; index < KEY_INDEXES; index++) {
-        if (!belongs_to(key, index)) continue;
-        if (one_more) name_set_put(table->indexes[index], (char *)key->name);
-        else name_set_remove(table->indexes[index], key->name);
-    }
-    size_t size = stored_state_size(key_table_stored(table, key));
-    table->state_bytes = one_more ? table->state_bytes + size : table->state_bytes - size;
-    size = stored_state_receipt_bytes(key_table_stored(table, key));
+    size_t size = stored_state_receipt_bytes(key->stored);
     table->receipt_bytes = one_more ? table->receipt_bytes + size : table->receipt_bytes - size;
+    if (key->is_deleted) {
+        count_in_index(table->deletions, key, one_more);
+        return;
+    }
+    for (enum key_index index = 0; index < KEY_INDEXES; index++)
+        if (belongs_to(key, index)) count_in_index(table->indexes[index], key, one_more);
+    size = stored_state_size(key_table_stored(table, key));
+    table->state_bytes = one_more ? table->state_bytes + size : table->state_bytes - size;
     if (key->rare != NULL)
         blobs_count_parameters(table->blobs, PARAMETERS_OF(key->rare), one_more ? 1 : -1);
     claims_count(table->claims, key->name, NULL, key->data, one_more);
@@ -174,6 +188,8 @@ struct key_table *key_table_new(const Brood__KeyTable *head)
     table->keys = name_set_new(ref_name, unref_name);
     for (enum key_index index = 0; index < KEY_INDEXES; index++)
         table->indexes[index] = index_new(index);
+    table->deleted = name_set_new(ref_name, unref_name);
+    table->deletions = name_set_new_ordered(compare_uses);
     table->claims = claims_new();
     table->by_home = g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)name_set_free);
     table->blobs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -195,6 +211,8 @@ void key_table_free(struct key_table *table)
     worker_places_clear(&table->places);
     for (enum key_index index = 0; index < KEY_INDEXES; index++)
         name_set_free(table->indexes[index]);
+    name_set_free(table->deletions);
+    name_set_free(table->deleted);
     name_set_free(table->keys);
     message_free(table->head);
     g_free(table);
@@ -221,20 +239,70 @@ void key_table_discard_states(struct key_table *table, uint64_t index)
 {
     /* That command may have stored keys already, but it cannot store another state. */
     table->head->discarded_index = index + 1;
-    table->state_bytes = table->receipt_bytes = 0;
+    table->state_bytes = 0;
     string_set(&table->head->sweep_after, "");
 }
 
 void key_table_put(struct key_table *table, struct key_record *key)
 {
-    const struct key_record *old = key_table_get(table, key->name);
+    struct name_set *records = key->is_deleted ? table->deleted : table->keys;
+    const struct key_record *old = key_of_name(name_set_get(records, key->name));
     if (old != NULL) count_key(table, old, false);
     count_key(table, key, true);
-    name_set_put(table->keys, key->name);
+    name_set_put(records, key->name);
 }
 
 void key_table_remove(struct key_table *table, const struct key_record *key)
 {
     count_key(table, key, false);
-    name_set_remove(table->keys, key->name);
+    name_set_remove(key->is_deleted ? table->deleted : table->keys, key->name);
+}
+
+/* ------------------------------------------------------------- deleted keys */
+
+static void note_forgotten(struct key_table *table, const struct stored_state *stored)
+{
+    g_autoptr(stored_state_scope) rest = stored_state_without_receipts(stored);
+    if (rest != NULL) table->head->forgotten_s = MAX(table->head->forgotten_s, rest->forgotten_s);
+}
+
+void key_table_keep_receipts(struct key_table *table, const char *name,
+                             const struct stored_state *stored, uint64_t steady_ms)
+{
+    if (stored_state_receipt_bytes(stored) == 0) {
+        note_forgotten(table, stored);
+        return;
+    }
+    struct key_record *key = key_record_new(name);
+    key->is_deleted = true;
+    key->used_ms = steady_ms;
+    key->stored = stored_state_without_data(stored);
+    key_table_put(table, key);
+}
+
+struct stored_state *key_table_take_receipts(struct key_table *table, const char *name)
+{
+    const struct key_record *deleted = key_of_name(name_set_get(table->deleted, name));
+    if (deleted != NULL) {
+        struct stored_state *stored = stored_state_ref(deleted->stored);
+        key_table_remove(table, deleted);
+        return stored;
+    }
+    if (table->head->forgotten_s == 0) return NULL;
+    Brood__StoredState forgotten = BROOD__STORED_STATE__INIT;
+    MESSAGE_SET(&forgotten, forgotten_s, table->head->forgotten_s);
+    return stored_state_apply(NULL, &forgotten);
+}
+
+const struct key_record *key_table_first_deleted(const struct key_table *table)
+{
+    struct name_cursor first = name_set_after(table->deletions, NULL);
+    return key_of_name(name_cursor_next(&first));
+}
+
+void key_table_forget_first_deleted(struct key_table *table)
+{
+    const struct key_record *deleted = key_table_first_deleted(table);
+    note_forgotten(table, deleted->stored);
+    key_table_remove(table, deleted);
 }

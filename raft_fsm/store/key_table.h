@@ -11,6 +11,8 @@
 /* A record with all other fields zero. It may be edited until it is put into a table. */
 struct key_record *key_record_new(const char *name);
 struct key_record *key_copy(const struct key_record *key);
+/* Deletes the state and the alarm of a record that is being edited. */
+void key_discard_state(struct key_record *key);
 /* Any thread. */
 void key_unref(struct key_record *key);
 /* The record that contains this name, which comes from one of a table's sets. Accepts NULL. */
@@ -20,6 +22,9 @@ struct key_table {
     Brood__KeyTable *head; /* the replicated fields; the rest is derived */
     struct name_set *keys; /* owns the records; shared with snapshots */
     struct name_set *indexes[KEY_INDEXES];
+    /* Likewise the records of deleted keys, and their index by used_ms. The other members ignore
+     * them, except for receipt_bytes. */
+    struct name_set *deleted, *deletions;
     GTree *claims; /* of the keys' data locations: see claims_new */
     /* Counts by node, whose iteration order is never used: */
     GHashTable *by_node; /* of the keys with a data location or with files that are not saved */
@@ -50,7 +55,19 @@ const struct stored_state *key_table_stored(const struct key_table *table,
 void key_table_discard_states(struct key_table *table, uint64_t index);
 /* Takes ownership of the record, which replaces one of the same name. */
 void key_table_put(struct key_table *table, struct key_record *key);
-/* `key` must be in the table, and is invalid afterwards. */
+/* `key` must be in the table, possibly as a deleted one, and is invalid afterwards. */
 void key_table_remove(struct key_table *table, const struct key_record *key);
+
+/* ---- Deleted keys. A call may still be repeated, so their receipts are kept for a while. */
+
+/* Call when a key is deleted. `stored` is borrowed, and may be NULL. */
+void key_table_keep_receipts(struct key_table *table, const char *name,
+                             const struct stored_state *stored, uint64_t steady_ms);
+/* Call when a key is created. Returns its first stored state, for stored_state_unref; or NULL. */
+struct stored_state *key_table_take_receipts(struct key_table *table, const char *name);
+/* The record of the earliest deletion, borrowed; or NULL. */
+const struct key_record *key_table_first_deleted(const struct key_table *table);
+/* Removes that record. New keys then refuse the messages that it might have recognised. */
+void key_table_forget_first_deleted(struct key_table *table);
 
 #endif

@@ -244,8 +244,10 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     next->rare->worked_spec = key->worked_spec;
     next->rare->exits_at_once = key->exits_at_once;
     next->has_run = key->has_run && key->release == service->wanted->release;
-    next->stored = stored_state_ref(key_table_stored(table, key));
-    if (key->modify_index < table->head->discarded_index) {
+    bool is_discarded = key->modify_index < table->head->discarded_index;
+    next->stored =
+        is_discarded ? stored_state_without_data(key->stored) : stored_state_ref(key->stored);
+    if (is_discarded) {
         g_clear_pointer(&next->rare->conflict_state, message_free);
         g_clear_pointer(&next->rare->trial, message_free);
     }
@@ -294,6 +296,7 @@ void sleeper_delete(struct state *state, const struct key_record *key, const cha
     state_emit(state, &event);
     state->children_index = state->index;
     files_record_release(state, key->name, key->files, key->copy_epoch);
+    key_table_keep_receipts(table, key->name, key->stored, state->steady_ms);
     key_table_remove(table, key);
 }
 
@@ -421,12 +424,15 @@ static const char *check_table(const struct state *state, const struct key_table
     EACH_KEY (key, walk_sleepers(state, service->name, NULL)) {
         counted.asleep += 1;
         counted.state_bytes += stored_state_size(key_table_stored(table, key));
-        counted.receipt_bytes += stored_state_receipt_bytes(key_table_stored(table, key));
+        counted.receipt_bytes += stored_state_receipt_bytes(key->stored);
         if (key->rare == NULL) continue;
         g_autoptr(child_scope) worker = key_as_child(state, key);
         const char *broken = child_check_invariants(worker);
         if (broken != NULL) return broken;
     }
+    struct name_cursor deleted = name_set_after(table->deleted, NULL);
+    for (const struct key_record *key; (key = key_of_name(name_cursor_next(&deleted))) != NULL;)
+        counted.receipt_bytes += stored_state_receipt_bytes(key->stored);
     struct key_totals totals = state_key_totals(state, service->name);
     if (totals.awake != counted.awake || totals.asleep != counted.asleep ||
         totals.state_bytes != counted.state_bytes ||

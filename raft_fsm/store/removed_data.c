@@ -281,7 +281,7 @@ void removed_data_end_workload(struct state *state, const struct workload *workl
     }
     MESSAGE_SET(table->head, removed_ms, state->steady_ms);
     file_table(state, table, workload);
-    if (name_set_count(table->keys) == 0) drop_table(state, table);
+    if (name_set_count(table->keys) + name_set_count(table->deleted) == 0) drop_table(state, table);
 }
 
 bool removed_data_check(const struct state *state, const Brood__ChildSpec *spec, int32_t count,
@@ -317,7 +317,7 @@ void workload_discard_idle_states(struct state *state, const struct workload *wo
     struct name_cursor names = name_set_after(records, NULL);
     for (const char *name; (name = name_cursor_next(&names)) != NULL;) {
         struct key_record *record = key_copy(key_of_name(name));
-        g_clear_pointer(&record->stored, stored_state_unref);
+        key_discard_state(record);
         if (record->rare != NULL && record->rare->trial != NULL)
             g_clear_pointer(&record->rare->trial->stored, message_free);
         record->create_index = 0; /* a process that is still stopping cannot store it again */

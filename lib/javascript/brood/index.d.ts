@@ -25,7 +25,8 @@ export interface Worker<State> {
   send(to: string, body: unknown, options?: { key?: string }): void;
   /**
    * Like `send`, but resolves to the reply, or rejects with a CallError. What the handler has done so
-   * far is committed first, and other handlers run until the reply has arrived.
+   * far is committed first, and other handlers run until the reply has arrived. If the handler fails
+   * after a CallError, or its process dies, the message goes to `onUndelivered`.
    *
    * With `timeoutMs`, the call is for reading: it is not stored, and does not keep a repeat of the
    * handler's own call from running.

@@ -115,6 +115,7 @@ class Run {
   hasTurn = false;
   results = []; // of the calls that it is about to await
   resumed = null; // a promise, while it awaits calls
+  refusals = []; // lines "undelivered" that it has yet to handle
   messages = [];
   alarm = undefined; // unchanged
   deletes = false;
@@ -147,7 +148,8 @@ class Run {
     }
     this.connection.suspended++;
     this.connection.leaveTurn(this);
-    await Promise.all(results.map((result) => result.line));
+    const lines = await Promise.all(results.map((result) => result.line));
+    this.refusals.push(...lines.filter((line) => line.type === 'undelivered'));
     await this.connection.takeTurn(this);
     this.connection.suspended--;
     this.resumed = null;
@@ -202,6 +204,7 @@ class Worker {
     run.results.push(result);
     await (run.resumed ??= run.awaitResults());
     const line = await result.line;
+    if (line.type === 'undelivered') throw new CallError(line.body.error);
     if (line.error !== undefined) throw new CallError(line.error);
     return line.body;
   }
@@ -241,7 +244,7 @@ function parseLine(bytes) {
 
 class Connection {
   lastId = 0;
-  results = new Map(); // by id: the function that takes the line "result"
+  results = new Map(); // by id: the function that takes the line "result" or "undelivered"
   saves = []; // of { id, resolve }
   rest = Buffer.alloc(0);
   awaitsState = process.env.BROOD_HANDOFF === '1';
@@ -324,12 +327,19 @@ class Connection {
     }
     run.alarm = undefined;
     this.addToBatch(run.messages.splice(0));
+    if (hasEffect || isFinal) this.acknowledgeRefusals(run);
+  }
+
+  acknowledgeRefusals(run) {
+    this.addToBatch(run.refusals.splice(0).map(({ id }) => `{"type":"reply","id":${id},"body":null}`));
   }
 
   rollBack(run) {
     this.state = this.snapshot === null ? JSON.parse(this.text) : this.snapshot.state;
     for (const [container, members] of this.snapshot?.copies ?? []) restore(container, members);
     Object.assign(run, { messages: [], alarm: undefined, deletes: false });
+    if (this.options.onUndelivered === undefined) this.acknowledgeRefusals(run); // the handler's own error reports them
+    for (const line of run.refusals.splice(0)) this.returnMessage(line);
   }
 
   addToBatch(objects) {
@@ -381,7 +391,7 @@ class Connection {
     const line = new Promise((resolve) => this.results.set(id, resolve)).finally(forget);
     if (timeoutMs !== undefined) {
       const error = { code: 'timeout', detail: 'no result has arrived', delivered: 'unknown' };
-      timer = setTimeout(() => this.results.get(id)({ error }), timeoutMs + RESULT_MARGIN_MS);
+      timer = setTimeout(() => this.takeResult(id, { error }), timeoutMs + RESULT_MARGIN_MS);
     }
     return { line, forget };
   }
@@ -480,6 +490,16 @@ class Connection {
     this.leaveTurn(new Run(this));
   }
 
+  // Returns whether a handler awaits it.
+  takeResult(id, line) {
+    this.results.get(id)?.(line);
+    return this.results.delete(id);
+  }
+
+  returnMessage(line) {
+    this.respond(line.id, (worker) => this.handleUndelivered(worker, line.body));
+  }
+
   takeLine(line) {
     if (this.awaitsState && line.type !== 'end_handoff') fail('the stored state was announced, but has not arrived');
     switch (line.type) {
@@ -488,9 +508,9 @@ class Connection {
       case 'alarm':
         return this.respond(line.id, (worker, run) => this.handleAlarm(worker, run, line.at));
       case 'undelivered':
-        return this.respond(line.id, (worker) => this.handleUndelivered(worker, line.body));
+        return this.takeResult(line.send_id, line) || this.returnMessage(line);
       case 'result':
-        return this.results.get(line.id)?.(line);
+        return this.takeResult(line.id, line);
       case 'saved':
         while (this.saves.length > 0 && this.saves[0].id <= line.id) this.saves.shift().resolve();
         return;

@@ -132,6 +132,7 @@ class Worker:
         self._has_turn = False
         self._results: list[asyncio.Future[Any]] = []  # of the calls that it is about to await
         self._resumed: asyncio.Task[None] | None = None  # while it awaits calls
+        self._refusals: list[dict[str, Any]] = []  # lines "undelivered" that it has yet to handle
         self._reset()
 
     def _reset(self) -> None:
@@ -189,7 +190,8 @@ class Worker:
         self, to: str, body: Any, *, key: str | None = None, timeout: float | None = None
     ) -> Awaitable[Any]:
         """Like `send`, but returns the reply or raises CallError. What the handler has done so far
-        is committed first, and other handlers run until the reply has arrived.
+        is committed first, and other handlers run until the reply has arrived. If the handler
+        fails after a CallError, or its process dies, the message goes to `on_undelivered`.
 
         With a `timeout` in seconds, the call is for reading: it is not stored, and does not
         keep a repeat of the handler's own call from running."""
@@ -206,9 +208,12 @@ class Worker:
 
     async def _await_reply(self, resumed: asyncio.Task[None], result: asyncio.Future[Any]) -> Any:
         await asyncio.shield(resumed)
-        if "error" in result.result():
-            raise CallError(result.result()["error"])
-        return result.result()["body"]
+        line = result.result()
+        if line["type"] == "undelivered":
+            raise CallError(line["body"]["error"])
+        if "error" in line:
+            raise CallError(line["error"])
+        return line["body"]
 
     def delete(self) -> None:
         """Deletes this key, with its state and files, after the handler has returned and its
@@ -233,6 +238,8 @@ class Worker:
         await asyncio.wait(results)
         await self._take_turn()
         connection._suspended -= 1
+        lines = (result.result() for result in results)
+        self._refusals += [line for line in lines if line["type"] == "undelivered"]
         self._resumed = None
 
     async def _take_turn(self) -> None:
@@ -340,6 +347,13 @@ class Connection:
         worker._reset()
         worker._deletes = deletes
         self._add_to_batch(*messages)
+        if has_effect or is_final:
+            self._acknowledge_refusals(worker)
+
+    def _acknowledge_refusals(self, worker: Worker) -> None:
+        for line in worker._refusals:
+            self._add_to_batch(b'{"type":"reply","id":%d,"body":null}' % line["id"])
+        worker._refusals = []
 
     def _roll_back(self, worker: Worker) -> None:
         if self._snapshot is None:
@@ -350,6 +364,10 @@ class Connection:
                 container.clear()
                 (container.update if isinstance(container, dict) else container.extend)(members)
         worker._reset()
+        if self._on_undelivered is None:  # the handler's own error reports them
+            self._acknowledge_refusals(worker)
+        while worker._refusals:
+            self._return_message(worker._refusals.pop(0))
 
     def _add_to_batch(self, *objects: bytes) -> None:
         self._objects += objects
@@ -391,8 +409,9 @@ class Connection:
         result.add_done_callback(lambda _: self._results.pop(number))
         if timeout is not None:
             error = {"code": "timeout", "detail": "no result has arrived", "delivered": "unknown"}
-            line = {"id": number, "error": error}
-            timer = self._loop.call_later(timeout + _RESULT_MARGIN_SECONDS, self._take_result, line)
+            line = {"type": "result", "id": number, "error": error}
+            delay = timeout + _RESULT_MARGIN_SECONDS
+            timer = self._loop.call_later(delay, self._take_result, number, line)
             result.add_done_callback(lambda _: timer.cancel())
         return result
 
@@ -486,10 +505,17 @@ class Connection:
         self._alarm_ms = line.get("alarm_at")
         self._is_stored = True
 
-    def _take_result(self, line: dict[str, Any]) -> None:
-        result = self._results.get(line["id"])
-        if result is not None and not result.done():
-            result.set_result(line)
+    def _take_result(self, number: int | None, line: dict[str, Any]) -> bool:
+        """Returns whether a handler awaits it."""
+        result = self._results.get(number or 0)
+        if result is None or result.done():
+            return False
+        result.set_result(line)
+        return True
+
+    def _return_message(self, line: dict[str, Any]) -> None:
+        notice = line["body"]
+        self._spawn(self._respond(lambda each: self._handle_undelivered(each, notice), line["id"]))
 
     def _take_line(self, line: dict[str, Any]) -> None:
         kind, number = line["type"], line.get("id")
@@ -498,10 +524,10 @@ class Connection:
         elif kind == "alarm":
             self._spawn(self._respond(lambda each: self._handle_alarm(each, line["at"]), number))
         elif kind == "undelivered":
-            notice = line["body"]
-            self._spawn(self._respond(lambda each: self._handle_undelivered(each, notice), number))
+            if not self._take_result(line.get("send_id"), line):
+                self._return_message(line)
         elif kind == "result":
-            self._take_result(line)
+            self._take_result(number, line)
         elif kind == "saved":
             while self._saves and self._saves[0][0] <= line["id"]:
                 self._saves.pop(0)[1].set_result(None)

@@ -108,6 +108,12 @@ RULES = {
     "key_table.by_node": HASH_INDEX,
     "key_table.claims": TREE_INDEX,
     "key_table.copies": HASH_INDEX,
+    "key_table.deleted": each(
+        "struct name_cursor gone = name_set_after($, NULL);"
+        "for (const void *item; (item = key_of_name(name_cursor_next(&gone))) != NULL;)",
+        "key_record",
+    ),
+    "key_table.deletions": "NUMBER(name_set_count($));",
     "key_table.indexes": "for (int i = 0; i < KEY_INDEXES; i++) NUMBER(name_set_count($[i]));",
     "key_table.keys": each(
         "struct name_cursor at = name_set_after($, NULL); "

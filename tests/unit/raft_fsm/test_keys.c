@@ -268,6 +268,59 @@ START_TEST(a_sleeper_keeps_its_receipts_for_a_limited_time)
 }
 END_TEST
 
+static void store_receipt(const char *key)
+{
+    wake(key);
+    Brood__Command *write = report_state(state, name_of(key), "7");
+    Brood__StoredState *change = write->report->report->states[0]->change;
+    change->receipts = g_strdup_printf("%0*datrue\n", RECEIPT_RECORD_SIZE - 1, 9);
+    MESSAGE_SET(change, receipt_total, 1);
+    DO(write);
+}
+
+static enum receipt_kind find_receipt(const char *key)
+{
+    g_autoptr(child_scope) worker = state_child_or_sleeper(state, name_of(key));
+    g_autofree char *id = g_strnfill(RECEIPT_ID_SIZE, '0');
+    return stored_state_find_receipt(worker->stored, id).kind;
+}
+
+/* The key is awake in the first run, and asleep in the second. */
+START_TEST(the_receipts_of_a_deleted_key_are_kept_for_a_limited_time)
+{
+    deploy(web_with(1, ON_DEMAND));
+    store_receipt("a");
+    if (_i == 1) complete(name_of("a"));
+    DO(worker_request("a", true));
+    ck_assert_uint_eq(state_key_totals(state, "web").receipt_bytes, RECEIPT_RECORD_SIZE);
+    run_timers(START_MS + LIMIT_SLEEPER_RECEIPT_MIN_MS - 1);
+    DO(worker_request("a", false));
+    ck_assert_str_eq(state_of(name_of("a")), "");
+    ck_assert_int_eq(find_receipt("a"), RECEIPT_NO_REPLY);
+
+    DO(worker_request("a", true));
+    run_timers(START_MS + 2 * LIMIT_SLEEPER_RECEIPT_MIN_MS);
+    ck_assert_uint_eq(state_key_totals(state, "web").receipt_bytes, 0);
+    DO(worker_request("a", false));
+    ck_assert_int_eq(find_receipt("a"), RECEIPT_NONE);
+    ck_assert_uint_eq(state_child(state, name_of("a"))->stored->forgotten_s, 9);
+}
+END_TEST
+
+START_TEST(discarding_the_state_of_a_sleeper_keeps_its_receipts)
+{
+    deploy(web_with(1, ON_DEMAND));
+    store_receipt("a");
+    complete(name_of("a"));
+    deploy(WEB("'restart','discard_state':true"));
+    ck_assert_int_eq(find_receipt("a"), RECEIPT_NO_REPLY);
+    run_timers(2000);
+    wake("a");
+    ck_assert_str_eq(state_of(name_of("a")), "");
+    ck_assert_int_eq(find_receipt("a"), RECEIPT_NO_REPLY);
+}
+END_TEST
+
 static void add_many_keys(void)
 {
     for (int i = 0; i < KEY_TIMERS_BATCH + 10; i++) {
@@ -888,6 +941,8 @@ Suite *suite_keys(void)
     tcase_add_test(tests, a_key_that_deletes_itself_is_woken_for_its_outbox_and_then_removed);
     tcase_add_test(tests, a_patch_applies_only_to_its_base);
     tcase_add_test(tests, a_sleeper_keeps_its_receipts_for_a_limited_time);
+    tcase_add_loop_test(tests, the_receipts_of_a_deleted_key_are_kept_for_a_limited_time, 0, 2);
+    tcase_add_test(tests, discarding_the_state_of_a_sleeper_keeps_its_receipts);
     tcase_add_test(tests, discarded_states_are_gone_at_once_and_are_freed_in_batches);
     tcase_add_test(tests, many_keys_are_paged_saved_in_parts_and_expired_in_batches);
     tcase_add_loop_test(tests, a_sleeper_stays_bound_to_its_data_until_it_is_rebound, 0, 2);

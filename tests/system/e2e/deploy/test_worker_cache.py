@@ -145,7 +145,7 @@ def test_requests_are_refused_and_alarms_overdue_only_while_every_worker_is_in_u
             assert "max_running" in problem["detail"] and problem["delivered"] == "no"
             assert "max_running" in put.result()["detail"]
             assert "workers_refused" in cluster.problems()
-            wait_until("status reports the alarm", lambda: "alarms_overdue" in cluster.problems())
+            wait_until("status reports the alarm", lambda: "wakeups_overdue" in cluster.problems())
         finally:
             release.touch()
         assert held.result() == "done"

@@ -8,6 +8,7 @@ request with any of these members, and carry them out in this order:
     send       sends these messages, each {"to", "key", "body"}
     delete     deletes the key
     call       awaits such a call, adds `then_add`, and replies with the total and the result
+    if_refused "refund" takes `add` back, and "die" exits; otherwise the handler fails
     fail       "refuse" or "exception"
 
 A message that comes back as undelivered becomes the note "KEY CODE"."""
@@ -161,6 +162,50 @@ def test_calls_and_messages_take_effect_once(workers):
     assert workers.call("f", 422, **partial)["delivered"] == "unknown"
     workers.call("f", 410, **partial)
     workers.expect("f", total=1)
+
+
+def test_the_refusal_of_an_awaited_call_is_handled_exactly_once(workers):
+    refused = {"add": -10, "call": to("payee", fail="refuse")}
+    assert workers.call("caught", if_refused="refund", **refused) == {"total": 0}
+    workers.call("failed", 422, **refused)
+    workers.call("died", 504, if_refused="die", **refused)
+
+    slow = {"add": -10, "call": to("payee", pause_ms=1500, fail="refuse"), "if_refused": "refund"}
+    with ThreadPoolExecutor() as pool:
+        call = pool.submit(workers.call, "stopped", **slow)
+        workers.expect("stopped", total=-10)
+        workers.cluster.api("POST", "/v1/children/w%2Fstopped/restart")
+        assert call.result() == {"total": 0}
+
+    for key in ("failed", "died"):
+        workers.expect(key, total=-10, notes=["payee closed"])
+    # A new process would get whatever had stayed in the outbox.
+    for key, notes in {"caught": [], "stopped": [], "died": ["payee closed"]}.items():
+        workers.kill(workers.call(key)["pid"])
+        workers.call(key, call=to("payee"))
+        assert workers.stored(key)["notes"] == notes
+
+
+def test_a_repeat_has_no_effect_after_a_deletion(workers):
+    cluster = workers.cluster
+    deletions = {
+        "itself": lambda: workers.call("itself", repeat="last", delete=True),
+        "key": lambda: cluster.api("DELETE", f"{WORKERS}/key", status=(200, 202)),
+        "state": lambda: cluster.api("DELETE", f"{WORKERS}/state/state"),
+        "discarded": lambda: cluster.run("restart", "w", "--discard-state").check_returncode(),
+    }
+    for key, delete in deletions.items():
+        first = workers.call(key, repeat="first", add=5)
+        delete()
+        wait_until("the state is gone", lambda key=key: workers.stored(key).get("status") == 404)
+        # The agent has the reply until the old process has ended.
+        repeated = workers.call(key, (200, 410), repeat="first", add=5)
+        assert repeated == first or repeated["delivered"] == "yes"
+        assert workers.call(key, repeat="second", add=1)["total"] == 1
+        workers.kill(workers.call(key)["pid"])
+        workers.call(key, 410, repeat="first", add=5)
+        assert workers.call(key, repeat="second", add=1)["total"] == 1
+    workers.call("itself", 410, repeat="last", delete=True)
 
 
 def test_a_process_that_misses_its_state_exits(cluster, language):

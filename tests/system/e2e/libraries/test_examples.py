@@ -1,6 +1,7 @@
 """The examples of docs/guides/workers.md, and the packages of the libraries."""
 
 import http.client
+import json
 import os
 import re
 import shutil
@@ -10,7 +11,7 @@ import subprocess
 import pytest
 
 from tests.lib.harness import DEADLINE_S, ROOT, call, process_alive, wait_until
-from tests.system.e2e.libraries.languages import install_runtimes
+from tests.system.e2e.libraries.languages import install_runtimes, program
 
 EXAMPLES = ROOT / "examples"
 SCRIPTS = pytest.mark.parametrize(
@@ -178,3 +179,27 @@ def test_a_rollback_keeps_the_objects_that_a_waiting_handler_refers_to(cluster, 
     expected = {"list": [{"n": 1}, {"n": 12}], "best": {"n": 3}}
     assert call_key(cluster, "aliasing/a", '"go"') == expected
     assert cluster.api("GET", "/v1/services/aliasing/workers/a/state") == expected
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.slow
+@pytest.mark.timeout(240)
+def test_a_job_succeeds_only_if_its_messages_are_delivered(cluster):
+    bank = program(cluster, "python", ROOT / "examples/bank")
+    cluster.api("PUT", "/v1/services/bank", bank | {"count": "on_demand", "channel": True})
+    code = (
+        "import brood\n"
+        "brood.start().transaction(lambda worker: worker.send('bank', {'amount': 1}, key='a'))"
+    )
+    job = {"command": ["/usr/bin/python3", "-c", code], "restart": "temporary"}
+    job |= {"channel": True, "may_call": ["bank"]}
+
+    def run(name):
+        return cluster.run("apply", "-f", "-", stdin=json.dumps(job | {"name": name}), timeout=180)
+
+    done = run("first")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert cluster.api("GET", "/v1/services/bank/workers/a/state") == {"balance": 1}
+    cluster.run("stop", "bank").check_returncode()
+    done = run("second")
+    assert done.returncode != 0 and "messages in its outbox" in done.stdout + done.stderr

@@ -16,7 +16,8 @@ static struct brood *brood;
 /* The calls that await one of the worker's own, by the id of that one. */
 static struct {
     struct brood_event call;
-    double then_add;
+    double then_add, refund;
+    bool dies;
 } waiting[WAITING_MAX];
 static uint64_t last_id;
 
@@ -90,6 +91,10 @@ static char *on_call(const char *body, void *data)
         last_id++;
         waiting[last_id % WAITING_MAX].call = brood_defer(brood);
         waiting[last_id % WAITING_MAX].then_add = number(request, "then_add");
+        const char *if_refused = string(request, "if_refused") ?: "";
+        waiting[last_id % WAITING_MAX].dies = strcmp(if_refused, "die") == 0;
+        waiting[last_id % WAITING_MAX].refund =
+            strcmp(if_refused, "refund") == 0 ? -number(request, "add") : 0;
         send_message(cJSON_GetObjectItem(request, "call"), last_id);
     }
     const char *fail = string(request, "fail");
@@ -120,6 +125,12 @@ static void on_result(uint64_t id, bool ok, const char *value, void *data)
         set(state, "total", number(state, "total") + waiting[id % WAITING_MAX].then_add);
         if (asprintf(&reply, "{\"total\":%.0f,\"result\":%s}", store(state), value) < 0)
             err(1, "reply");
+    } else if (waiting[id % WAITING_MAX].dies) {
+        _exit(1);
+    } else if (waiting[id % WAITING_MAX].refund != 0) {
+        cJSON *state = load();
+        set(state, "total", number(state, "total") + waiting[id % WAITING_MAX].refund);
+        if (asprintf(&reply, "{\"total\":%.0f}", store(state)) < 0) err(1, "reply");
     } else {
         cJSON *failure = cJSON_Parse(value);
         bool is_refusal = strcmp(string(failure, "code"), "rejected") == 0;

@@ -17,7 +17,15 @@ brood.run({
     for (const { to, key, body } of request.send ?? []) worker.send(to, body, { key });
     if (request.delete) worker.delete();
     if (request.call) {
-      const result = await worker.call(request.call.to, request.call.body, { key: request.call.key });
+      let result;
+      try {
+        result = await worker.call(request.call.to, request.call.body, { key: request.call.key });
+      } catch (error) {
+        if (request.if_refused === 'die') process.exit(1);
+        if (request.if_refused !== 'refund') throw error;
+        state.total -= request.add;
+        return { total: state.total };
+      }
       state.total += request.then_add ?? 0;
       return { total: state.total, result };
     }

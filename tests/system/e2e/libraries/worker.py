@@ -24,7 +24,15 @@ async def handle(worker, request):
         worker.delete()
     if "call" in request:
         call = request["call"]
-        result = await worker.call(call["to"], call["body"], key=call["key"])
+        try:
+            result = await worker.call(call["to"], call["body"], key=call["key"])
+        except brood.CallError:
+            if request.get("if_refused") == "die":
+                os._exit(1)
+            if request.get("if_refused") != "refund":
+                raise
+            state["total"] -= request["add"]
+            return {"total": state["total"]}
         state["total"] += request.get("then_add", 0)
         return {"total": state["total"], "result": result}
     if request.get("fail") == "refuse":

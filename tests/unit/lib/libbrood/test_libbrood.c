@@ -262,6 +262,8 @@ START_TEST(a_call_is_one_line_and_has_a_result_or_an_error)
     expect_event(BROOD_RESULT, 1, "{\"error\":1}");
     say("{\"type\":\"result\",\"id\":2,\"error\":{}}\n");
     expect_event(BROOD_FAILURE, 2, "{}");
+    say("{\"type\":\"result\",\"id\":1,\"body\":0}\n"); /* a new agent has repeated the call */
+    expect_event(BROOD_OTHER, 1, "0");
 }
 END_TEST
 
