@@ -133,12 +133,15 @@ static bool has_code(const struct send_failure *failure, enum fault_code code)
 enum send_step outbox_step_after(const struct send_failure *failure, bool is_awaited)
 {
     bool holds_up_sender = failure->is_backed_up && failure->attempts >= BACKED_UP_ATTEMPTS;
-    /* A release can repair these. If only the reply was too large, a repeat gets `gone`. */
+    /* If only the reply was too large, the message has taken effect, and a repeat gets `gone`. */
+    if (has_code(failure, FAULT_TOO_LARGE) && !failure->is_transient_error &&
+        !failure->was_too_large)
+        return SEND_AGAIN;
+    /* A release can repair these. */
     if (failure->is_transient_error || has_code(failure, FAULT_FORBIDDEN) ||
         has_code(failure, FAULT_TOO_LARGE))
         return is_awaited || holds_up_sender ? SEND_REFUSED : SEND_AGAIN;
-    if (has_code(failure, FAULT_GONE))
-        return failure->is_delivered && !is_awaited ? SEND_DONE : SEND_REFUSED;
+    if (has_code(failure, FAULT_GONE)) return failure->is_delivered ? SEND_DONE : SEND_REFUSED;
     /* Two full outboxes may be waiting for each other. */
     if (has_code(failure, FAULT_LIMIT))
         return failure->attempts < FULL_OUTBOX_ATTEMPTS ? SEND_AGAIN : SEND_REFUSED;

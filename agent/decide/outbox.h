@@ -61,6 +61,7 @@ struct send_failure {
     bool is_delivered; /* certainly */
     unsigned attempts;
     bool is_backed_up;       /* the outbox holds up the calls of clients */
+    bool was_too_large;      /* the previous attempt has failed with that code */
     bool is_transient_error; /* the recipient has replied that the message has had no effect yet */
 };
 /* `is_awaited`: a process waits for the reply, and can react to an error that a release might fix.

@@ -27,6 +27,7 @@ struct delivery {
     struct channel_origin origin; /* the epoch that delivers it, and the process that awaits it */
     bool is_awaited;              /* channel_return is owed */
     bool is_new;                  /* no other agent or epoch has had it */
+    bool was_too_large;           /* see struct send_failure */
     char id[OUTBOX_ID_SIZE + 1];
     char *line;      /* the JSON object */
     char *recipient; /* for people */
@@ -40,20 +41,20 @@ struct delivery {
     struct deadline timer;
 };
 
-/* Gives a process that awaits the delivery its result. Without a `reply`, it gets no line. */
-static void end_wait(struct delivery *delivery, const char *reply)
+/* Gives a process that awaits the delivery its result, as channel_return does. */
+static void end_wait(struct delivery *delivery, const char *key, const char *value)
 {
     if (!delivery->is_awaited) return;
     delivery->is_awaited = false;
-    channel_return(delivery->sender->channels, &delivery->origin, reply != NULL ? "body" : NULL,
-                   (struct json_text){reply, reply != NULL ? strlen(reply) : 0});
+    channel_return(delivery->sender->channels, &delivery->origin, key,
+                   (struct json_text){value, value != NULL ? strlen(value) : 0});
 }
 
 static void delivery_free(void *data)
 {
     struct delivery *delivery = data;
     if (delivery->notice != NULL) channel_cancel(delivery->notice);
-    end_wait(delivery, NULL);
+    end_wait(delivery, NULL, NULL);
     child_call_clear(&delivery->call);
     g_free(delivery->line);
     g_free(delivery->recipient);
@@ -172,7 +173,7 @@ static bool send_notice(struct delivery *delivery, const char *receipt_id)
     delivery->notice = channel_call(sender->channels, &request, &refusal);
     if (delivery->notice == NULL) return false;
     states_begin_call(sender->states, &request, delivery->notice, receipt_id);
-    end_wait(delivery, NULL);
+    end_wait(delivery, NULL, NULL);
     return true;
 }
 
@@ -214,24 +215,34 @@ static void refuse(struct delivery *delivery, struct child_call_result result)
     return_to_sender(delivery);
 }
 
+/* The message has taken effect, so it must not be returned. */
+static void finish_without_reply(struct delivery *delivery, const struct child_call_result *result)
+{
+    g_autofree char *error = child_call_describe_failure(result);
+    end_wait(delivery, "error", error);
+    finish(delivery);
+}
+
 static void on_result(const struct child_call_result *result, void *data)
 {
     struct delivery *delivery = data;
     count_attempts(delivery, -1);
     if (result->code == NULL) {
-        end_wait(delivery, result->body);
+        end_wait(delivery, "body", result->body);
         finish(delivery);
         return;
     }
     struct send_failure failure = {.code = result->code,
                                    .is_delivered = result->delivered == DELIVERED_YES,
                                    .attempts = delivery->call.attempts,
+                                   .was_too_large = delivery->was_too_large,
                                    .is_transient_error = result->delivered == DELIVERED_YES &&
                                                          channel_error_is_transient(result->error),
                                    .is_backed_up = states_outbox_is_backed_up(
                                        delivery->sender->states, delivery->origin.name)};
+    delivery->was_too_large = strcmp(result->code, fault_code_name(FAULT_TOO_LARGE)) == 0;
     switch (outbox_step_after(&failure, has_live_waiter(delivery))) {
-    case SEND_DONE: finish(delivery); break;
+    case SEND_DONE: finish_without_reply(delivery, result); break;
     case SEND_REFUSED: refuse(delivery, *result); break;
     case SEND_AGAIN:
         if (result->delivered == DELIVERED_UNKNOWN && delivery->call.since_s == 0)

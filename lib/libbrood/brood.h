@@ -37,8 +37,8 @@ enum brood_kind {
     BROOD_END_HANDOFF,   /* value: the stored state. If there is one, this is the first event */
     BROOD_RESOLVE_CONFLICT, /* value: the state of another process that ran under this name */
     BROOD_RESULT,           /* value: the reply to the brood_call with this id */
-    BROOD_FAILURE,     /* that call, which was not stored, has failed; value: {"code", "detail",
-                          "delivered", "error"} */
+    BROOD_FAILURE,          /* that call has failed, or its reply is lost; value: {"code", "detail",
+                               "delivered", "error"} */
     BROOD_ALARM,       /* the alarm is due; it is repeated until you respond with brood_reply */
     BROOD_SAVED,       /* the brood_save with this id has been committed */
     BROOD_UNDELIVERED, /* a message or a stored call was refused; value: {"to", "key", "body",
@@ -107,9 +107,9 @@ void brood_set_error(struct brood *brood, const char *code, const char *detail);
 /* Sends the changes outside a call, without waiting. Unless `id` is 0, BROOD_SAVED follows with
  * that id. Returns as brood_reply. */
 int brood_save(struct brood *brood, uint64_t id);
-/* Sends the changes, and a message whose reply is wanted. BROOD_RESULT follows with the request's
- * id, or else BROOD_UNDELIVERED. A call that is not stored fails with BROOD_FAILURE, and has no
- * outcome if the agent crashes. Returns as brood_reply. */
+/* Sends the changes, and a message whose reply is wanted: BROOD_RESULT or BROOD_FAILURE follows
+ * with the request's id. The refusal of a stored call arrives as BROOD_UNDELIVERED instead. A call
+ * that is not stored has no outcome if the agent crashes. Returns as brood_reply. */
 int brood_call(struct brood *brood, const struct brood_request *request);
 
 /* ---- or a loop with callbacks, each of which may be NULL */

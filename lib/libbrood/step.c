@@ -85,6 +85,7 @@ static int handle_refusal(struct brood *brood, const struct brood_callbacks *cal
     fail_if_too_large(brood, callbacks);
     if (brood->error.size > 0) libbrood_discard_changes(brood);
     brood->error.size = 0;
+    libbrood_complete(brood);
     bool has_no_effect = libbrood_ids_contain(&brood->open_calls, event->id);
     if (!brood->has_failed || !has_no_effect || callbacks->undelivered == NULL)
         return brood_reply(brood, event, NULL);

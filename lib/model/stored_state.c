@@ -277,9 +277,11 @@ struct stored_state *stored_state_without_data(const struct stored_state *stored
     struct merged_receipts receipts = {.first = receipt_lines_of(""),
                                        .second = receipt_lines_of(""),
                                        .forgotten_s = stored->forgotten_s};
+    uint32_t newest_s = receipt_lines_time_s(recent_receipts(stored));
     if (stored->receipt_count > 0)
-        receipts.archive = receipt_archive_merge(stored->archive, NULL, recent_receipts(stored), 0,
-                                                 &receipts.forgotten_s);
+        receipts.archive =
+            receipt_archive_merge(stored->archive, NULL, recent_receipts(stored),
+                                  newest_s - MIN(newest_s, LIMIT_RECEIPT_S), &receipts.forgotten_s);
     else if (stored->archive != NULL) receipts.archive = g_ref_string_acquire(stored->archive);
     return allocate("", &receipts, "");
 }

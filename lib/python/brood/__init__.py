@@ -29,7 +29,7 @@ import sys
 import threading
 import time
 import traceback
-from typing import Any, Awaitable, Callable, NamedTuple, NoReturn
+from typing import Any, Callable, Coroutine, NamedTuple, NoReturn
 
 __all__ = ["CallError", "Connection", "Error", "Message", "Worker", "run", "start"]
 
@@ -188,7 +188,7 @@ class Worker:
 
     def call(
         self, to: str, body: Any, *, key: str | None = None, timeout: float | None = None
-    ) -> Awaitable[Any]:
+    ) -> Coroutine[Any, Any, Any]:
         """Like `send`, but returns the reply or raises CallError. What the handler has done so far
         is committed first, and other handlers run until the reply has arrived. If the handler
         fails after a CallError, or its process dies, the message goes to `on_undelivered`.
@@ -204,12 +204,13 @@ class Worker:
         self._results.append(result)
         if self._resumed is None:  # it begins after the other calls of an asyncio.gather
             self._resumed = asyncio.ensure_future(self._await_results())
-        return asyncio.ensure_future(self._await_reply(self._resumed, result))
+        return self._await_reply(self._resumed, result)
 
     async def _await_reply(self, resumed: asyncio.Task[None], result: asyncio.Future[Any]) -> Any:
         await asyncio.shield(resumed)
         line = result.result()
         if line["type"] == "undelivered":
+            line["is_raised"] = True
             raise CallError(line["body"]["error"])
         if "error" in line:
             raise CallError(line["error"])
@@ -349,11 +350,18 @@ class Connection:
         self._add_to_batch(*messages)
         if has_effect or is_final:
             self._acknowledge_refusals(worker)
+        if is_final:  # it has not awaited these calls
+            self._return_refusals(worker)
 
     def _acknowledge_refusals(self, worker: Worker) -> None:
         for line in worker._refusals:
-            self._add_to_batch(b'{"type":"reply","id":%d,"body":null}' % line["id"])
-        worker._refusals = []
+            if "is_raised" in line:
+                self._add_to_batch(b'{"type":"reply","id":%d,"body":null}' % line["id"])
+        worker._refusals = [line for line in worker._refusals if "is_raised" not in line]
+
+    def _return_refusals(self, worker: Worker) -> None:
+        while worker._refusals:
+            self._return_message(worker._refusals.pop(0))
 
     def _roll_back(self, worker: Worker) -> None:
         if self._snapshot is None:
@@ -366,8 +374,7 @@ class Connection:
         worker._reset()
         if self._on_undelivered is None:  # the handler's own error reports them
             self._acknowledge_refusals(worker)
-        while worker._refusals:
-            self._return_message(worker._refusals.pop(0))
+        self._return_refusals(worker)
 
     def _add_to_batch(self, *objects: bytes) -> None:
         self._objects += objects

@@ -203,3 +203,18 @@ def test_a_job_succeeds_only_if_its_messages_are_delivered(cluster):
     cluster.run("stop", "bank").check_returncode()
     done = run("second")
     assert done.returncode != 0 and "messages in its outbox" in done.stdout + done.stderr
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_python_returns_the_refusal_of_a_call_that_was_never_awaited(cluster):
+    code = (
+        "import brood\n"
+        "def handle(worker, body): worker.call('missing', body)\n"
+        "def note(worker, message, error): worker.state = error.code\n"
+        "brood.run(handle, on_undelivered=note)"
+    )
+    spec = {"command": ["/usr/bin/python3", "-c", code], "channel": True, "may_call": ["missing"]}
+    cluster.api("PUT", "/v1/services/w", spec | {"count": "on_demand"})
+    cluster.api("POST", "/v1/services/w/workers/a/call", 1)
+    state = "/v1/services/w/workers/a/state"
+    wait_until("it is back", lambda: cluster.get(state).json == "not_found")

@@ -439,6 +439,37 @@ START_TEST(a_trial_without_data_replies_at_once_and_ends_even_if_its_write_is_dr
 }
 END_TEST
 
+START_TEST(a_message_that_has_taken_effect_is_never_returned)
+{
+    bool is_awaited = _i == 1;
+    struct send_failure failure = {
+        .code = "too_large", .is_delivered = true, .attempts = 9, .is_backed_up = true};
+    ck_assert_int_eq(outbox_step_after(&failure, is_awaited), SEND_AGAIN);
+    failure.was_too_large = true; /* so it was the state, and not the reply */
+    ck_assert_int_eq(outbox_step_after(&failure, is_awaited), SEND_REFUSED);
+    failure.code = "gone";
+    ck_assert_int_eq(outbox_step_after(&failure, is_awaited), SEND_DONE);
+}
+END_TEST
+
+START_TEST(receipts_expire_although_the_state_is_deleted_again_and_again)
+{
+    for (uint32_t life = 1; life <= 10; life++) {
+        g_autofree char *id = g_strnfill(RECEIPT_ID_SIZE, "0123456789a"[life]);
+        g_autoptr(GString) receipts = g_string_new(NULL);
+        receipt_lines_append(receipts, id, life * LIMIT_RECEIPT_S,
+                             (struct call_receipt){.kind = RECEIPT_NO_REPLY});
+        Brood__StoredState change = BROOD__STORED_STATE__INIT;
+        change.receipts = receipts->str;
+        MESSAGE_SET(&change, receipt_total, 1);
+        stored_state_update(&stored, &change);
+        g_autoptr(stored_state_scope) deleted = stored;
+        stored = stored_state_without_data(deleted);
+        ck_assert_uint_eq(stored_state_count_receipts(stored), MIN(life, 2));
+    }
+}
+END_TEST
+
 Suite *suite_state_writer(void)
 {
     Suite *suite = suite_create("state_writer");
@@ -462,6 +493,8 @@ Suite *suite_state_writer(void)
     tcase_add_loop_test(tests, the_first_reply_of_a_trial_waits_until_the_servers_know_of_it, 0, 2);
     tcase_add_test(tests,
                    a_trial_without_data_replies_at_once_and_ends_even_if_its_write_is_dropped);
+    tcase_add_loop_test(tests, a_message_that_has_taken_effect_is_never_returned, 0, 2);
+    tcase_add_test(tests, receipts_expire_although_the_state_is_deleted_again_and_again);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -267,6 +267,33 @@ START_TEST(a_call_is_one_line_and_has_a_result_or_an_error)
 }
 END_TEST
 
+static void fail_and_refund(uint64_t id, bool ok, const char *value, void *data)
+{
+    snprintf(heard, sizeof heard, "%d %d %s", (int)id, ok, value);
+    brood_set_error(brood, "closed", "");
+    ck_assert_int_eq(brood_reply(brood, &(struct brood_event){.id = 2}, NULL), 0);
+    if (*(const bool *)data) ck_assert_int_eq(brood_set_state(brood, "1"), 0);
+}
+
+static void refund_undelivered(const char *value, void *data)
+{
+    (void)value, (void)data;
+    ck_assert_int_eq(brood_set_state(brood, "2"), 0);
+}
+
+START_TEST(a_refusal_goes_on_to_the_other_callback_only_if_the_first_has_changed_nothing)
+{
+    bool refunds = _i == 1;
+    ck_assert_int_eq(brood_call(brood, &(struct brood_request){.id = 1, .to = "a"}), 0);
+    say("{\"type\":\"undelivered\",\"id\":9,\"body\":{\"body\":{\"error\":0},\"error\":[7]},\"send_"
+        "id\":1}\n");
+    step_while_readable(&(struct brood_callbacks){
+        .data = &refunds, .result = fail_and_refund, .undelivered = refund_undelivered});
+    ck_assert_str_eq(heard, "1 0 [7]");
+    ck_assert_str_eq(brood_state(brood), refunds ? "1" : "2");
+}
+END_TEST
+
 START_TEST(a_change_is_sent_once_with_the_next_reply_or_save)
 {
     struct brood_event call = {.id = 8};
@@ -397,6 +424,8 @@ int main(void)
     tcase_add_test(tests, the_callback_loop_sends_what_a_callback_has_set);
     tcase_add_test(tests, the_first_event_has_the_stored_alarm);
     tcase_add_test(tests, an_oversized_state_fails_its_reply);
+    tcase_add_loop_test(
+        tests, a_refusal_goes_on_to_the_other_callback_only_if_the_first_has_changed_nothing, 0, 2);
     tcase_add_test(tests, the_descriptor_is_readable_while_an_event_is_waiting);
     tcase_add_test(tests, a_call_takes_the_changes_with_it_and_names_the_calls_in_progress);
     suite_add_tcase(suite, tests);
