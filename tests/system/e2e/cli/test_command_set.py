@@ -8,6 +8,7 @@ import re
 import pytest
 import yaml
 
+from tests.lib.harness import wait_until
 from tests.system.e2e.cli.test_commands import DONE, NOT_FOUND, USAGE, check
 
 pytestmark = pytest.mark.cluster(servers=1, agents=1)
@@ -58,10 +59,15 @@ def test_other_spellings_mean_the_same_and_yaml_equals_json(cluster):
     ):
         for line in lines:
             assert output(line + " -oname").split() == wanted.split(), line
+
+    def read_both(line):
+        """Returns None if the cluster has changed meanwhile, as it does when a release ends."""
+        before, text, after = (output(f"{line} -o {form}") for form in ("json", "yaml", "json"))
+        return (before, text) if before == after else None
+
     for line in ("name ls", "name show web", "job runs node", "secret ls web", "ls"):
-        text = output(line + " -o yaml")
-        assert text.startswith("---"), line
-        assert yaml.safe_load(text) == json.loads(output(line + " -o json")), line
+        as_json, text = wait_until("nothing changes", lambda line=line: read_both(line))
+        assert text.startswith("---") and yaml.safe_load(text) == json.loads(as_json), line
     for line in ("status", "ps", "top", "events", "show web", "cluster show", "export", "stop web"):
         text = output(line + " -o yaml")
         assert text.startswith("---") and all(yaml.safe_load_all(text)), line
