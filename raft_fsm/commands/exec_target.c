@@ -5,12 +5,14 @@
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys.h"
 
-/* A child that is being stopped may already have the spec of its successor. */
-static bool has_process(const struct child_record *child)
+/* Only the agent knows whether a starting child has a process: it delays that report, and a worker
+ * serves its visitors meanwhile. A child that is being stopped may already have the spec of its
+ * successor. */
+static bool may_have_process(const struct child_record *child)
 {
     if (child->node == NULL || child->want_down) return false;
-    if (child->state == BROOD__CHILD_STATE__STARTING) return child->pid != 0;
-    return child->state == BROOD__CHILD_STATE__RUNNING;
+    return child->state == BROOD__CHILD_STATE__STARTING ||
+           child->state == BROOD__CHILD_STATE__RUNNING;
 }
 
 static bool check_process(const struct child_record *child, struct fault *fault)
@@ -23,7 +25,7 @@ static bool check_process(const struct child_record *child, struct fault *fault)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "the spec of '%s' was lost in a recovery: apply it again first",
                          child->name);
-    if (has_process(child)) return true;
+    if (may_have_process(child)) return true;
     fault_set(fault, FAULT_CONFLICT, "", "child '%s' is not running", child->name);
     return fault_advise(fault, ADVICE_RUN_AS_JOB, child_workload_name(child), NULL);
 }
@@ -38,13 +40,13 @@ static const char *choose_child(const struct state *state, const struct workload
                   service->name, service->name);
         return NULL;
     }
-    const char *unready = NULL;
+    const struct child_record *unready = NULL;
     EACH_CHILD (replica, walk_replicas(state, service->name, NULL)) {
-        if (!has_process(replica)) continue;
+        if (!may_have_process(replica)) continue;
         if (replica->ready) return replica->name;
-        if (unready == NULL) unready = replica->name;
+        if (unready == NULL || (unready->pid == 0 && replica->pid != 0)) unready = replica;
     }
-    if (unready != NULL) return unready;
+    if (unready != NULL) return unready->name;
     fault_set(fault, FAULT_CONFLICT, "", "no replica of '%s' is running", service->name);
     fault_advise(fault, ADVICE_RUN_AS_JOB, service->name, NULL);
     return NULL;

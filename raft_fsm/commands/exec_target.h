@@ -8,8 +8,8 @@
  * A NULL `token` is unrestricted.
  *
  * The result is borrowed from the state, and has a node. The permission holds only for its epoch.
- * Returns NULL with the fault `invalid`, `not_found`, `forbidden`, or `conflict` if no process is
- * running. */
+ * If it is still starting, its agent decides whether it has a process. Returns NULL with the fault
+ * `invalid`, `not_found`, `forbidden`, or `conflict` if no process can be running. */
 const struct child_record *exec_target_find(const struct state *state, const Brood__Token *token,
                                             const char *name, struct fault *fault);
 

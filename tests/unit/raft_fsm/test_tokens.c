@@ -424,6 +424,16 @@ START_TEST(exec_requires_the_right_to_deploy_as_the_user_of_the_running_process)
 }
 END_TEST
 
+START_TEST(exec_does_not_wait_for_the_report_of_a_start)
+{
+    DO(put_with("web", "'user':'www'"));
+    ck_assert_int_eq(exec_code(ci, "web"), FAULT_CONFLICT);
+    DO(register_node("n1", "id", "boot"));
+    DO(assign(state, "web", "n1"));
+    ck_assert_int_eq(exec_code(ci, "web"), FAULT_NONE);
+}
+END_TEST
+
 START_TEST(exec_chooses_a_replica_that_runs)
 {
     ck_assert_int_eq(exec_code(ci, "web"), FAULT_NOT_FOUND);
@@ -555,6 +565,7 @@ Suite *suite_tokens(void)
     tcase_add_loop_test(tests, exec_requires_the_rights_of_the_childs_own_token, 0,
                         G_N_ELEMENTS(delegations));
     tcase_add_test(tests, exec_requires_the_right_to_deploy_as_the_user_of_the_running_process);
+    tcase_add_test(tests, exec_does_not_wait_for_the_report_of_a_start);
     tcase_add_test(tests, exec_chooses_a_replica_that_runs);
     tcase_add_test(tests, running_beside_a_child_requires_the_right_to_make_its_calls);
     tcase_add_test(tests,

@@ -113,6 +113,14 @@ def test_a_failed_command_leaves_no_trace(cluster):
     assert [(child["name"], child["restarts"]) for child in cluster.children()] == [("web", 0)]
 
 
+def test_the_agent_refuses_a_command_until_the_child_has_its_process(cluster):
+    hooks = {"before_start": [{"command": WEB["command"]}]}
+    cluster.put(WEB | {"hooks": hooks}, wait=None)
+    wait_until("it is being prepared", lambda: "preparing" in str(cluster.child("web")["reason"]))
+    done = cluster.run("exec", "web", "--", "true", stdin="")
+    assert done.returncode == 4 and "not running" in done.stderr, done
+
+
 def test_a_client_that_does_not_read_blocks_the_command_and_loses_nothing(cluster):
     cluster.put(WEB)
     size = 64 << 20  # more than the sockets hold

@@ -5,7 +5,6 @@ import concurrent.futures
 import contextlib
 import os
 import pathlib
-import shutil
 import socket
 import time
 
@@ -407,7 +406,8 @@ def test_a_failing_bucket_is_a_problem_and_a_stuck_move_can_be_reversed(cluster)
         for code in ("bucket_failing", "versions_not_copied"):
             wait_no_problem(cluster, code)
         s3.curl("DELETE", "/" + s3.objects()[saver.object_name(base_id)])
-        shutil.rmtree(os.path.join(cluster.server(1).directory, "objects"))
+        local = os.path.join(cluster.server(1).directory, "objects")
+        os.rename(local, f"{local}-lost")  # in one step, because the server still writes there
         assert saver.read(base_id).status == 404
         wait_problem(cluster, "versions_lost", "notes")
 
