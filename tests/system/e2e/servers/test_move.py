@@ -50,7 +50,10 @@ def reconfigure(cluster, *options):
 
 
 def expect_node_works(cluster, place, name):
-    cluster.put(cluster.witness_spec(name), server=place, seconds=30)
+    # A secured agent would give the child a dynamic user, which cannot write the witness's log.
+    user = {"user": "root"} if os.geteuid() == 0 else {}
+    cluster.put(cluster.witness_spec(name, **user), server=place, seconds=30)
+    wait_until(f"{name} has started", lambda: cluster.starts(name))
 
 
 @pytest.mark.timeout(120)
