@@ -24,6 +24,7 @@ class FaultDriver(FilesDriver):
         self.stolen = {}  # the Credentials that each member had before a fault, by its name
         self.mark = None  # what was acknowledged at some time: the names, and the counts
         self.revoked = []  # those of all machines that were ever removed
+        self.has_ended_partition = False  # in the current step
 
     def machines(self, names):
         return [self.fleet[name] for name in names]
@@ -218,6 +219,7 @@ class FaultDriver(FilesDriver):
     def mend(self):
         self.fleet.note("# on all machines: iptables -F")
         self.fleet.wires.mend()
+        self.has_ended_partition = True
 
     def fill_disk(self, name, free_mib):
         disk = self.fleet[name].disk
@@ -251,6 +253,7 @@ class FaultDriver(FilesDriver):
     def boot(self, names):
         for machine in self.machines(names):
             machine.boot()
+            self.has_ended_partition = True
 
     def change_addresses(self, names):
         for machine in self.machines(names):

@@ -106,6 +106,8 @@ class Model:
     # "wrong clock" or "blocked raft".
     faults: dict = empty(dict)
 
+    days_off: int = 0  # how far the date of the daemons is ahead of that of the programs
+
     situations: list = empty(list)  # the operations in progress, the outermost first
     serial: int = 0
     machine_count: int = 0

@@ -95,7 +95,7 @@ class Sequence:
         seen = Observation(step, before, after, self.driver, self.memory)
         if self.last:
             seen.histories_before = self.last.histories
-            seen.follows_fault = self.last.has_fault
+            seen.follows_partition = self.driver.has_ended_partition
             seen.served_before = {
                 key for key, visit in self.last.visits.items() if visit.has_succeeded
             }
@@ -105,7 +105,7 @@ class Sequence:
         )
         self.journal.begin_period()
         self.users.begin_period()
-        self.driver.model = after
+        self.driver.model, self.driver.has_ended_partition = after, False
         self.choose_admin(before, after)
         term = self.last and self.driver.get("cluster")["term"]
         drafts = [key for key in before.targets if key.service == DRAFTS and step.loses]

@@ -205,7 +205,7 @@ def crowd_of_users(model, dice):
 
 def remind(model, dice, count):
     # Programs have the real time, so after `stay_off_for_weeks` an alarm is late when it is set.
-    yield Step(call("remind", count), reports=["wakeups_overdue"])
+    yield Step(call("remind", count), reports=["wakeups_overdue"] * bool(model.days_off))
     yield from meanwhile(model, dice, Kind.CRASH | Kind.OUTAGE | Kind.DRAIN, 0.7)
     yield Step(call("await_reminders"), None)
 

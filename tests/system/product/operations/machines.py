@@ -385,7 +385,8 @@ def network_cut_during_releases(model, dice):
 
 @operation(Kind.MEMBERS | Kind.ALONE)
 def stay_off_for_weeks(model, dice):
-    weeks = call("let_days_pass", dice.choice([16, 35, 400]))
+    model.days_off += (days := dice.choice([16, 35, 400]))
+    weeks = call("let_days_pass", days)
     yield from during_releases(model, dice, power_cycle(dice, model.members, weeks))
 
 
