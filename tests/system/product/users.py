@@ -268,7 +268,8 @@ class Users:
 
     def replace_notes(self, target, notes):
         """The operator has given the key these notes, in place of all that it had."""
-        earlier = {id for id, request in self.notes.items() if request.target == target}
+        sent = self.notes.copy()  # other threads are adding notes for other keys
+        earlier = {id for id, request in sent.items() if request.target == target}
         self.gone[target] = (earlier | self.inherited[target]) - notes
         self.inherited[target] |= notes
         self.acknowledged[target] = set(notes)
