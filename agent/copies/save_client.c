@@ -224,7 +224,7 @@ static CURLcode perform(struct exchange *exchange, const char *server)
     if (address != NULL) easy_set_resolved(easy, address, &resolved);
     curl_tls_set(easy, tls, NULL);
     curl_easy_setopt(easy, CURLOPT_HTTPHEADER, headers);
-    CURLcode code = curl_easy_perform(easy);
+    CURLcode code = easy_perform_repeatable(easy, on_seek, exchange);
     /* libcurl has created an internal socket pair that an exec would leave open. */
     if (kept == NULL) close_range(STDERR_FILENO + 1, ~0u, CLOSE_RANGE_CLOEXEC);
     if (code == CURLE_OK) curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &exchange->status);

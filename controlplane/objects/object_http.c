@@ -198,7 +198,7 @@ bool object_http_perform(struct object_http *http, struct object_call *call, GEr
     if (call->signer != NULL) set_bucket_options(&exchange);
     else set_server_options(&exchange);
     curl_easy_setopt(exchange.easy, CURLOPT_HTTPHEADER, exchange.headers);
-    CURLcode code = curl_easy_perform(exchange.easy);
+    CURLcode code = easy_perform_repeatable(exchange.easy, on_seek, &exchange);
     if (code == CURLE_OK) curl_easy_getinfo(exchange.easy, CURLINFO_RESPONSE_CODE, &call->status);
     return_handle(http, exchange.easy);
     curl_slist_free_all(exchange.headers);

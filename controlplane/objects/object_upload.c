@@ -19,6 +19,7 @@
 #define STRAGGLERS_MAX 16
 #define POLL_US 100000
 #define TURN_WAIT_US (60 * G_TIME_SPAN_SECOND) /* of a replacement, for the saves in progress */
+#define NO_MAJORITY "cannot store the files on a majority of the servers"
 
 struct object_upload {
     struct object_store *store;
@@ -51,6 +52,7 @@ struct round {
         struct store_server server; /* its `http` is NULL for this server's own disk */
         GError *error;
         enum { PUSH_AWAITED, PUSH_OVERDUE, PUSH_DONE } state; /* under the store's mutex */
+        bool is_collected; /* by the upload, which alone uses this */
     } pushes[STORE_SERVERS_MAX + 1];
 };
 
@@ -117,7 +119,7 @@ static void start_push(struct round *round, struct store_server server)
 {
     struct push *push = &round->pushes[round->count++];
     server.http = g_strdup(server.http);
-    *push = (struct push){g_atomic_rc_box_acquire(round), server, NULL, PUSH_AWAITED};
+    *push = (struct push){g_atomic_rc_box_acquire(round), server, NULL, PUSH_AWAITED, false};
     job_pool_submit(round->store->pushes, run_push, NULL, push);
 }
 
@@ -128,6 +130,19 @@ static bool still_leads(struct object_store *store, const struct store_view *vie
     return !store->closed && status.leads && status.term == view->status.term;
 }
 
+/* The number of pushes that count, and wait for a server from which Raft hears nothing. */
+static size_t count_silent(const struct round *round)
+{
+    size_t silent = 0;
+    EACH_IN (const struct push, push, round->pushes, round->count) {
+        if (push->is_collected || !push->server.counts || push->server.http == NULL) continue;
+        silent += !server_status_reaches(round->store->plane->status, push->server.id);
+    }
+    return silent;
+}
+
+/* A push to a dead machine takes half a minute to fail, and no other save of the child can begin
+ * until then. So once another push has failed, silent servers are not awaited. */
 static bool await_majority(struct round *round, const struct store_view *view, GError **error)
 {
     size_t copies = 0, pending = 0;
@@ -136,13 +151,16 @@ static bool await_majority(struct round *round, const struct store_view *view, G
         pending += push->server.counts;
     while (copies < view->majority) {
         if (copies + pending < view->majority)
-            return error_set(error, ERROR_AGAIN,
-                             "cannot store the files on a majority of the servers%s",
-                             failures->str);
-        const struct push *push = g_async_queue_timeout_pop(round->finished, POLL_US);
+            return error_set(error, ERROR_AGAIN, NO_MAJORITY "%s", failures->str);
+        struct push *push = g_async_queue_timeout_pop(round->finished, POLL_US);
         if (push == NULL && !still_leads(round->store, view))
             return error_set(error, ERROR_AGAIN, "the leader changed while it stored the files");
+        if (push == NULL && failures->len > 0 &&
+            copies + pending - count_silent(round) < view->majority)
+            return error_set(error, ERROR_AGAIN, NO_MAJORITY "%s; another server does not respond",
+                             failures->str);
         if (push == NULL || !push->server.counts) continue;
+        push->is_collected = true;
         pending -= 1;
         if (push->error == NULL) copies += 1;
         else

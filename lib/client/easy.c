@@ -25,6 +25,21 @@ void easy_set_common(CURL *easy, const char *url)
     curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket);
 }
 
+/* libcurl 7.88 with GnuTLS reuses a connection that the server has closed. It repeats the request
+ * itself only if reading fails first, and not if the sending of a body does. */
+CURLcode easy_perform_repeatable(CURL *easy, curl_seek_callback seek, void *data)
+{
+    CURLcode code = curl_easy_perform(easy);
+    if (code != CURLE_SEND_ERROR) return code;
+    long new_connections = 0, status = 0;
+    curl_easy_getinfo(easy, CURLINFO_NUM_CONNECTS, &new_connections);
+    curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
+    if (new_connections > 0 || status != 0) return code;
+    if (seek(data, 0, SEEK_SET) != CURL_SEEKFUNC_OK) return code;
+    curl_easy_setopt(easy, CURLOPT_FRESH_CONNECT, 1L);
+    return curl_easy_perform(easy);
+}
+
 char *easy_named_address(const char *url)
 {
     g_autofree char *host = NULL;

@@ -3,17 +3,22 @@ long that only responses cause saves."""
 
 import concurrent.futures
 import contextlib
+import http.client
 import json
 import os
 import pathlib
+import re
 import signal
 import socket
+import ssl
 import sys
+import time
 
 import pytest
 
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
+from tests.lib.programs import send_request
 from tests.system.e2e.cli.test_proxy_http import (
     CHUNKED,
     OK,
@@ -31,6 +36,7 @@ from tests.system.e2e.cli.test_proxy_http import (
 pytestmark = pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 
 MAX_SIZE = 1 << 20
+IDLE_TIMEOUT_S = 60  # as in lib/httpd/driver.c
 DURABLE = {
     "files": "saved",
     "saves": {"durable_responses": True, "interval_ms": 86400000, "max_size_bytes": MAX_SIZE},
@@ -232,6 +238,36 @@ def test_acknowledged_writes_survive_a_killed_node(cluster):
         lambda: cluster.child(child["name"])["node"] not in (None, child["node"]),
     )
     assert send("GET /") == (200, b"20")
+
+
+def failed_saves(cluster):
+    context = cluster.client_context(*cluster.certificate_files(1, "server"))
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the agent has its own key
+    agent = http.client.HTTPSConnection(cluster.node("n1")["http"], context=context)
+    with contextlib.closing(agent):
+        text = send_request(agent, "GET", "/metrics").text
+    return int(re.search(r"^brood_node_save_failures_total (\d+)", text, re.M)[1])
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(150)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
+def test_no_save_fails_because_the_servers_have_closed_idle_connections(cluster):
+    deploy(cluster, "web", 1, sys.executable, "-Sc", WIKI, **DURABLE)
+    cluster.wait_all_running(1)
+    start_proxy(cluster)
+
+    def add_pages(numbers):
+        for number in numbers:
+            with contextlib.closing(visit(request(line=f"POST /{number} HTTP/1.0"))) as client:
+                assert client.read_response()[0] == 200
+
+    add_pages(range(10))
+    term, failures = cluster.api("GET", "/v1/cluster")["term"], failed_saves(cluster)
+    time.sleep(IDLE_TIMEOUT_S + 3)
+    add_pages(range(10, 20))
+    has_election = term != cluster.api("GET", "/v1/cluster")["term"]
+    assert failed_saves(cluster) == failures or has_election
 
 
 def test_a_reply_and_its_state_wait_for_the_files(cluster):

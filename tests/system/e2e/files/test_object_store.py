@@ -123,6 +123,22 @@ def test_a_save_fails_unless_a_majority_can_store_it(cluster):
     assert all(name in objects_on(server) for server in cluster.running())
 
 
+@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+def test_a_save_that_one_server_refuses_does_not_wait_for_a_silent_one(cluster):
+    saver, leader = new_saver(cluster), cluster.wait_leader()
+    silent, other = followers(cluster)
+    obstacle = pathlib.Path(other.directory, "objects")
+    obstacle.touch()
+    silent.freeze()
+    try:
+        refused = saver.save(b"first", server=leader)
+        assert refused.status == 503 and "another server does not respond" in refused.text, refused
+        obstacle.unlink()
+        assert saver.save(b"second", server=leader).json["result"] == "committed"
+    finally:
+        silent.end()
+
+
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
 def test_servers_repair_their_copies_and_a_lost_object_is_a_problem(cluster):
