@@ -139,7 +139,7 @@ static void show_unused(const struct saves *saves, const Brood__Assignment *assi
     const struct copy *copy = find_copy(saves, status->name);
     const Brood__FilesAssignment *files = assignment->files;
     bool has_token = copy != NULL && copy_has_token(copy->record, files);
-    if (has_token) shown->error = copy->record->copy->error;
+    if (has_token) shown->error = copy_reported_error(copy->record, saves->node->boot_id);
     bool has_changes = has_token ? copy->record->state != COPY_STATE(SAVED)
                                  : files->unsaved || files->adopts_directory;
     /* The copy of a process that ran before a crash of the machine may have been set aside. */
@@ -160,7 +160,7 @@ bool saves_show(const struct saves *saves, Brood__ChildStatus *status, Brood__Sa
         !copy->hides_aside)
         storage->set_aside = copy->set_aside;
     if (used != NULL) {
-        storage->error = used->record->copy->error;
+        storage->error = copy_reported_error(used->record, saves->node->boot_id);
         if (status->ended) MESSAGE_SET(storage, complete, used->record->state == COPY_STATE(SAVED));
     } else if (assignment != NULL && assignment->files != NULL && spec_is_saved(assignment->spec)) {
         show_unused(saves, assignment, status, storage);

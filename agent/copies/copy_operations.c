@@ -253,7 +253,8 @@ static void succeed(struct copy *copy)
     if (copy->job->transferred_bytes > 0) copy->saves->counts.saves++;
     copy->saves->counts.saved_bytes += copy->job->transferred_bytes;
     end_job(copy);
-    if (had_error) g_message("files are saved again name=%s", copy->name);
+    bool is_kept = copy->record != NULL; /* a damaged copy has been set aside instead */
+    if (had_error && is_kept) g_message("files are saved again name=%s", copy->name);
     copy->failures = (struct copy_failures){0};
     copy->is_fenced = false;
     copy->check_ms = 0;
@@ -328,8 +329,8 @@ static void fail(struct copy *copy, const char *message, bool is_temporary)
         copy->waiters = take_all_waiters(copy);
         return;
     }
-    /* After a loss of power, a copy that failed to be saved is preferred to the last version. It
-     * must therefore not lack what was restored from that. */
+    /* The error may bind the child to this copy, which is then used even after a loss of power. It
+     * must therefore not lack what the last version has. */
     if (was_final ? must_flush(copy) : has_news && is_first && !is_over) begin_flush(copy);
     if (!retries_waiters) copy->served = take_all_waiters(copy);
     save_waiters_finish(g_steal_pointer(&copy->served), text);

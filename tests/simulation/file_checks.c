@@ -36,7 +36,6 @@ static struct {
     GArray *objects;      /* struct object, by the counter in their id */
     GHashTable *promises; /* name → struct promise */
     uint64_t index;       /* of the last command */
-    bool has_lost_power;
     unsigned recoveries;
     moment replacements_until;
 } files;
@@ -212,13 +211,11 @@ void file_checks_started(const struct state *state, const struct task *task, uin
         child->assigned->saves_release == 0)
         return;
     Brood__FilesVersion newest = saved_files_newest(child->files);
-    /* Unsaved files are all that there is, even after a loss of power. */
-    bool may_be_torn = files.has_lost_power && child_has_unsaved_files(child);
     if (files.recoveries > 0) {
-        if (!may_be_torn) check_recovered_start(child, task, contents);
+        check_recovered_start(child, task, contents);
         return;
     }
-    if (!may_be_torn && !descends_from(contents, objects_contents(&newest)))
+    if (!descends_from(contents, objects_contents(&newest)))
         world_fail("%s starts on n%u with the contents %" PRIu64 ", which lack those of its newest "
                    "version, %" PRIu64,
                    task->name, task->node, contents, objects_contents(&newest));
@@ -232,7 +229,6 @@ void file_checks_started(const struct state *state, const struct task *task, uin
 
 void file_checks_power_off(unsigned node)
 {
-    files.has_lost_power = true;
     EACH_HASH_VALUE (struct promise, promise, files.promises) {
         if (promise->stopped_on == node) promise->stopped = 0;
         if (promise->written_on == node) promise->written = 0;

@@ -173,6 +173,15 @@ def test_the_unsaved_changes_of_a_deleted_key_are_erased_without_a_warning(clust
         assert "set aside" not in str(cluster.problems())
 
 
+def change_boot_id(cluster, node):
+    """From the next start of its agent on."""
+    boot_id = pathlib.Path(cluster.directory, "boot_id")
+    boot_id.write_text(f"{uuid.uuid4()}\n")
+    script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"'
+    wrapper = ["unshare", "--mount", "sh", "-c", script, str(boot_id)]
+    cluster.programs[f"agent-{node}"].wrapper = wrapper
+
+
 @pytest.mark.root
 @pytest.mark.parametrize("is_damaged", [False, True])
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
@@ -188,14 +197,38 @@ def test_a_copy_is_verified_after_a_crash_of_its_machine(cluster, is_damaged):
     kill_node(cluster, "n1")
     if is_damaged:
         (directory(cluster, "n1") / "notes").write_text("\0\0")
-    boot_id = pathlib.Path(cluster.directory, "boot_id")
-    boot_id.write_text(f"{uuid.uuid4()}\n")
-    script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"'
-    cluster.programs["agent-n1"].wrapper = ["unshare", "--mount", "sh", "-c", script, str(boot_id)]
+    change_boot_id(cluster, "n1")
     cluster.start()
     wait_until("it has its files", lambda: run(cluster, "cat notes") == "ab")
     if is_damaged:
         assert metric(cluster, "n1", "restores_total") == 1
+
+
+@pytest.mark.root
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_damaged_copy_is_not_preferred_because_its_node_boots_before_the_servers(cluster):
+    """The power fails while the key stops, so the agent owes a save that it cannot make."""
+    require_wrapper("unshare", "--mount")
+    agent = cluster.programs["agent-n1"]
+    command = ["/usr/bin/env", "--ignore-signal=TERM", "/usr/bin/python3", "-Sc", WORKER]
+    deploy(cluster, saves=OFTEN, on_demand={"idle_ms": 0}, command=command, shutdown_ms=60000)
+    run(cluster, "printf ab >notes")
+    wait_until("it is saved", lambda: newest(cluster) > 0)
+    brood(cluster, "stop", ANN, "--no-wait")
+    wait_until("the agent stops it", lambda: f"stop name={ANN}" in agent.log_text())
+    kill_node(cluster, "n1")
+    wait_until("the node is lost", lambda: cluster.node("n1")["state"] == "lost")
+    cluster.server(1).stop()
+    (directory(cluster, "n1") / "notes").write_text("\0\0")
+    change_boot_id(cluster, "n1")
+    agent.start()
+    wait_until("the agent misses the servers", lambda: "cannot save files" in agent.log_text())
+    cluster.start()
+    wait_until("the copy is settled", lambda: re.search("set aside|saved again", agent.log_text()))
+    content, pid = run(cluster, "cat notes"), cluster.child(ANN)["pid"]
+    brood(cluster, "stop", ANN, "--no-wait")
+    os.kill(pid, signal.SIGKILL)
+    assert content == "ab"
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -76,6 +76,18 @@ START_TEST(after_a_reboot_only_a_flushed_copy_is_used_unverified)
 }
 END_TEST
 
+START_TEST(after_a_reboot_only_a_flushed_copy_reports_its_error)
+{
+    copy.error = (char *)"the store is full";
+    record.state = COPY_STATE(IN_USE);
+    ck_assert_pstr_eq(copy_describe(&record, "this").error, copy.error);
+    ck_assert_ptr_null(copy_describe(&record, "next").error);
+    ck_assert_ptr_null(copy_describe_for_recovery(&record, "next").error);
+    record.state = COPY_STATE(FLUSHED);
+    ck_assert_pstr_eq(copy_describe(&record, "next").error, copy.error);
+}
+END_TEST
+
 START_TEST(a_missing_or_emptied_directory_is_restored_or_awaited)
 {
     for (start.directory = 0; start.directory < COPY_DIRECTORY_FILLED; start.directory++) {
@@ -184,6 +196,7 @@ Suite *suite_copy_rules(void)
     tcase_add_test(tests, a_valid_copy_is_used_without_a_request);
     tcase_add_test(tests, a_copy_with_another_token_is_used_only_if_it_is_the_wanted_version);
     tcase_add_test(tests, after_a_reboot_only_a_flushed_copy_is_used_unverified);
+    tcase_add_test(tests, after_a_reboot_only_a_flushed_copy_reports_its_error);
     tcase_add_test(tests, a_missing_or_emptied_directory_is_restored_or_awaited);
     tcase_add_test(tests, a_directory_without_a_record_is_adopted_only_on_request);
     tcase_add_test(tests, only_a_new_epoch_knows_the_newest_version);
