@@ -168,6 +168,29 @@ def test_a_worker_neither_sees_the_login_cookie_nor_sets_cookies_for_other_keys(
             assert browser.text("body").strip("; ") == f"cookies: {user}=1"
 
 
+@pytest.mark.needs("caddy", "oauth2-proxy", "chromedriver", "openssl", "curl")
+def test_a_user_cannot_reach_a_longer_key_by_writing_it_in_capitals(cluster, front):
+    """Browsers send host names in lower case, but other clients need not."""
+    command = ["/usr/bin/python3", "-Sc", COOKIE_PROGRAM]
+    manifest = {"name": "jar", "count": "on_demand", "command": command, "expose": True}
+    apply(cluster, json.dumps(manifest))
+    url = f"https://alice--jar.{DOMAIN}/"
+    with open_browser(cluster) as browser:
+        log_in(browser, url, "alice")
+        browser.wait("return document.body.textContent.startsWith('cookies')")
+        cookies = browser.devtools("Network.getCookies")["cookies"]
+    header = "; ".join(f"{each['name']}={each['value']}" for each in cookies)
+
+    def status(label):
+        return call(
+            *("curl", "-sk", "--noproxy", "*", "-o", "/dev/null", "-w", "%{http_code}", url),
+            *("--connect-to", f"::{cluster.host('n1')}:", "-H", f"Cookie: {header}"),
+            *("-H", f"Host: {label}.{DOMAIN}"),
+        )
+
+    assert [status(f"{key}--jar") for key in ("alice", "alice--B")] == ["200", "403"]
+
+
 @pytest.mark.needs("npm")
 def test_two_clients_edit_a_document_that_sleeps_and_wakes_with_its_content(programs, cluster):
     def editor(key, added, *expected):
