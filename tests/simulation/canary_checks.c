@@ -14,7 +14,7 @@ struct account {
     bool replaces, needs_promotion, has_passed, is_halted;
 };
 
-static GHashTable *accounts; /* "rollout/service" → struct account */
+static GHashTable *accounts; /* "index/rollout/service" → struct account */
 
 static void account_free(void *data)
 {
@@ -36,7 +36,10 @@ void canary_checks_close(void)
 
 static struct account *account_of(const struct change *change)
 {
-    g_autofree char *key = g_strconcat(change->rollout->head->id, "/", change->name, NULL);
+    /* The numbers in the ids of rollouts may start again, so the id alone is not unique. */
+    const Brood__Rollout *head = change->rollout->head;
+    g_autofree char *key =
+        g_strdup_printf("%" G_GUINT64_FORMAT "/%s/%s", head->create_index, head->id, change->name);
     struct account *account = g_hash_table_lookup(accounts, key);
     if (account != NULL) return account;
     account = g_new0(struct account, 1);
