@@ -160,6 +160,8 @@ class Driver:
             entry["count"] = 1 if workload.count is None else workload.count
         if workload.max_parallel is not None:
             entry |= {"ready": {"type": "notify"}, "reload": {"signal": "SIGHUP"}}
+        if workload.version.startswith("hang"):
+            entry["ready"]["timeout_ms"] = 3600 * 1000  # longer than the operations meanwhile
         if workload.note:
             entry["meta"] = {"note": workload.note}
         if workload.version.startswith("stubborn"):
