@@ -165,7 +165,7 @@ static void fill_batch(struct saves *saves, Brood__Sweep *sweep, GPtrArray *sent
         if (!lists_all && (copy->owes_sweep || copy->record->is_local)) continue;
         const Brood__FilesCopy described =
             lists_all ? copy_describe_for_recovery(copy->record, saves->node->boot_id)
-                      : copy_describe(copy->record, saves->node->boot_id);
+                      : copy_describe(copy->record);
         bytes += brood__files_copy__get_packed_size(&described);
         MESSAGE_APPEND(sweep, copies, message_copy(&described.base));
         struct swept *swept = g_new(struct swept, 1);

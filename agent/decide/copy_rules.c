@@ -192,17 +192,18 @@ char *copy_reported_error(const Brood__CopyRecord *record, const char *boot_id)
     return copy_is_trusted(record, boot_id) ? record->copy->error : NULL;
 }
 
-Brood__FilesCopy copy_describe(const Brood__CopyRecord *record, const char *boot_id)
+Brood__FilesCopy copy_describe(const Brood__CopyRecord *record)
 {
     Brood__FilesCopy copy = *record->copy;
-    copy.error = copy_reported_error(record, boot_id);
+    /* The error binds the child to this copy, which must then survive a loss of power. */
+    if (record->state != COPY_STATE(FLUSHED)) copy.error = NULL;
     MESSAGE_SET(&copy, unsaved, record->state != COPY_STATE(SAVED) || copy.set_aside);
     return copy;
 }
 
 Brood__FilesCopy copy_describe_for_recovery(const Brood__CopyRecord *record, const char *boot_id)
 {
-    Brood__FilesCopy copy = copy_describe(record, boot_id);
+    Brood__FilesCopy copy = copy_describe(record);
     if (record->is_local) MESSAGE_SET(&copy, is_local, true);
     /* A crash may have damaged or lost its changes, so they must not bind the child. */
     if (!copy_is_trusted(record, boot_id) && !copy.set_aside) copy.unsaved = false;

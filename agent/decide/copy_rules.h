@@ -91,11 +91,11 @@ enum copy_disposal {
 enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, uint64_t files_id,
                                       const Brood__FilesVersion *newest);
 
-/* The error of the last save, as the servers may know it; borrowed, or NULL. A copy that is not
- * trusted has none, because an error would bind the child to files that may be damaged. */
+/* The error of the last save, for the child's status; borrowed, or NULL. A copy that is not
+ * trusted has none, because an error could bind the child to files that may be damaged. */
 char *copy_reported_error(const Brood__CopyRecord *record, const char *boot_id);
 /* What a sweep says about the copy. It borrows from `record`. */
-Brood__FilesCopy copy_describe(const Brood__CopyRecord *record, const char *boot_id);
+Brood__FilesCopy copy_describe(const Brood__CopyRecord *record);
 /* The same for a cluster that has asked with AgentRegistered.wants_files. */
 Brood__FilesCopy copy_describe_for_recovery(const Brood__CopyRecord *record, const char *boot_id);
 

@@ -80,11 +80,13 @@ START_TEST(after_a_reboot_only_a_flushed_copy_reports_its_error)
 {
     copy.error = (char *)"the store is full";
     record.state = COPY_STATE(IN_USE);
-    ck_assert_pstr_eq(copy_describe(&record, "this").error, copy.error);
-    ck_assert_ptr_null(copy_describe(&record, "next").error);
+    ck_assert_pstr_eq(copy_reported_error(&record, "this"), copy.error);
+    ck_assert_ptr_null(copy_reported_error(&record, "next"));
+    ck_assert_ptr_null(copy_describe(&record).error);
     ck_assert_ptr_null(copy_describe_for_recovery(&record, "next").error);
     record.state = COPY_STATE(FLUSHED);
-    ck_assert_pstr_eq(copy_describe(&record, "next").error, copy.error);
+    ck_assert_pstr_eq(copy_reported_error(&record, "next"), copy.error);
+    ck_assert_pstr_eq(copy_describe(&record).error, copy.error);
 }
 END_TEST
 
