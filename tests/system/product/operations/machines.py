@@ -223,8 +223,12 @@ def network_cut(model, dice):
 
 @operation(Kind.FAULT)
 def suspended_node(model, dice):
+    """The guardian soon kills a suspended warden, and the unit then starts another. The node may
+    therefore return by itself, and no other operation can rely on its absence."""
     name = dice.choice(model.members)
-    yield from lose_for_a_while(model, dice, name, call("suspend_node", name), call("resume_node"))
+    actions = call("suspend_node", name), call("await_node", name, "lost"), a_while(dice)
+    expected = {"restarts": [name], "may_stop": [name], "loses": [name], "may_fail": [ANY]}
+    yield fault(*actions, call("resume_node"), AWAIT_MACHINES, budgeted=False, **expected)
 
 
 @operation(Kind.FAULT, "node confirm-dead")
