@@ -469,9 +469,15 @@ def test_a_key_waits_for_a_missing_object(cluster):
     stop(cluster)
     shutil.rmtree(directory(cluster, "n1"))
     objects = {path: path.read_bytes() for path in objects_on(cluster.server(1)).values()}
-    for path in objects:
-        path.unlink()
-    brood(cluster, "start", ANN, "--no-wait")
+    # The start comes first. Otherwise the server may notice the loss, and ask for another save.
+    agent = int((cluster.agent_directory("n1") / "agent.pid").read_text())
+    os.kill(agent, signal.SIGSTOP)
+    try:
+        brood(cluster, "start", ANN, "--no-wait")
+        for path in objects:
+            path.unlink()
+    finally:
+        os.kill(agent, signal.SIGCONT)
     wait_until("it says why", lambda: "cannot restore version" in cluster.child(ANN)["reason"])
     assert not directory(cluster, "n1").exists()
     for path, content in objects.items():
