@@ -102,11 +102,14 @@ void copy_job_upload(void *job);
 void copy_job_flush(void *job);
 /* Only the first half of that. A failure is logged. */
 void copy_job_flush_directory(const struct copy_job *job, bool is_in_use);
+/* The same for all copies in the agent's data directory, and for their records. */
+void copy_flush_all(const char *data_dir);
 
 /* key_directories.c. Keys with local files have no records, so only their directories show them. */
 struct key_listing {
     void *owner; /* for the loop thread */
     char *data_dir;
+    bool flushes;     /* it also calls copy_flush_all */
     GPtrArray *found; /* Brood__FilesCopy */
 };
 /* A job's step: adds each key that has files in its data directory, or in a declared one. */

@@ -168,6 +168,16 @@ void copy_job_upload(void *data)
     file_capture_free(g_steal_pointer(&job->capture));
 }
 
+static bool sync_file_system(const char *path, GError **error)
+{
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return fail_errno(error, "open", path);
+    bool is_flushed = syncfs(directory) == 0;
+    if (!is_flushed) fail_errno(error, "sync", path);
+    close(directory);
+    return is_flushed;
+}
+
 /* The directory may have files that the agent cannot open. While it is in use, it is not walked,
  * because the program could redirect the agent to a file elsewhere. */
 static bool flush_directory(const struct copy_job *job, bool is_in_use, GError **error)
@@ -175,12 +185,7 @@ static bool flush_directory(const struct copy_job *job, bool is_in_use, GError *
     g_autofree char *path = copy_job_directory(job);
     g_autofree char *parent = g_path_get_dirname(path);
     if (!is_in_use && tree_sync(path, NULL)) return new_file_sync_folder(parent, error);
-    int directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return fail_errno(error, "open", parent);
-    bool is_flushed = syncfs(directory) == 0;
-    if (!is_flushed) fail_errno(error, "sync", path);
-    close(directory);
-    return is_flushed;
+    return sync_file_system(parent, error);
 }
 
 /* Even a copy that cannot be flushed is the best one there is. */
@@ -189,6 +194,18 @@ void copy_job_flush_directory(const struct copy_job *job, bool is_in_use)
     g_autoptr(GError) error = NULL;
     if (!flush_directory(job, is_in_use, &error))
         g_warning("cannot flush files name=%s error=%s", job->name, error->message);
+}
+
+void copy_flush_all(const char *data_dir)
+{
+    /* An operator may have mounted another file system on either. */
+    static const char *const parts[] = {"data", COPIES_DIRECTORY};
+    for (size_t i = 0; i < G_N_ELEMENTS(parts); i++) {
+        g_autofree char *path = g_build_filename(data_dir, parts[i], NULL);
+        g_autoptr(GError) error = NULL;
+        if (!sync_file_system(path, &error))
+            g_warning("cannot flush files error=%s", error->message);
+    }
 }
 
 void copy_job_flush(void *data)

@@ -187,7 +187,7 @@ static void add_directories(struct saves *saves, Brood__Sweep *sweep)
 
 static bool has_listed_all(const struct saves *saves)
 {
-    return g_hash_table_size(saves->sweep.names) == 0 && saves->sweep.listings == 0 &&
+    return g_hash_table_size(saves->sweep.names) == 0 &&
            saves->sweep.directories_sent == saves->sweep.directories->len;
 }
 
@@ -195,7 +195,8 @@ static void send_batch(void *data)
 {
     struct saves *saves = data;
     struct session *session = saves->agent->session;
-    if (session_id(session) == 0) return; /* a registration follows */
+    if (session_id(session) == 0) return;  /* a registration follows */
+    if (saves->sweep.listings > 0) return; /* on_listed continues, once the copies are flushed */
     if (clock_boot_ms() >= saves->sweep.all_due_ms) add_all(saves);
     message_autofree Brood__Sweep *sweep = message_new(&brood__sweep__descriptor);
     g_autoptr(GPtrArray) sent = g_ptr_array_new_with_free_func(swept_free);
@@ -256,11 +257,14 @@ static void on_listed(void *data, bool abandoned)
     g_free(listing);
 }
 
+/* The report may bind a child to its copy, which must then survive a loss of power. */
 static void begin_listing(struct saves *saves)
 {
     struct key_listing *listing = g_new(struct key_listing, 1);
-    *listing = (struct key_listing){saves, g_strdup(saves->node->data_dir),
-                                    g_ptr_array_new_with_free_func(message_free)};
+    *listing = (struct key_listing){.owner = saves,
+                                    .data_dir = g_strdup(saves->node->data_dir),
+                                    .flushes = g_hash_table_size(saves->copies) > 0,
+                                    .found = g_ptr_array_new_with_free_func(message_free)};
     saves->sweep.listings++;
     job_pool_submit(saves->removers, key_listing_run, on_listed, listing);
 }

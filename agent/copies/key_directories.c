@@ -52,6 +52,7 @@ static void add_declared_directories(GPtrArray *found, const char *data_dir)
 void key_listing_run(void *data)
 {
     struct key_listing *listing = data;
+    if (listing->flushes) copy_flush_all(listing->data_dir);
     add_data_directories(listing->found, listing->data_dir);
     add_declared_directories(listing->found, listing->data_dir);
 }

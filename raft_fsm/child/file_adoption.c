@@ -297,11 +297,13 @@ static bool merge_version(const struct state *state, struct holder *holder,
     return true;
 }
 
-static bool has_other_version(const struct key_record *record, const Brood__FilesCopy *copy)
+/* A copy with an earlier version has nothing that the store lacks. A loss of power may have set it
+ * back, so binding the child to it would undo acknowledged saves. */
+static bool has_later_version(const struct key_record *record, const Brood__FilesCopy *copy)
 {
     Brood__FilesVersion newest = saved_files_newest(record->files);
     uint64_t number = copy->version != NULL ? copy->version->number : 0;
-    return number != newest.number || last_object(copy->version) != last_object(&newest);
+    return number > newest.number || last_object(copy->version) > last_object(&newest);
 }
 
 /* A child may start while its replacement is being stored, so a later epoch proves nothing. */
@@ -328,7 +330,7 @@ static bool merge_copy(const struct state *state, struct holder *holder, const s
     const Brood__FilesCopy *copy = claim->copy;
     bool is_own = record->copy_epoch != 0 && record->copy_epoch == copy->copy_epoch &&
                   g_str_equal(record->node, claim->node->name);
-    bool is_unsaved = copy->is_local || copy->unsaved || has_other_version(record, copy);
+    bool is_unsaved = copy->is_local || copy->unsaved || has_later_version(record, copy);
     if (is_own) {
         /* The agent saves the copy of an adopted process by itself, or has done so. */
         Brood__FilesVersion newest = saved_files_newest(record->files);

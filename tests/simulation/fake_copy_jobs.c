@@ -128,11 +128,22 @@ void copies_ended(const struct task *task)
 void copies_power_off(unsigned node)
 {
     EACH_HASH_VALUE (struct directory, directory, copies.directories[node]) {
-        if (!random_happens(RANDOM_FILES, 500)) continue;
-        if (directory->contents != 0) directory->has_debris = true;
-        directory->contents = directory->flushed;
+        if (random_happens(RANDOM_FILES, 500)) {
+            if (directory->contents != 0) directory->has_debris = true;
+            directory->contents = directory->flushed;
+        }
+        directory->flushed = directory->contents;
     }
     file_checks_power_off(node);
+}
+
+void copies_reported(const struct state *state, unsigned node, const Brood__FilesCopy *copy)
+{
+    const struct directory *directory = g_hash_table_lookup(copies.directories[node], copy->name);
+    if (!copy->unsaved || copy->set_aside || directory == NULL || directory->record == NULL) return;
+    /* The node may have changed the directory while its report was under way. */
+    if (directory->record->copy->epoch == copy->epoch)
+        file_checks_bound(state, copy, directory->contents, directory->flushed);
 }
 
 /* ---- records, and the other parts that agent/saves.c uses directly */
@@ -236,6 +247,9 @@ void __wrap_job_pool_submit(struct job_pool *pool, void (*run)(void *data),
                             void (*done)(void *data, bool abandoned), void *data)
 {
     if (run == key_listing_run) {
+        unsigned node = node_of_process(world_current())->number;
+        EACH_HASH_VALUE (struct directory, directory, copies.directories[node])
+            if (((struct key_listing *)data)->flushes) directory->flushed = directory->contents;
         done(data, false);
         return;
     }

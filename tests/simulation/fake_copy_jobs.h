@@ -3,6 +3,7 @@
 #ifndef BROOD_SIMULATION_FAKE_COPY_JOBS_H
 #define BROOD_SIMULATION_FAKE_COPY_JOBS_H
 
+#include "lib/model/schema/agent.pb-c.h"
 #include "tests/simulation/kernel.h"
 
 struct state;
@@ -19,5 +20,7 @@ void copies_executed(const struct state *state, const struct task *task);
 void copies_ended(const struct task *task);
 /* The node loses some of the writes that were not flushed. */
 void copies_power_off(unsigned node);
+/* A recovered cluster, which has `state`, learns of the node's copy. */
+void copies_reported(const struct state *state, unsigned node, const Brood__FilesCopy *copy);
 
 #endif

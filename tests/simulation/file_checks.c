@@ -227,6 +227,19 @@ void file_checks_started(const struct state *state, const struct task *task, uin
     if (child_has_unsaved_files(child)) coverage_count(COVERED_BACK_AT_UNSAVED_FILES);
 }
 
+void file_checks_bound(const struct state *state, const Brood__FilesCopy *copy, uint64_t contents,
+                       uint64_t flushed)
+{
+    const Brood__FilesVersion *version = copy->version;
+    if (version == NULL) return;
+    uint64_t index = MAX(version->base_id, version->difference_id) >> OBJECT_INDEX_SHIFT;
+    if (index >= state_era(state).index) return; /* that save has released the child again */
+    uint64_t saved = objects_contents(version);
+    if (descends_from(contents, saved) && !descends_from(flushed, saved))
+        world_fail("%s is bound to a copy that a loss of power could set back behind its version",
+                   copy->name);
+}
+
 void file_checks_power_off(unsigned node)
 {
     EACH_HASH_VALUE (struct promise, promise, files.promises) {

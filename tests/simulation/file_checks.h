@@ -16,6 +16,9 @@ void file_checks_close(void);
 uint64_t file_checks_write(const struct task *task, uint64_t contents);
 /* The program of `task` begins with these contents. `state` is the newest one. */
 void file_checks_started(const struct state *state, const struct task *task, uint64_t contents);
+/* A recovered cluster binds a child to the copy. A loss of power would leave it with `flushed`. */
+void file_checks_bound(const struct state *state, const Brood__FilesCopy *copy, uint64_t contents,
+                       uint64_t flushed);
 /* The node has lost writes that were not flushed. */
 void file_checks_power_off(unsigned node);
 /* The state was recovered. From now on, only the versions that the store still has are promised. */

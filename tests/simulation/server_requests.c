@@ -9,7 +9,9 @@
 #include "raft_fsm/store/worker_places.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/fake_copy_jobs.h"
 #include "tests/simulation/fake_http_thread.h"
+#include "tests/simulation/node.h"
 #include "tests/simulation/server.h"
 #include <string.h>
 
@@ -250,12 +252,16 @@ static void handle_sweep(struct server *server, struct request *request, char *n
         &brood__sweep__descriptor, request->body, request->body_size, &fault);
     g_assert(sweep != NULL);
     message_autofree Brood__ReviewFiles *review = NULL;
-    files_review_sweep(shared_state_peek(server->plane->state), name, sweep, &review,
-                       &pending->operation.result.fault);
+    const struct state *state = shared_state_peek(server->plane->state);
+    files_review_sweep(state, name, sweep, &review, &pending->operation.result.fault);
     if (review == NULL) {
         on_done(&pending->operation);
         return;
     }
+    const struct node_record *node = state_node(state, name);
+    if (node->files_report != FILES_REPORT(DONE) && node->session == review->session)
+        EACH_REPEATED (const Brood__FilesCopy, copy, review, copies)
+            copies_reported(state, node_named(name)->number, copy);
     Brood__Command command = BROOD__COMMAND__INIT;
     command.kind_case = BROOD__COMMAND__KIND_REVIEW_FILES;
     command.review_files = review;

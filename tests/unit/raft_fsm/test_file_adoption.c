@@ -214,6 +214,20 @@ START_TEST(a_version_in_the_store_beats_an_earlier_copy_but_not_the_copy_that_sa
 }
 END_TEST
 
+/* A loss of power has taken the last changes of the node's record, and perhaps of its files. */
+START_TEST(a_copy_that_is_behind_the_store_does_not_bind_its_key)
+{
+    message_free(use_on("n1"));
+    back_up();
+    const char *node = _i == 0 ? "n1" : "n2";
+    COPY behind = use_on(node);
+    COPY stored = use_on(node);
+    behind->epoch = stored->epoch;
+    recover_with(stored, _i == 0 ? behind : NULL, _i == 0 ? NULL : behind);
+    expect_key(stored, NULL);
+}
+END_TEST
+
 START_TEST(a_replacement_in_the_backup_is_not_undone)
 {
     COPY replaced = use_on("n1");
@@ -511,6 +525,7 @@ Suite *suite_file_adoption(void)
     tcase_add_loop_test(tests, the_latest_copy_wins_in_whichever_order_the_nodes_report, 0, 2);
     tcase_add_test(tests,
                    a_version_in_the_store_beats_an_earlier_copy_but_not_the_copy_that_saved_it);
+    tcase_add_loop_test(tests, a_copy_that_is_behind_the_store_does_not_bind_its_key, 0, 2);
     tcase_add_test(tests, a_replacement_in_the_backup_is_not_undone);
     tcase_add_loop_test(
         tests, a_replacement_that_began_before_the_backup_beats_the_copy_that_it_replaced, 0, 2);

@@ -12,7 +12,17 @@ from tests.lib.harness import wait_until
 from tests.lib.s3 import Rclone
 from tests.lib.saver import objects_on
 from tests.system.e2e.children.test_data import brood
-from tests.system.e2e.files.test_copies import NEVER, WORKER, files, listed, run, stop
+from tests.system.e2e.children.test_runner_features import require_wrapper
+from tests.system.e2e.files.test_copies import (
+    NEVER,
+    WORKER,
+    change_boot_id,
+    directory,
+    files,
+    listed,
+    run,
+    stop,
+)
 from tests.system.e2e.files.test_object_store import EAGER, damage, new_saver, wait_problem
 from tests.system.e2e.servers.test_restore import restore
 
@@ -166,6 +176,31 @@ def test_a_node_that_returns_too_late_keeps_its_newer_files(cluster):
     wait_until("the node has set both copies aside", set_aside)
     wait_until("that is reported", lambda: "set aside" in str(cluster.problems()))
     assert len(listed(cluster, "n2")) == 2
+
+
+@pytest.mark.root
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1, server_flags=FLAGS)
+def test_the_bucket_beats_a_copy_whose_last_writes_a_loss_of_power_has_taken(cluster):
+    require_wrapper("unshare", "--mount")
+    agent, disk = cluster.programs["agent-n1"], cluster.agent_directory("n1")
+    records = disk / "copies" / "copies.records"
+    with Rclone(cluster) as s3:
+        s3.select()
+        deploy(cluster)
+        write(cluster, "room/ann", "old")
+        backup = back_up(cluster)
+        flushed = records.read_bytes()
+        write(cluster, "room/ann", "new")
+        agent.stop()
+        records.write_bytes(flushed)
+        (directory(cluster, "n1") / "notes").write_text("old\n")
+        change_boot_id(cluster, "n1")
+
+        replace_server(cluster, backup)
+        agent.start()
+        finish_recovery(cluster)
+        assert read(cluster, "room/ann") == "old new"
 
 
 @pytest.mark.timeout(240)
