@@ -261,9 +261,11 @@ static bool record_use(struct copy_job *job, const struct copy_start *start, enu
     if (assignment->has_key_index) MESSAGE_SET(record->copy, key_index, assignment->key_index);
     if (assignment->dynamic_user != NULL && assignment->dynamic_user->has_key_number)
         MESSAGE_SET(record->copy, key_number, assignment->dynamic_user->key_number);
-    /* A program with local files relies on what it has synced, which a restore has not. */
+    /* A child that is bound to the node uses its files even after a loss of power, and a restore
+     * has not synced them. */
     bool was_saved = job->record != NULL && (!job->record->is_local || plan == COPY_REPLACE);
-    if (start->is_local && was_saved) copy_job_flush_directory(job, false);
+    if (start->is_local ? was_saved : plan == COPY_REPLACE && start->files->unsaved)
+        copy_job_flush_directory(job, false);
     return copy_job_replace_record(job, record, error);
 }
 
@@ -345,10 +347,20 @@ static bool claim_directory(struct copy_job *job, const char *path, GError **err
     return error_set(error, ERROR_FAILED, "%s", failure.reason);
 }
 
+/* COPY_VERIFY then means that the copy equals the newest version. */
+static enum copy_plan plan_and_verify(struct copy_job *job, const struct copy_start *start)
+{
+    const Brood__FilesVersion *newest = start->files->version;
+    enum copy_plan plan = copy_plan_start(start);
+    if (plan != COPY_VERIFY || equals_version(job, newest)) return plan;
+    bool is_intact =
+        copy_is_ahead(job->record, newest) && equals_version(job, job->record->copy->version);
+    return is_intact ? COPY_USE : COPY_REPLACE;
+}
+
 static bool carry_out(struct copy_job *job, const struct copy_start *start, GError **error)
 {
-    enum copy_plan plan = copy_plan_start(start);
-    if (plan == COPY_VERIFY && !equals_version(job, start->files->version)) plan = COPY_REPLACE;
+    enum copy_plan plan = plan_and_verify(job, start);
     switch (plan) {
     case COPY_WAIT:
         return error_set(error, ERROR_NOT_FOUND,
@@ -406,13 +418,7 @@ static bool settle(struct copy_job *job, GError **error)
                                      .files = job->assignment->files,
                                      .has_asked = true};
     const Brood__FilesVersion *newest = start.files->version;
-    const Brood__FilesVersion *own = job->record->copy->version;
-    enum copy_plan plan = copy_plan_start(&start);
-    if (plan == COPY_VERIFY && !equals_version(job, newest)) {
-        /* It may be an intact copy of a version that a recovered cluster has lost. */
-        bool is_ahead = own != NULL && own->number > newest->number && equals_version(job, own);
-        plan = is_ahead ? COPY_USE : COPY_REPLACE;
-    }
+    enum copy_plan plan = plan_and_verify(job, &start);
     if (plan == COPY_REPLACE || plan == COPY_WAIT) return dispose(job, error);
     Brood__CopyRecord *record = message_copy(&job->record->base);
     g_free(record->boot_id);

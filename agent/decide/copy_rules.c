@@ -37,6 +37,11 @@ bool copy_must_replace(const Brood__CopyRecord *record, const Brood__FilesVersio
            newest->number >= number_of(record->copy->version);
 }
 
+bool copy_is_ahead(const Brood__CopyRecord *record, const Brood__FilesVersion *newest)
+{
+    return number_of(record->copy->version) > number_of(newest);
+}
+
 bool copy_is_trusted(const Brood__CopyRecord *record, const char *boot_id)
 {
     return record->is_local || record->state == COPY_STATE(FLUSHED) ||
@@ -69,8 +74,9 @@ static enum copy_plan plan_with_token(const struct copy_start *start)
     bool is_trusted = copy_is_trusted(start->record, start->boot_id);
     bool is_saved = is_trusted && start->record->state == COPY_STATE(SAVED);
     if (!is_present(start)) return files->unsaved && !is_saved ? COPY_WAIT : COPY_REPLACE;
-    if (is_trusted || files->unsaved || files->version == NULL) return COPY_USE;
-    return COPY_VERIFY;
+    if (is_trusted || files->version == NULL) return COPY_USE;
+    /* Only a recovery binds a child to a copy that may have been damaged already. */
+    return files->unsaved && !copy_is_ahead(start->record, files->version) ? COPY_USE : COPY_VERIFY;
 }
 
 static bool adopts(const struct copy_start *start)
@@ -181,9 +187,7 @@ enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, uint64_t 
 {
     if (record != NULL && record->state == COPY_STATE(RESTORING)) return COPY_DELETE;
     if (record == NULL || record->is_local || record->copy->unsaved) return COPY_SET_ASIDE;
-    bool is_ahead =
-        record->copy->files_id == files_id && number_of(record->copy->version) > number_of(newest);
-    if (is_ahead) return COPY_SET_ASIDE;
+    if (record->copy->files_id == files_id && copy_is_ahead(record, newest)) return COPY_SET_ASIDE;
     return record->state == COPY_STATE(SAVED) ? COPY_DELETE : COPY_COMPARE;
 }
 

@@ -19,6 +19,9 @@ bool copy_versions_equal(const Brood__FilesVersion *one, const Brood__FilesVersi
 bool copy_has_token(const Brood__CopyRecord *record, const Brood__FilesAssignment *files);
 /* Whether the store has lost `newest`, which may be NULL, and the copy has not been saved since. */
 bool copy_must_replace(const Brood__CopyRecord *record, const Brood__FilesVersion *newest);
+/* Whether the record has a later version than `newest`, which may be NULL. A recovered cluster has
+ * then lost that version. */
+bool copy_is_ahead(const Brood__CopyRecord *record, const Brood__FilesVersion *newest);
 /* False if a loss of power may have damaged the copy since it was last written or verified. */
 bool copy_is_trusted(const Brood__CopyRecord *record, const char *boot_id);
 
@@ -40,7 +43,7 @@ struct copy_start {
 
 enum copy_plan {
     COPY_USE,     /* as it is */
-    COPY_VERIFY,  /* use it if it equals `files->version`, and otherwise replace it */
+    COPY_VERIFY,  /* use it if it equals `files->version` or its own later one; else replace it */
     COPY_ADOPT,   /* the directory becomes the copy, although no version describes it */
     COPY_REPLACE, /* dispose of it, and restore `files->version` if there is one */
     COPY_WAIT,    /* changes that only this node had are missing */

@@ -291,6 +291,10 @@ static bool merge_version(const struct state *state, struct holder *holder,
     if (is_replacement(claim) && newest.number != 0)
         saved_files_set(&record->files, saved_files_retain_newest(record->files));
     saved_files_set(&record->files, saved_files_add(record->files, &version, LIMIT_FILES_VERSIONS));
+    /* It covers what had not been saved at the time of the backup. */
+    if (is_own && record->rare != NULL && record->rare->save_error != NULL &&
+        state_files_may_be_lost(state, upload_index(&version)))
+        key_forget_unsaved_files(record);
     if (is_own || !supersedes(state, holder, claim)) return true;
     forget_copy(record);
     follow_key(state, record, claim);

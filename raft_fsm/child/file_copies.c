@@ -318,6 +318,8 @@ void owner_record_save(struct state *state, const struct files_owner *owner,
         struct child_record *next = child_copy(owner->child);
         if (files != NULL) saved_files_set(&next->files, files);
         if (settles) child_forget_unsaved_files(next);
+        /* Without a save of its own, the agent would keep waiting for the unsaved files. */
+        if (settles && files == NULL && next->node != NULL) next->wanted_index = state->index;
         /* No decision depends on the versions, so a save neither wakes watchers nor fails a request
          * with If-Match. */
         if (settles || trial_review(state, owner->child, next)) child_store(state, next, "state");

@@ -368,7 +368,7 @@ Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
     return response;
 }
 
-enum copy_news { NEWS_NONE, NEWS_SAVED, NEWS_UNSAVED, NEWS_SET_ASIDE };
+enum copy_news { NEWS_NONE, NEWS_SAVED, NEWS_UNSAVED, NEWS_SET_ASIDE, NEWS_DAMAGED };
 
 /* The copy stays until an operator deletes it, and each sweep reports it again. */
 static bool lacks_incident(const struct state *state, const struct files_owner *owner,
@@ -385,6 +385,16 @@ static bool lacks_incident(const struct state *state, const struct files_owner *
            state->steady_ms >= rare->incident_ms + RECENT_MS;
 }
 
+/* A recovery has bound the owner to this copy, which its node has since found to be damaged. */
+static bool is_damaged_binding(const struct state *state, const struct files_owner *owner,
+                               const char *node, const Brood__FilesCopy *copy)
+{
+    if (!copy->set_aside || g_strcmp0(owner->unsaved_on, node) != 0) return false;
+    if (copy->copy_epoch != owner->copy_epoch) return false;
+    return copy->epoch >= unsaved_epoch(owner) && copy->epoch < state->era.index &&
+           copy->version != NULL && copy->version->number > saved_files_newest(owner->files).number;
+}
+
 /* Sets `*owner` unless there is no news. */
 static enum copy_news find_news(const struct state *state, const char *node,
                                 const Brood__FilesCopy *copy, struct files_owner *owner)
@@ -397,6 +407,8 @@ static enum copy_news find_news(const struct state *state, const char *node,
         if (child != NULL && state_find_files(state, copy->name, child_files_id(child), owner))
             verdict = VERDICT(STALE);
     }
+    if (verdict == VERDICT(STALE) && is_damaged_binding(state, owner, node, copy))
+        return NEWS_DAMAGED;
     if (verdict == VERDICT(STALE))
         return copy->set_aside && lacks_incident(state, owner, node) ? NEWS_SET_ASIDE : NEWS_NONE;
     if (verdict != VERDICT(CURRENT) || is_assigned_to(owner, node)) return NEWS_NONE;
@@ -457,6 +469,11 @@ static bool review_copy(struct state *state, const char *node, const Brood__File
     case NEWS_SAVED: owner_record_save(state, &owner, NULL, true); break;
     case NEWS_UNSAVED: owner_record_unsaved(state, &owner, copy->epoch, error); break;
     case NEWS_SET_ASIDE: record_set_aside(state, node, copy->name); break;
+    case NEWS_DAMAGED:
+        owner_record_save(state, &owner, NULL, true);
+        if (find_news(state, node, copy, &owner) == NEWS_SET_ASIDE)
+            record_set_aside(state, node, copy->name);
+        break;
     }
     return true;
 }

@@ -160,9 +160,10 @@ struct copy_records *copy_records_open(const char *data_dir, copy_record_found *
 {
     (void)data_dir, (void)error;
     GHashTable *directories = copies.directories[node_of_process(world_current())->number];
-    EACH_HASH_VALUE (const struct directory, directory, directories)
-        if (directory->record != NULL)
-            found(directory->record->copy->name, message_copy(&directory->record->base), data);
+    EACH_HASH_KEY (const char, name, directories) {
+        const struct directory *directory = g_hash_table_lookup(directories, name);
+        if (directory->record != NULL) found(name, message_copy(&directory->record->base), data);
+    }
     return (struct copy_records *)directories;
 }
 
@@ -219,6 +220,8 @@ void copy_job_free(struct copy_job *job)
     child_processes_free(job->processes);
     message_free(job->record);
     message_free(job->assignment);
+    message_free(job->aside_record);
+    g_free(job->aside_name);
     g_clear_error(&job->error);
     g_strfreev(job->servers);
     g_free(job->cluster_id);
@@ -350,9 +353,27 @@ void copy_job_erase(void *job)
     replace_record(job, NULL);
 }
 
-/* What was set aside is never used again, so it is not kept. */
-void copy_job_dispose(void *job)
+static void set_aside(struct copy_job *job)
 {
+    Brood__CopyRecord *record = message_copy(&job->record->base);
+    record->state = COPY_STATE(IN_USE);
+    MESSAGE_SET(record->copy, set_aside, true);
+    job->aside_name = g_strdup_printf("%s@%" G_GUINT64_FORMAT, job->name, record->copy->epoch);
+    job->aside_record = message_copy(&record->base);
+    struct directory *aside = g_new0(struct directory, 1);
+    aside->record = record;
+    g_hash_table_insert(copies.directories[copies.current->node->number], g_strdup(job->aside_name),
+                        aside);
+}
+
+/* What was set aside is never used again, so only a record that releases its child is kept. */
+void copy_job_dispose(void *data)
+{
+    struct copy_job *job = data;
+    const Brood__FilesAssignment *files = job->assignment->files;
+    if (files != NULL && files->unsaved && copy_has_token(job->record, files) &&
+        copy_is_ahead(job->record, files->version))
+        set_aside(job);
     copy_job_erase(job);
 }
 
@@ -373,9 +394,13 @@ static enum copy_plan plan_and_verify(const struct copy_job *job, const struct c
 {
     enum copy_plan plan = copy_plan_start(start);
     if (plan != COPY_VERIFY) return plan;
-    bool is_equal = directory_of(job)->contents == objects_contents(start->files->version);
-    if (!is_equal) coverage_count(COVERED_COPY_TORN);
-    return is_equal ? COPY_VERIFY : COPY_REPLACE;
+    uint64_t contents = directory_of(job)->contents;
+    if (contents == objects_contents(start->files->version)) return COPY_VERIFY;
+    if (copy_is_ahead(job->record, start->files->version) &&
+        contents == objects_contents(job->record->copy->version))
+        return COPY_USE;
+    coverage_count(COVERED_COPY_TORN);
+    return COPY_REPLACE;
 }
 
 void copy_job_prepare(void *data)
@@ -400,7 +425,7 @@ void copy_job_prepare(void *data)
     if (restores) coverage_count(COVERED_FILES_RESTORED);
     if (plan == COPY_REPLACE) {
         directory_of(job)->contents = objects_contents(files->version);
-        directory_of(job)->flushed = 0;
+        directory_of(job)->flushed = files->unsaved ? directory_of(job)->contents : 0;
         directory_of(job)->has_debris = false;
     }
     replace_record(job, copy_record_start(&start, job->name, plan));

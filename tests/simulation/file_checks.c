@@ -198,7 +198,10 @@ static void check_recovered_start(const struct child_record *child, const struct
     if (files.recoveries > 1 || !store_survives() || last == NULL ||
         last->files_id != child_files_id(child) || !objects_have(last->version))
         return;
-    if (!descends_from(contents, objects_contents(last->version)))
+    Brood__FilesVersion newest = saved_files_newest(child->files);
+    bool has_ended_trial =
+        newest.origin == ORIGIN(RESTORE) && newest.number > last->version->number;
+    if (!has_ended_trial && !descends_from(contents, objects_contents(last->version)))
         world_fail("after the recovery, %s starts on n%u with the contents %" PRIu64
                    ", although the store has %" PRIu64,
                    task->name, task->node, contents, objects_contents(last->version));

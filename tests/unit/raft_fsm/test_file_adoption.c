@@ -228,6 +228,48 @@ START_TEST(a_copy_that_is_behind_the_store_does_not_bind_its_key)
 }
 END_TEST
 
+START_TEST(a_key_is_released_when_the_copy_that_binds_it_is_set_aside)
+{
+    COPY old = use_on("n1");
+    back_up();
+    COPY copy = use_on("n1");
+    recover_with(NULL, copy, NULL);
+    if (_i == 1) {
+        DO(worker_request("a", false));
+        DO(assign(state, KEY, "n1"));
+    }
+    MESSAGE_SET(copy, set_aside, true);
+    ck_assert(sweeps("n2", copy, false));
+    expect_key(old, "n1");
+    copy->epoch--;
+    ck_assert(sweeps("n1", copy, false));
+    expect_key(old, "n1");
+    copy->epoch += 1 + _i; /* the backup may know only of an earlier failure */
+    ck_assert(sweeps("n1", copy, false));
+    expect_key(old, NULL);
+    g_autoptr(child_scope) child = key();
+    ck_assert_ptr_nonnull(strstr(child->rare->incident, "set aside"));
+    if (_i == 1) ck_assert_uint_eq(child->wanted_index, state_index(state));
+}
+END_TEST
+
+/* The key is bound when the backup is made. Its node's copy may be damaged by now. */
+START_TEST(a_save_since_the_backup_releases_a_key_unless_the_node_has_changes_again)
+{
+    COPY failed = use_on("n1");
+    MESSAGE_SET(failed, unsaved, true);
+    failed->error = g_strdup("the store is full");
+    ck_assert(sweeps("n1", failed, false));
+    expect_key(failed, "n1");
+    back_up();
+    COPY stored = use_on("n1");
+    COPY on_n1 = describe_key();
+    MESSAGE_SET(on_n1, unsaved, _i == 1);
+    recover_with(stored, on_n1, NULL);
+    expect_key(stored, _i == 1 ? "n1" : NULL);
+}
+END_TEST
+
 START_TEST(a_replacement_in_the_backup_is_not_undone)
 {
     COPY replaced = use_on("n1");
@@ -526,6 +568,9 @@ Suite *suite_file_adoption(void)
     tcase_add_test(tests,
                    a_version_in_the_store_beats_an_earlier_copy_but_not_the_copy_that_saved_it);
     tcase_add_loop_test(tests, a_copy_that_is_behind_the_store_does_not_bind_its_key, 0, 2);
+    tcase_add_loop_test(tests, a_key_is_released_when_the_copy_that_binds_it_is_set_aside, 0, 2);
+    tcase_add_loop_test(
+        tests, a_save_since_the_backup_releases_a_key_unless_the_node_has_changes_again, 0, 2);
     tcase_add_test(tests, a_replacement_in_the_backup_is_not_undone);
     tcase_add_loop_test(
         tests, a_replacement_that_began_before_the_backup_beats_the_copy_that_it_replaced, 0, 2);

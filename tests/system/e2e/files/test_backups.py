@@ -203,6 +203,37 @@ def test_the_bucket_beats_a_copy_whose_last_writes_a_loss_of_power_has_taken(clu
         assert read(cluster, "room/ann") == "old new"
 
 
+@pytest.mark.root
+@pytest.mark.timeout(180)
+@pytest.mark.parametrize("is_called_early", [False, True])
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1, server_flags=FLAGS)
+def test_a_copy_of_a_lost_version_is_verified_after_a_loss_of_power(cluster, is_called_early):
+    require_wrapper("unshare", "--mount")
+    agent = cluster.programs["agent-n1"]
+    deploy(cluster)
+    for name in ("room/ann", "room/bob"):
+        write(cluster, name, "old")
+    backup = back_up(cluster)
+    for name in ("room/ann", "room/bob"):
+        write(cluster, name, "new")
+    agent.stop()
+    (directory(cluster, "n1") / "notes").write_text("torn")
+    change_boot_id(cluster, "n1")
+
+    replace_server(cluster, backup)
+    agent.start()
+    finish_recovery(cluster)
+    if not is_called_early:
+        wait_until("ann may leave the node", lambda: not files(cluster, "room/ann")["unsaved_on"])
+    assert (read(cluster, "room/ann"), read(cluster, "room/bob")) == ("old", "old new")
+    wait_until("the loss is reported", lambda: "set aside" in str(cluster.problems()))
+    for name in ("room/ann", "room/bob"):
+        stop(cluster, name)
+        assert not files(cluster, name)["unsaved_on"]
+    aside = (cluster.agent_directory("n1") / "data").glob("room*@*/notes")
+    assert [path.read_text() for path in aside] == ["torn"]
+
+
 @pytest.mark.timeout(240)
 @TWO_NODES
 def test_the_bucket_supplies_the_newest_complete_version_but_not_a_rehearsals(cluster):

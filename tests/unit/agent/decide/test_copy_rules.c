@@ -76,6 +76,17 @@ START_TEST(after_a_reboot_only_a_flushed_copy_is_used_unverified)
 }
 END_TEST
 
+START_TEST(after_a_reboot_a_bound_child_verifies_only_a_copy_of_a_lost_version)
+{
+    start.boot_id = "next";
+    files.unsaved = true;
+    record.state = COPY_STATE(IN_USE);
+    ck_assert_int_eq(copy_plan_start(&start), COPY_USE);
+    newest.number = 3;
+    ck_assert_int_eq(copy_plan_start(&start), COPY_VERIFY);
+}
+END_TEST
+
 START_TEST(after_a_reboot_only_a_flushed_copy_reports_its_error)
 {
     copy.error = (char *)"the store is full";
@@ -198,6 +209,7 @@ Suite *suite_copy_rules(void)
     tcase_add_test(tests, a_valid_copy_is_used_without_a_request);
     tcase_add_test(tests, a_copy_with_another_token_is_used_only_if_it_is_the_wanted_version);
     tcase_add_test(tests, after_a_reboot_only_a_flushed_copy_is_used_unverified);
+    tcase_add_test(tests, after_a_reboot_a_bound_child_verifies_only_a_copy_of_a_lost_version);
     tcase_add_test(tests, after_a_reboot_only_a_flushed_copy_reports_its_error);
     tcase_add_test(tests, a_missing_or_emptied_directory_is_restored_or_awaited);
     tcase_add_test(tests, a_directory_without_a_record_is_adopted_only_on_request);
