@@ -1,6 +1,7 @@
 """Performs faults, and the operator's work on machines."""
 
 import contextlib
+import re
 import shutil
 import signal
 import socket
@@ -299,9 +300,9 @@ class FaultDriver(FilesDriver):
         return self.remove_with_data("machine", names, *flags)
 
     def remove_lost_servers(self, names):
-        """The command reports the keys whose local files were there."""
+        """The command reports the keys whose local files were there, asleep or awake."""
         reply = self.remove_machines(names, "--dead")
-        assert reply.has_succeeded or "cannot wake" in reply.text, reply.text
+        assert reply.has_succeeded or re.search("cannot (wake|start)", reply.text), reply.text
 
     def remove_with_data(self, noun, names, *flags):
         """A machine that has the only copy of a key's files must not be removed by accident."""
