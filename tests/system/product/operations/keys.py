@@ -111,14 +111,20 @@ def release_an_artifact(model, dice):
 # ---------------------------------------------------------------- whole services
 
 
+def choose_stoppable(model, dice, names):
+    """A key with local files is held on a lost node, so nobody can tell that it has stopped."""
+    name = dice.choice(names)
+    return DRAFTS if name == NOTES and "lost" in model.vacant.values() else name
+
+
 @operation(Kind.KEYS)
 def restart_a_service(model, dice):
-    yield resumable(call("control", "restart", dice.choice(SERVICES)))
+    yield resumable(call("control", "restart", choose_stoppable(model, dice, SERVICES)))
 
 
 @operation(Kind.KEYS)
 def stop_a_service(model, dice):
-    name = dice.choice(SERVICES)
+    name = choose_stoppable(model, dice, SERVICES)
     model.stopped.add(name)
     yield repeatable(call("control", "stop", name))
     yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.5)
@@ -138,7 +144,7 @@ def remove_and_restore(model, dice, name):
 
 @operation(Kind.KEYS)
 def remove_and_restore_a_notebook(model, dice):
-    yield from remove_and_restore(model, dice, dice.choice((NOTES, *SAVED)))
+    yield from remove_and_restore(model, dice, choose_stoppable(model, dice, (NOTES, *SAVED)))
 
 
 @operation(Kind.KEYS)
