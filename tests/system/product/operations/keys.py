@@ -103,6 +103,9 @@ def release_an_artifact(model, dice):
     used, unused = model.unique("build"), model.unique("build")
     yield Step(call("in_turn", call("push", used), call("push", unused)))
     used, unused = (hashlib.sha256(text.encode()).hexdigest() for text in (used, unused))
+    if "low disk" in model.faults.values():  # that node downloads nothing
+        yield Step(brood("artifact rm", used, unused))
+        return
     yield deploy_service(model, dice.choice(SERVICES), artifact=used, is_hurried=True)
     yield Step(brood("artifact rm", unused))
     yield Step(brood("artifact rm", used), "refused")
