@@ -16,8 +16,7 @@
 /* Between two attempts for a destination without a usable route. */
 #define RETRY_MIN_MS 10u
 #define RETRY_MAX_MS 250u
-#define LIST_WAIT_MS 1000 /* after which a request is judged by the list that the proxy has */
-#define RETURN_MS 5000    /* see routes_expect_return */
+#define RETURN_MS 5000 /* see routes_expect_return */
 #define LOG_INTERVAL_MS 10000
 /* Requests for workers that a server has not answered yet. Each takes one commit at most. */
 #define WAKES_MAX 64
@@ -45,7 +44,6 @@ struct routes {
     GQueue awaiting_query, awaiting_list; /* before and after that query was sent */
     GQueue finished;                      /* to be called back by `idle` */
     uv_idle_t idle;
-    struct deadline list_limit;
 };
 
 /* The requests for a worker while visitors wait for it. The first one wakes it. The others keep it
@@ -498,18 +496,21 @@ enum cause routes_resolve(const struct routes *routes, const char *host, struct 
     return CAUSE_NONE;
 }
 
-bool routes_may_be_outdated(const struct routes *routes, bool has_asked)
+bool routes_must_ask(const struct routes *routes, enum cause cause, bool has_asked)
 {
     enum view_state state = server_view_state(routes->view);
-    return state == VIEW_UNKNOWN || (state != VIEW_DENIED && !has_asked);
+    if (state == VIEW_DENIED) return false;
+    if (state == VIEW_UNKNOWN || !has_asked) return true;
+    /* Clients and caches take a 404 as final, whereas they try again after a 503. */
+    return state == VIEW_OUTDATED && cause != CAUSE_STOPPED;
 }
 
 void routes_await_list(struct routes *routes, struct route_request *request)
 {
     route_enqueue_wait(request, &routes->awaiting_query);
-    server_view_refresh(routes->view, 0);
-    deadline_set(&routes->list_limit,
-                 MIN(routes->list_limit.due_ms, clock_boot_ms() + LIST_WAIT_MS));
+    /* Otherwise, one waiting request would poll leaderless servers as fast as they respond. */
+    bool is_outdated = server_view_state(routes->view) == VIEW_OUTDATED;
+    server_view_refresh(routes->view, is_outdated ? RETRY_MAX_MS : 0);
 }
 
 bool routes_acquire(struct routes *routes, const struct target *target,
@@ -605,14 +606,6 @@ static void on_answered(const Brood__Routes *answer, void *data)
     }
     if (server_view_state(routes->view) == VIEW_UNKNOWN) return;
     finish_all(routes, &routes->awaiting_list, CAUSE_NONE);
-    if (g_queue_is_empty(&routes->awaiting_query)) deadline_set(&routes->list_limit, UINT64_MAX);
-}
-
-static void on_list_overdue(void *data)
-{
-    struct routes *routes = data;
-    finish_all(routes, &routes->awaiting_list, CAUSE_NONE);
-    finish_all(routes, &routes->awaiting_query, CAUSE_NONE);
 }
 
 static void on_servers_needed(void *data)
@@ -639,7 +632,6 @@ struct routes *routes_open(const struct routes_options *options)
     client_keep_connections(options->client, WAKES_MAX + 1);
     uv_idle_init(options->loop, &routes->idle);
     routes->idle.data = routes;
-    deadline_open(&routes->list_limit, options->loop, on_list_overdue, routes);
     routes->view = server_view_open(&(struct server_view_options){.links = &routes->links,
                                                                   .client = options->client,
                                                                   .endpoints = options->endpoints,
@@ -656,5 +648,5 @@ void routes_close(struct routes *routes)
     g_hash_table_unref(routes->destinations);
     g_hash_table_unref(routes->services);
     g_free(routes->links.network);
-    HANDLES_CLOSE(g_free, routes, &routes->idle, &routes->list_limit.timer);
+    HANDLES_CLOSE(g_free, routes, &routes->idle);
 }

@@ -43,10 +43,10 @@ struct key_source {
 /* Sets `target` for a host name in lower case, and returns CAUSE_NONE or why there is none. */
 enum cause routes_resolve(const struct routes *routes, const char *host, struct key_source key,
                           struct target *target);
-/* Whether the servers can be asked before a request is refused, because the list may be a moment
- * old. That is always necessary before their first response. */
-bool routes_may_be_outdated(const struct routes *routes, bool has_asked);
-/* Waits for their next response, but not for long, and ends with ROUTE_TRY_AGAIN. */
+/* Whether the servers must be asked before a request is refused for `cause`, because the list may
+ * be outdated. `has_asked`: the request has already been through routes_await_list. */
+bool routes_must_ask(const struct routes *routes, enum cause cause, bool has_asked);
+/* Waits until the next query has succeeded or failed, and ends with ROUTE_TRY_AGAIN. */
 void routes_await_list(struct routes *routes, struct route_request *request);
 
 /* Gives the request a route: to the worker, or to the ready replicas in turn. Returns false if

@@ -172,8 +172,8 @@ static void take_routes(struct server_view *view, Brood__Routes *routes, bool is
 {
     /* Only a leader may go back, after a recovery from a backup. */
     bool is_behind = view->is_stale && view->list != NULL && routes->index < view->index;
+    view->state = view->is_stale || is_leaderless ? VIEW_OUTDATED : VIEW_CURRENT;
     view->is_stale = is_leaderless;
-    view->state = is_leaderless ? VIEW_OUTDATED : VIEW_CURRENT;
     if (is_behind) {
         endpoints_failed(view->options.endpoints);
         view->options.answered(NULL, view->options.data);

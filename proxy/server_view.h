@@ -26,7 +26,7 @@ struct server_view_options {
 enum view_state {
     VIEW_UNKNOWN, /* no server has responded yet */
     VIEW_CURRENT,
-    VIEW_OUTDATED, /* the last query has failed, or there is no leader */
+    VIEW_OUTDATED, /* the last query has failed, or was not answered by a leader */
     VIEW_DENIED,   /* the servers refuse the token, so the list is empty */
 };
 

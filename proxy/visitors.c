@@ -412,7 +412,7 @@ static void step_routing(struct visitor *visitor)
     if (exchange->target.is_stopped) cause = CAUSE_STOPPED;
     if (cause == CAUSE_NONE) {
         routes_await(routes, &exchange->target, &visitor->routing);
-    } else if (routes_may_be_outdated(routes, exchange->has_asked_servers)) {
+    } else if (routes_must_ask(routes, cause, exchange->has_asked_servers)) {
         exchange->has_asked_servers = true;
         routes_await_list(routes, &visitor->routing);
     } else {

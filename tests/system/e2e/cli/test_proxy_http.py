@@ -554,6 +554,23 @@ def test_a_worker_that_may_have_a_stream_does_not_give_way_when_a_link_ends(clus
     proxy.thaw()
 
 
+def test_a_host_is_called_unknown_only_if_the_servers_confirm_that(cluster):
+    deploy(cluster, "old", "on_demand", sys.executable, "-Sc", SHOW_KEY)
+    assert cluster.run("stop", "old").returncode == 0
+    proxy = start_proxy(cluster)
+    proxy.freeze()
+    deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
+    cluster.server(1).freeze()
+    proxy.thaw()
+    alice, unknown, stopped = (
+        visit(request(host=f"{name}.localhost")) for name in ("alice.notes", "none", "bob.old")
+    )
+    assert stopped.read_failure() == (503, "stopped"), "once a query has failed"
+    cluster.server(1).thaw()
+    assert alice.read_response() == (200, b"alice")
+    assert unknown.read_failure() == (404, "unknown_host")
+
+
 def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_api(cluster):
     deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
     servers = pathlib.Path(cluster.directory, "servers")
