@@ -140,8 +140,9 @@ static bool dispose(struct copy_job *job, GError **error)
     g_autofree char *path = copy_job_directory(job);
     enum copy_disposal disposal = COPY_DELETE;
     if (examine(path) == COPY_DIRECTORY_FILLED)
-        disposal = copy_plan_disposal(job->record, files != NULL ? files->files_id : 0,
-                                      files != NULL ? files->version : NULL);
+        disposal =
+            copy_plan_disposal(job->record, job->node->boot_id, files != NULL ? files->files_id : 0,
+                               files != NULL ? files->version : NULL);
     if (disposal == COPY_COMPARE)
         disposal = equals_version(job, job->record->copy->version) ? COPY_DELETE : COPY_SET_ASIDE;
     bool is_gone = false;

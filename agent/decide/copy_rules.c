@@ -1,5 +1,6 @@
 #include "agent/decide/copy_rules.h"
 #include "lib/base/message.h"
+#include "lib/model/saved_files.h"
 #include <string.h>
 
 #define FIRST_CHECK_MS 2000
@@ -39,7 +40,7 @@ bool copy_must_replace(const Brood__CopyRecord *record, const Brood__FilesVersio
 
 bool copy_is_ahead(const Brood__CopyRecord *record, const Brood__FilesVersion *newest)
 {
-    return number_of(record->copy->version) > number_of(newest);
+    return files_version_is_later(record->copy->version, newest);
 }
 
 bool copy_is_trusted(const Brood__CopyRecord *record, const char *boot_id)
@@ -74,7 +75,7 @@ static enum copy_plan plan_with_token(const struct copy_start *start)
     bool is_trusted = copy_is_trusted(start->record, start->boot_id);
     bool is_saved = is_trusted && start->record->state == COPY_STATE(SAVED);
     if (!is_present(start)) return files->unsaved && !is_saved ? COPY_WAIT : COPY_REPLACE;
-    if (is_trusted || files->version == NULL) return COPY_USE;
+    if (is_trusted) return COPY_USE;
     /* Only a recovery binds a child to a copy that may have been damaged already. */
     return files->unsaved && !copy_is_ahead(start->record, files->version) ? COPY_USE : COPY_VERIFY;
 }
@@ -182,13 +183,17 @@ uint64_t copy_count_failure(struct copy_failures *failures, bool is_temporary, u
 
 /* ---------------------------------------------------------------- removal */
 
-enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, uint64_t files_id,
-                                      const Brood__FilesVersion *newest)
+enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const char *boot_id,
+                                      uint64_t files_id, const Brood__FilesVersion *newest)
 {
     if (record != NULL && record->state == COPY_STATE(RESTORING)) return COPY_DELETE;
     if (record == NULL || record->is_local || record->copy->unsaved) return COPY_SET_ASIDE;
-    if (record->copy->files_id == files_id && copy_is_ahead(record, newest)) return COPY_SET_ASIDE;
-    return record->state == COPY_STATE(SAVED) ? COPY_DELETE : COPY_COMPARE;
+    /* Objects are not compared, because a rollback makes earlier ones the newest version. */
+    if (record->copy->files_id == files_id && number_of(record->copy->version) > number_of(newest))
+        return COPY_SET_ASIDE;
+    /* A loss of power may have kept a later process's writes, but not the record of its start. */
+    bool is_saved = record->state == COPY_STATE(SAVED) && copy_is_trusted(record, boot_id);
+    return is_saved ? COPY_DELETE : COPY_COMPARE;
 }
 
 char *copy_reported_error(const Brood__CopyRecord *record, const char *boot_id)

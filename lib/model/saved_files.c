@@ -22,6 +22,20 @@
 #define AGE_OFFSET_MS 10000
 #define AGE_MAX_MS (UINT64_C(1) << 48)
 
+/* ----------------------------------------------------------------- versions */
+
+uint64_t files_version_last_object(const Brood__FilesVersion *version)
+{
+    return version != NULL ? MAX(version->base_id, version->difference_id) : 0;
+}
+
+bool files_version_is_later(const Brood__FilesVersion *version, const Brood__FilesVersion *other)
+{
+    if (version == NULL) return false;
+    return version->number > (other != NULL ? other->number : 0) ||
+           files_version_last_object(version) > files_version_last_object(other);
+}
+
 /* ------------------------------------------------------------------ packing */
 
 struct writer {

@@ -14,6 +14,12 @@
 #define OBJECT_INDEX_SHIFT 16
 #define SAVED_FILES_MAX (LIMIT_FILES_VERSIONS + LIMIT_FILES_RETAINED)
 
+/* The id of the object that completes the version, or 0 for NULL. */
+uint64_t files_version_last_object(const Brood__FilesVersion *version);
+/* Whether `version` may have been saved after `other`. Either may be NULL, which is earlier than
+ * all. Numbers alone cannot tell, because they repeat after a recovery from a backup. */
+bool files_version_is_later(const Brood__FilesVersion *version, const Brood__FilesVersion *other);
+
 /* Immutable and reference-counted. Functions accept NULL, which has no versions, unless noted. */
 struct saved_files {
     gatomicrefcount references;

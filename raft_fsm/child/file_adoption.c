@@ -16,15 +16,9 @@
 #define ERROR_NOT_STORED "its newest files were not in the backup or the store"
 #define ERROR_NO_VERSION "none of its versions was in the backup or the store"
 
-/* The id of the object that completes the version, which may be NULL. */
-static uint64_t last_object(const Brood__FilesVersion *version)
-{
-    return version != NULL ? MAX(version->base_id, version->difference_id) : 0;
-}
-
 static uint64_t upload_index(const Brood__FilesVersion *version)
 {
-    return last_object(version) >> OBJECT_INDEX_SHIFT;
+    return files_version_last_object(version) >> OBJECT_INDEX_SHIFT;
 }
 
 /* ------------------------------------------------------------------ records */
@@ -286,7 +280,8 @@ static bool merge_version(const struct state *state, struct holder *holder,
     if (!is_own && !is_replacement(claim) &&
         !state_files_may_be_lost(state, upload_index(&version)))
         return false;
-    if (version.number <= newest.number || last_object(&version) <= last_object(&newest))
+    if (version.number <= newest.number ||
+        files_version_last_object(&version) <= files_version_last_object(&newest))
         return false;
     if (is_replacement(claim) && newest.number != 0)
         saved_files_set(&record->files, saved_files_retain_newest(record->files));
@@ -306,15 +301,15 @@ static bool merge_version(const struct state *state, struct holder *holder,
 static bool has_later_version(const struct key_record *record, const Brood__FilesCopy *copy)
 {
     Brood__FilesVersion newest = saved_files_newest(record->files);
-    uint64_t number = copy->version != NULL ? copy->version->number : 0;
-    return number > newest.number || last_object(copy->version) > last_object(&newest);
+    return files_version_is_later(copy->version, &newest);
 }
 
 /* A child may start while its replacement is being stored, so a later epoch proves nothing. */
 static bool was_replaced(const struct key_record *record, const Brood__FilesCopy *copy)
 {
     Brood__FilesVersion newest = saved_files_newest(record->files);
-    return newest.origin != ORIGIN(SAVE) && last_object(copy->version) < newest.base_id;
+    return newest.origin != ORIGIN(SAVE) &&
+           files_version_last_object(copy->version) < newest.base_id;
 }
 
 /* Binds the child to the node, which then saves the copy again. */
@@ -437,7 +432,8 @@ bool file_adoption_has_missed(const struct state *state, const char *node,
     if (!state_find_files(state, copy->name, copy->files_id, &owner))
         return state_files_may_be_lost(state, copy->files_id);
     if (copy->is_local || files_copy_is_valid(state, &owner, node, copy->copy_epoch)) return false;
-    if (!copy->unsaved && saved_files_has_object(owner.files, last_object(copy->version)))
+    if (!copy->unsaved &&
+        saved_files_has_object(owner.files, files_version_last_object(copy->version)))
         return false;
     return state_files_may_be_lost(state, MAX(claim.epoch, upload_index(copy->version)));
 }

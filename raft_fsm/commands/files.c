@@ -391,8 +391,9 @@ static bool is_damaged_binding(const struct state *state, const struct files_own
 {
     if (!copy->set_aside || g_strcmp0(owner->unsaved_on, node) != 0) return false;
     if (copy->copy_epoch != owner->copy_epoch) return false;
+    Brood__FilesVersion newest = saved_files_newest(owner->files);
     return copy->epoch >= unsaved_epoch(owner) && copy->epoch < state->era.index &&
-           copy->version != NULL && copy->version->number > saved_files_newest(owner->files).number;
+           files_version_is_later(copy->version, &newest);
 }
 
 /* Sets `*owner` unless there is no news. */

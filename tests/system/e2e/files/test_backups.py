@@ -205,15 +205,19 @@ def test_the_bucket_beats_a_copy_whose_last_writes_a_loss_of_power_has_taken(clu
 
 @pytest.mark.root
 @pytest.mark.timeout(180)
-@pytest.mark.parametrize("is_called_early", [False, True])
+@pytest.mark.parametrize("is_in_backup", [False, True], ids=["new", "old"])
+@pytest.mark.parametrize("is_called_early", [False, True], ids=["asleep", "called"])
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1, server_flags=FLAGS)
-def test_a_copy_of_a_lost_version_is_verified_after_a_loss_of_power(cluster, is_called_early):
+def test_a_copy_of_a_lost_version_is_verified_after_a_loss_of_power(
+    cluster, is_called_early, is_in_backup
+):
     require_wrapper("unshare", "--mount")
     agent = cluster.programs["agent-n1"]
     deploy(cluster)
+    backup = None if is_in_backup else back_up(cluster)
     for name in ("room/ann", "room/bob"):
         write(cluster, name, "old")
-    backup = back_up(cluster)
+    backup = backup or back_up(cluster)
     for name in ("room/ann", "room/bob"):
         write(cluster, name, "new")
     agent.stop()
@@ -225,7 +229,8 @@ def test_a_copy_of_a_lost_version_is_verified_after_a_loss_of_power(cluster, is_
     finish_recovery(cluster)
     if not is_called_early:
         wait_until("ann may leave the node", lambda: not files(cluster, "room/ann")["unsaved_on"])
-    assert (read(cluster, "room/ann"), read(cluster, "room/bob")) == ("old", "old new")
+    assert call(cluster, "room/ann", "touch notes; xargs <notes") == ("old" if is_in_backup else "")
+    assert read(cluster, "room/bob") == "old new"
     wait_until("the loss is reported", lambda: "set aside" in str(cluster.problems()))
     for name in ("room/ann", "room/bob"):
         stop(cluster, name)

@@ -206,6 +206,41 @@ def test_a_copy_is_verified_after_a_crash_of_its_machine(cluster, is_damaged):
 
 @pytest.mark.root
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_files_without_a_version_are_set_aside_after_a_crash_of_their_machine(cluster):
+    require_wrapper("unshare", "--mount")
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    run(cluster, "true")
+    kill_node(cluster, "n1")
+    (directory(cluster, "n1") / "notes").write_text("torn")
+    change_boot_id(cluster, "n1")
+    cluster.start()
+    wait_until("the loss is reported", lambda: "set aside" in str(cluster.problems()))
+    assert run(cluster, "ls") == ""
+    aside = (cluster.agent_directory("n1") / "data").glob("room*@*/notes")
+    assert [path.read_text() for path in aside] == ["torn"]
+
+
+@pytest.mark.root
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_changes_are_set_aside_if_a_crash_has_set_back_the_record_of_their_copy(cluster):
+    require_wrapper("unshare", "--mount")
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    run(cluster, "printf a >notes")
+    stop(cluster)
+    cluster.programs["agent-n1"].stop()
+    # As if the key had woken again, and only its own write had reached the disk.
+    (directory(cluster, "n1") / "notes").write_text("ab")
+    change_boot_id(cluster, "n1")
+    cluster.start()
+    start(cluster)
+    assert run(cluster, "cat notes") == "a"
+    aside = (cluster.agent_directory("n1") / "data").glob("room*@*/notes")
+    assert [path.read_text() for path in aside] == ["ab"]
+    wait_until("the loss is reported", lambda: "set aside" in str(cluster.problems()))
+
+
+@pytest.mark.root
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_a_damaged_copy_is_not_preferred_because_its_node_boots_before_the_servers(cluster):
     """The power fails while the key stops, so the agent owes a save that it cannot make."""
     require_wrapper("unshare", "--mount")

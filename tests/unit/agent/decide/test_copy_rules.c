@@ -71,8 +71,8 @@ START_TEST(after_a_reboot_only_a_flushed_copy_is_used_unverified)
         ck_assert(copy_must_ask(&start) != is_flushed);
     }
     record.state = COPY_STATE(IN_USE);
-    files.version = NULL;
-    ck_assert_int_eq(copy_plan_start(&start), COPY_USE);
+    files.version = copy.version = NULL;
+    ck_assert_int_eq(copy_plan_start(&start), COPY_VERIFY);
 }
 END_TEST
 
@@ -84,6 +84,13 @@ START_TEST(after_a_reboot_a_bound_child_verifies_only_a_copy_of_a_lost_version)
     ck_assert_int_eq(copy_plan_start(&start), COPY_USE);
     newest.number = 3;
     ck_assert_int_eq(copy_plan_start(&start), COPY_VERIFY);
+    newest.number = own_version.number;
+    newest.base_id--;
+    ck_assert_int_eq(copy_plan_start(&start), COPY_VERIFY);
+    files.version = NULL;
+    ck_assert_int_eq(copy_plan_start(&start), COPY_VERIFY);
+    copy.version = NULL; /* all of its saves have failed */
+    ck_assert_int_eq(copy_plan_start(&start), COPY_USE);
 }
 END_TEST
 
@@ -120,7 +127,7 @@ START_TEST(a_directory_without_a_record_is_adopted_only_on_request)
 {
     start.record = NULL;
     ck_assert_int_eq(copy_plan_start(&start), COPY_REPLACE);
-    ck_assert_int_eq(copy_plan_disposal(NULL, 10, &newest), COPY_SET_ASIDE);
+    ck_assert_int_eq(copy_plan_disposal(NULL, "this", 10, &newest), COPY_SET_ASIDE);
     files.adopts_directory = true;
     ck_assert_int_eq(copy_plan_start(&start), COPY_ADOPT);
     start.directory = COPY_DIRECTORY_EMPTY;
@@ -143,13 +150,14 @@ END_TEST
 
 START_TEST(what_may_exist_nowhere_else_is_set_aside)
 {
-    ck_assert_int_eq(copy_plan_disposal(&record, 10, &newest), COPY_DELETE);
-    ck_assert_int_eq(copy_plan_disposal(&record, 11, NULL), COPY_DELETE);
-    ck_assert_int_eq(copy_plan_disposal(&record, 10, NULL), COPY_SET_ASIDE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 10, &newest), COPY_DELETE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 11, NULL), COPY_DELETE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 10, NULL), COPY_SET_ASIDE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "next", 10, &newest), COPY_COMPARE);
     record.state = COPY_STATE(IN_USE);
-    ck_assert_int_eq(copy_plan_disposal(&record, 10, &newest), COPY_COMPARE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 10, &newest), COPY_COMPARE);
     copy.unsaved = true;
-    ck_assert_int_eq(copy_plan_disposal(&record, 10, &newest), COPY_SET_ASIDE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 10, &newest), COPY_SET_ASIDE);
 }
 END_TEST
 
