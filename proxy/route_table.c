@@ -501,8 +501,8 @@ bool routes_must_ask(const struct routes *routes, enum cause cause, bool has_ask
     enum view_state state = server_view_state(routes->view);
     if (state == VIEW_DENIED) return false;
     if (state == VIEW_UNKNOWN || !has_asked) return true;
-    /* Clients and caches take a 404 as final, whereas they try again after a 503. */
-    return state == VIEW_OUTDATED && cause != CAUSE_STOPPED;
+    /* The service may be newer than the list, and clients and caches take a 404 as final. */
+    return state == VIEW_OUTDATED && cause == CAUSE_UNKNOWN_HOST;
 }
 
 void routes_await_list(struct routes *routes, struct route_request *request)

@@ -19,6 +19,9 @@
 #define LINGER_MS 2000
 #define LOGGED_PATH_BYTES 1024
 #define WAITING_PAGE_MS 2000
+/* For a host that is not in the list. It covers an election, but is short, so that scanners do not
+ * use up the connections during an outage of the servers. */
+#define UNKNOWN_HOST_WAIT_MS 10000
 
 enum phase {
     PHASE_IDLE,
@@ -412,12 +415,16 @@ static void step_routing(struct visitor *visitor)
     if (exchange->target.is_stopped) cause = CAUSE_STOPPED;
     if (cause == CAUSE_NONE) {
         routes_await(routes, &exchange->target, &visitor->routing);
-    } else if (routes_must_ask(routes, cause, exchange->has_asked_servers)) {
-        exchange->has_asked_servers = true;
-        routes_await_list(routes, &visitor->routing);
-    } else {
+    } else if (!routes_must_ask(routes, cause, exchange->has_asked_servers)) {
         fail(visitor, cause);
         return;
+    } else if (cause == CAUSE_UNKNOWN_HOST && exchange->has_asked_servers &&
+               uv_now(visitor->all->loop) >= exchange->began_ms + UNKNOWN_HOST_WAIT_MS) {
+        fail(visitor, CAUSE_SERVERS_UNREACHABLE);
+        return;
+    } else {
+        exchange->has_asked_servers = true;
+        routes_await_list(routes, &visitor->routing);
     }
     bool may_see_page = cause == CAUSE_NONE && forwarding_is_navigation(&visitor->request);
     wait_until_age(visitor, may_see_page ? WAITING_PAGE_MS : UINT64_MAX);

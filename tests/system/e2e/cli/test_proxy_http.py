@@ -570,6 +570,10 @@ def test_a_host_is_called_unknown_only_if_the_servers_confirm_that(cluster):
     assert alice.read_response() == (200, b"alice")
     assert unknown.read_failure() == (404, "unknown_host")
 
+    cluster.server(1).stop()
+    assert visit(request(host="none.localhost")).read_failure() == (504, "servers_unreachable")
+    cluster.start()
+
 
 def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_api(cluster):
     deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
