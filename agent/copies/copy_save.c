@@ -37,7 +37,7 @@ static void load_index(struct copy_job *job)
         memory->has_unstored_index = false;
     }
     memory->entry_count = file_index_count(memory->index);
-    if (version != NULL && file_index_number(memory->index) != version->number)
+    if (version != NULL && !file_index_describes(memory->index, version))
         copy_record_doubt(job->record, version);
 }
 
@@ -132,8 +132,7 @@ static void follow_response(struct copy_job *job, const Brood__SaveResponse *res
         job->outcome = OUTCOME_FENCED;
     } else if (response->result == BROOD__SAVE_RESPONSE__RESULT__COMMITTED) {
         file_index_free(job->memory.index);
-        job->memory.index =
-            file_capture_commit(g_steal_pointer(&job->capture), version->number, version->base_id);
+        job->memory.index = file_capture_commit(g_steal_pointer(&job->capture), version);
         job->memory.has_unstored_index = true;
         record_saved(job, version);
     } else {

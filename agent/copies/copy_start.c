@@ -31,16 +31,8 @@ static enum copy_directory examine(const char *path)
 }
 
 /* Reads every file. False also if that fails. */
-static bool equals_version(struct copy_job *job, const Brood__FilesVersion *version)
+static bool equals_index(const char *path, struct file_index *index)
 {
-    g_autofree char *path = copy_job_directory(job);
-    g_autofree char *index_path = copy_job_index_path(job);
-    if (version == NULL) return examine(path) != COPY_DIRECTORY_FILLED;
-    if (job->memory.index == NULL) job->memory.index = file_index_read(index_path, NULL);
-    struct file_index *index = job->memory.index;
-    if (index == NULL || file_index_number(index) != version->number ||
-        file_index_base_id(index) != version->base_id)
-        return false;
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
     const struct capture_options options = {.max_bytes = LIMIT_FILES_BYTES, .is_thorough = true};
@@ -48,6 +40,23 @@ static bool equals_version(struct copy_job *job, const Brood__FilesVersion *vers
     bool is_checked = file_check(index, directory, &options, &differs, NULL);
     close(directory);
     return is_checked && !differs;
+}
+
+/* The same for a version, which may be NULL. */
+static bool equals_version(struct copy_job *job, const Brood__FilesVersion *version)
+{
+    g_autofree char *path = copy_job_directory(job);
+    g_autofree char *index_path = copy_job_index_path(job);
+    if (version == NULL) {
+        /* It may contain what is never saved, such as a socket. */
+        struct file_index *empty = file_index_new();
+        bool is_empty = equals_index(path, empty);
+        file_index_free(empty);
+        return is_empty;
+    }
+    if (job->memory.index == NULL) job->memory.index = file_index_read(index_path, NULL);
+    struct file_index *index = job->memory.index;
+    return index != NULL && file_index_describes(index, version) && equals_index(path, index);
 }
 
 /* ---------------------------------------------------------------- removal */
@@ -218,8 +227,7 @@ static struct file_index *unpack(struct copy_job *job, const char *path, int bas
     bool changes_owner = geteuid() == 0 && !job->ownership.takes_back;
     const struct restore_options options = {.base = base,
                                             .difference = difference,
-                                            .number = version->number,
-                                            .base_id = version->base_id,
+                                            .version = version,
                                             .max_bytes = LIMIT_FILES_BYTES,
                                             .owner = changes_owner ? &job->ownership : NULL,
                                             .unpacker = job->node->unpacker,

@@ -320,7 +320,10 @@ void saves_review_disk(struct saves *saves, const Brood__MachineResources *resou
         shortage.inodes -= MIN(shortage.inodes, 1);
         count++;
         copy_uncache(copy);
-        copy->removal = COPY_ERASE;
+        /* Not COPY_ERASE: after a loss of power, the directory may have more than its version. */
+        copy->removal = COPY_DISPOSE;
+        g_clear_pointer(&copy->newest, message_free);
+        if (version != NULL) copy->newest = message_copy(&version->base);
         copy_wake(copy);
     }
     saves->counts.evictions += count;

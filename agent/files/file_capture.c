@@ -226,14 +226,15 @@ bool file_capture_finish(struct file_capture *capture, const struct capture_opti
     return true;
 }
 
-struct file_index *file_capture_commit(struct file_capture *capture, uint64_t number,
-                                       uint64_t base_id)
+struct file_index *file_capture_commit(struct file_capture *capture,
+                                       const Brood__FilesVersion *version)
 {
     g_assert(capture->object >= 0);
     struct file_index *index = g_steal_pointer(&capture->changes.next);
     /* The ids come from a server. If it names another base, no difference can be made from that. */
-    if (!capture->changes.is_base && base_id != capture->base_id) index->spent_bytes = SPENT_ALL;
-    file_index_set_version(index, number, base_id);
+    if (!capture->changes.is_base && version->base_id != capture->base_id)
+        index->spent_bytes = SPENT_ALL;
+    file_index_set_version(index, version);
     file_capture_free(capture);
     return index;
 }

@@ -57,10 +57,10 @@ struct capture_object {
 bool file_capture_finish(struct file_capture *capture, const struct capture_options *options,
                          struct capture_object *object, GError **error);
 
-/* Frees a capture that was committed as version `number`, and returns the index of that version,
- * which the caller owns. `base_id` is the version's base. Does no I/O except to close files. */
-struct file_index *file_capture_commit(struct file_capture *capture, uint64_t number,
-                                       uint64_t base_id);
+/* Frees a capture that was committed as `version`, and returns the index of that version, which the
+ * caller owns. Does no I/O except to close files. */
+struct file_index *file_capture_commit(struct file_capture *capture,
+                                       const Brood__FilesVersion *version);
 /* Discards a capture. Accepts NULL. */
 void file_capture_free(struct file_capture *capture);
 

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#define FORMAT 1
+#define FORMAT 2
 #define CHECKSUM_BYTES 8
 /* Costs, as the bytes of content that take as long. A base needs a process. */
 #define ENTRY_COST_BYTES 512
@@ -42,16 +42,18 @@ void file_index_free(struct file_index *index)
     g_free(index);
 }
 
-void file_index_set_version(struct file_index *index, uint64_t number, uint64_t base_id)
+void file_index_set_version(struct file_index *index, const Brood__FilesVersion *version)
 {
-    g_assert(number != 0 && base_id != 0);
-    index->number = number;
-    index->base_id = base_id;
+    g_assert(version->number != 0 && version->base_id != 0);
+    index->number = version->number;
+    index->base_id = version->base_id;
+    index->difference_id = version->difference_id;
 }
 
-uint64_t file_index_number(const struct file_index *index)
+bool file_index_describes(const struct file_index *index, const Brood__FilesVersion *version)
 {
-    return index->number;
+    return index->number == version->number && index->base_id == version->base_id &&
+           index->difference_id == version->difference_id;
 }
 
 uint64_t file_index_base_id(const struct file_index *index)
@@ -116,8 +118,9 @@ GByteArray *file_index_encode(const struct file_index *index)
 {
     GByteArray *bytes = g_byte_array_new();
     struct byte_sink sink = {.write = byte_array_write, .data = bytes};
-    const uint64_t numbers[] = {FORMAT, index->number, index->base_id, index->seed,
-                                index->spent_bytes};
+    const uint64_t numbers[] = {FORMAT,         index->number,
+                                index->base_id, index->difference_id,
+                                index->seed,    index->spent_bytes};
     EACH_IN (const uint64_t, number, numbers, G_N_ELEMENTS(numbers))
         byte_sink_number(&sink, 8, *number);
     EACH_ELEMENT (const struct indexed_file, file, index->files) {
@@ -157,8 +160,9 @@ static bool decode(struct file_index *index, const uint8_t *bytes, size_t size, 
     struct byte_range range = {bytes, size};
     struct byte_source source = {.read = byte_range_read, .data = &range};
     uint64_t format = 0;
-    uint64_t *const numbers[] = {&format, &index->number, &index->base_id, &index->seed,
-                                 &index->spent_bytes};
+    uint64_t *const numbers[] = {&format,         &index->number,
+                                 &index->base_id, &index->difference_id,
+                                 &index->seed,    &index->spent_bytes};
     for (size_t i = 0; i < G_N_ELEMENTS(numbers); i++)
         if (!byte_source_number(&source, 8, numbers[i], error)) return false;
     if (format != FORMAT) return error_set(error, ERROR_INVALID, "the format is unknown");

@@ -6,6 +6,7 @@
 #ifndef BROOD_AGENT_FILES_FILE_INDEX_H
 #define BROOD_AGENT_FILES_FILE_INDEX_H
 
+#include "lib/model/schema/status.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -17,10 +18,11 @@ struct file_index *file_index_new(void);
 /* Accepts NULL. */
 void file_index_free(struct file_index *index);
 
-/* Names the version that the index describes. Neither number may be 0. */
-void file_index_set_version(struct file_index *index, uint64_t number, uint64_t base_id);
-/* Both are 0 for the index of no version. */
-uint64_t file_index_number(const struct file_index *index);
+/* Names the version that the index describes. Neither its number nor its base may be 0. */
+void file_index_set_version(struct file_index *index, const Brood__FilesVersion *version);
+/* Compares the objects too, because numbers repeat after a recovery from a backup. */
+bool file_index_describes(const struct file_index *index, const Brood__FilesVersion *version);
+/* Returns 0 for the index of no version. */
 uint64_t file_index_base_id(const struct file_index *index);
 /* The number of its entries, including those that were removed since the base. */
 size_t file_index_count(const struct file_index *index);
@@ -28,7 +30,8 @@ size_t file_index_count(const struct file_index *index);
 uint64_t file_index_size_bytes(const struct file_index *index);
 
 /* Replaces the file at `path`, without flushing it. After a crash the file may be damaged, which
- * file_index_read detects, or describe an older version, which file_index_number shows. Blocks. */
+ * file_index_read detects, or describe an older version, which file_index_describes shows.
+ * Blocks. */
 bool file_index_write(const struct file_index *index, const char *path, GError **error);
 /* Returns NULL with ERROR_NOT_FOUND if there is no such file, and with ERROR_INVALID if it is
  * damaged. Blocks. */

@@ -24,7 +24,7 @@ struct indexed_file {
 };
 
 struct file_index {
-    uint64_t number, base_id;
+    uint64_t number, base_id, difference_id;
     uint64_t seed; /* of the hashes, so that a program's visitors cannot prepare collisions */
     uint64_t spent_bytes; /* the cost of the differences from this base so far */
     /* Of struct indexed_file, by entry_path_compare. It has an ENTRY_REMOVED for each path that has

@@ -244,6 +244,6 @@ struct file_index *file_restore(int directory, const struct restore_options *opt
         file_index_free(restoration.index);
         return NULL;
     }
-    file_index_set_version(restoration.index, options->number, options->base_id);
+    file_index_set_version(restoration.index, options->version);
     return restoration.index;
 }

@@ -10,10 +10,10 @@
 
 /* Everything is borrowed for the duration of the call. */
 struct restore_options {
-    int base;                 /* a file or a pipe, which is read from its current offset */
-    int difference;           /* likewise, or -1 */
-    uint64_t number, base_id; /* of the version, for the index */
-    uint64_t max_bytes;       /* of file_index_size_bytes */
+    int base;       /* a file or a pipe, which is read from its current offset */
+    int difference; /* likewise, or -1 */
+    const Brood__FilesVersion *version; /* that they hold, for the index */
+    uint64_t max_bytes;                 /* of file_index_size_bytes */
     /* Who gets the files and the directory; NULL leaves them to the agent's user. Only root may set
      * it. A later ownership_change would skip the contents of directories that anyone may write. */
     const struct ownership *owner;

@@ -222,6 +222,21 @@ def test_files_without_a_version_are_set_aside_after_a_crash_of_their_machine(cl
 
 @pytest.mark.root
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_socket_is_not_taken_for_a_change_after_a_reboot(cluster):
+    require_wrapper("unshare", "--mount")
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    bind = "import socket; socket.socket(socket.AF_UNIX).bind(chr(115))"
+    run(cluster, f"/usr/bin/python3 -Sc '{bind}'")
+    stop(cluster)
+    cluster.programs["agent-n1"].stop()
+    change_boot_id(cluster, "n1")
+    cluster.start()
+    start(cluster)
+    assert run(cluster, "echo $(ls)") == "s"
+
+
+@pytest.mark.root
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_changes_are_set_aside_if_a_crash_has_set_back_the_record_of_their_copy(cluster):
     require_wrapper("unshare", "--mount")
     deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
@@ -434,8 +449,9 @@ def test_files_become_saved_and_are_erased_with_their_key(cluster):
     assert run(cluster, "ls") == ""
 
 
+@pytest.mark.parametrize("has_lost_power", [False, True])
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
-def test_the_copy_that_was_used_first_is_evicted_from_a_short_disk(cluster):
+def test_the_copy_that_was_used_first_is_evicted_from_a_short_disk(cluster, has_lost_power):
     if not isolate_mounts():
         pytest.skip("needs the right to mount")
     disk = cluster.agent_directory("n1")
@@ -448,9 +464,19 @@ def test_the_copy_that_was_used_first_is_evicted_from_a_short_disk(cluster):
         for key in ("ann", "bob"):
             run(cluster, f"echo {key} >notes; head -c 3000000 /dev/zero | tr '\\\\0' x >bulk", key)
             stop(cluster, f"room/{key}")
+        if has_lost_power:
+            cluster.programs["agent-n1"].stop()
+            (directory(cluster, "n1") / "notes").write_text("a later write")
+            change_boot_id(cluster, "n1")
+            cluster.start()
         space = os.statvfs(disk)
         (disk / "filler").write_bytes(bytes(space.f_bavail * space.f_frsize - (3 << 20)))
-        wait_until("one is evicted", lambda: listed(cluster, "n1") == ["room/bob"], every=0.2)
+        wait_until("one is evicted", lambda: ANN not in listed(cluster, "n1"), every=0.2)
+        if has_lost_power:
+            aside = (disk / "data").glob("room*@*/notes")
+            assert [path.read_text() for path in aside] == ["a later write"]
+        else:
+            assert listed(cluster, "n1") == ["room/bob"]
         (disk / "filler").unlink()
         start(cluster)
         assert run(cluster, "echo $(cat notes; wc -c <bulk)") == "ann 3000000"

@@ -124,6 +124,15 @@ static void store(const struct capture_object *object)
                                        G_FILE_SET_CONTENTS_NONE, 0644, NULL));
 }
 
+Brood__FilesVersion rig_version(void)
+{
+    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
+    version.number = MAX(rig.number, 1);
+    version.base_id = MAX(rig.base_id, 1);
+    version.difference_id = rig.has_difference ? version.number : 0;
+    return version;
+}
+
 bool rig_try_save(GError **error)
 {
     struct file_capture *capture;
@@ -136,7 +145,8 @@ bool rig_try_save(GError **error)
     }
     store(&object);
     file_index_free(rig.index);
-    rig.index = file_capture_commit(capture, rig.number, rig.base_id);
+    const Brood__FilesVersion version = rig_version();
+    rig.index = file_capture_commit(capture, &version);
     ck_assert_uint_eq(object.size_bytes, file_index_size_bytes(rig.index));
     return true;
 }
@@ -154,11 +164,11 @@ struct file_index *rig_try_restore(const struct ownership *owner, GError **error
     ck_assert(folder_remove("restored", NULL));
     ck_assert_int_eq(mkdir("restored", 0700), 0);
     int directory = open("restored", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const Brood__FilesVersion version = rig_version();
     struct restore_options options = {
         .base = open("base", O_RDONLY | O_CLOEXEC),
         .difference = rig.has_difference ? open("difference", O_RDONLY | O_CLOEXEC) : -1,
-        .number = MAX(rig.number, 1),
-        .base_id = MAX(rig.base_id, 1),
+        .version = &version,
         .max_bytes = rig.options.max_bytes,
         .owner = owner,
         .unpacker = rig.options.unpacker,

@@ -48,5 +48,7 @@ void expect_restorable(void);
 void expect_error(GError **error, int code, const char *text);
 
 TCase *case_hostile(void);
+/* The newest version. Its objects have the numbers of their versions as ids. */
+Brood__FilesVersion rig_version(void);
 
 #endif

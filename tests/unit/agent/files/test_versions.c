@@ -109,7 +109,10 @@ static void restart_agent(void)
     file_index_free(rig.index);
     rig.index = file_index_read("index", NULL);
     ck_assert_ptr_nonnull(rig.index);
-    ck_assert_uint_eq(file_index_number(rig.index), rig.number);
+    Brood__FilesVersion version = rig_version();
+    ck_assert(file_index_describes(rig.index, &version) == (rig.number != 0));
+    version.difference_id++;
+    ck_assert(!file_index_describes(rig.index, &version));
 }
 
 static void lose_a_capture(void)
