@@ -123,8 +123,9 @@ void copy_job_store_index(struct copy_job *job)
     if (!job->memory.has_unstored_index) return;
     g_autofree char *path = copy_job_index_path(job);
     g_autoptr(GError) error = NULL;
-    job->memory.has_unstored_index = false;
-    if (!file_index_write(job->memory.index, path, &error))
+    /* Each later save tries again: a copy without an index cannot be verified after a reboot. */
+    if (file_index_write(job->memory.index, path, &error)) job->memory.has_unstored_index = false;
+    else if (job->is_final)
         g_warning("cannot store the index of saved files name=%s error=%s", job->name,
                   error->message);
 }

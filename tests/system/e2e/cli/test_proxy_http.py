@@ -6,6 +6,7 @@ import http.client
 import os
 import pathlib
 import re
+import select
 import signal
 import socket
 import ssl
@@ -562,10 +563,10 @@ def test_a_host_is_called_unknown_only_if_the_servers_confirm_that(cluster):
     deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
     cluster.server(1).freeze()
     proxy.thaw()
-    alice, unknown, stopped = (
-        visit(request(host=f"{name}.localhost")) for name in ("alice.notes", "none", "bob.old")
-    )
-    assert stopped.read_failure() == (503, "stopped"), "once a query has failed"
+    assert visit(request(host="bob.old.localhost")).read_failure() == (503, "stopped")
+    alice, unknown = (visit(request(host=f"{name}.localhost")) for name in ("alice.notes", "none"))
+    answered, _, _ = select.select([alice.socket, unknown.socket], [], [], 1.5)
+    assert not answered
     cluster.server(1).thaw()
     assert alice.read_response() == (200, b"alice")
     assert unknown.read_failure() == (404, "unknown_host")
