@@ -441,7 +441,7 @@ def failed_visits(seen):
 def every_visit_succeeds_unless_a_fault_excuses_it(seen):
     """So a fault that the cluster claims to tolerate stops nothing else."""
     for target, visit in failed_visits(seen):
-        if not seen.users.excuse(seen.after, target):
+        if not (visit.was_excused or seen.users.excuse(seen.after, target)):
             yield Violation(str(visit), target)
 
 

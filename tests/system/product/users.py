@@ -36,6 +36,7 @@ class Request:
     status: int | str = None  # the name of an exception if there was no response
     text: str = ""
     json: object = None
+    was_excused: bool = False  # when it was sent; the key may have left that machine since
 
     @property
     def is_page(self):
@@ -346,7 +347,9 @@ class Users:
 
         def visit(client, target):
             if self.excuse(model, target):
-                return client.visit(target, HOPELESS_S)
+                request = client.visit(target, HOPELESS_S)
+                request.was_excused = True
+                return request
             deadline = time.monotonic() + RECOVERY_S * self.fleet.slow * is_recovering
             while True:
                 request = client.visit(target, 2 * HOPELESS_S if is_recovering else DEADLINE_S)
