@@ -187,9 +187,6 @@ int rollout_change(struct api *api, struct resource *resource, const char *metho
         api_decode(&response, &brood__action_response__descriptor);
     if (change == NULL) return api_fail(&response);
     const char *id = change->rollout;
-    const Brood__Service *workload = resource_workload(resource);
-    /* What is asked for may be under way already, for example because a command is repeated. */
-    if (id == NULL && workload != NULL) id = workload->rollout;
     struct wait wait = {.goal = GOAL_DEPLOYED,
                         .name = resource->name,
                         .since = response.index,

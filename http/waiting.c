@@ -430,12 +430,7 @@ bool wait_begin(struct request *request, const struct apply_result *result, unsi
         expected->rollout = result->rollout;
         expected->name = NULL;
     } else {
-        /* What is asked for may be in progress already, for example if a request is repeated. */
-        const struct change *change = state_change(request_read_lock(request), expected->name);
-        expected->rollout = result->rollout != 0 || change == NULL
-                                ? result->rollout
-                                : change->rollout->head->create_index;
-        request_read_unlock(request);
+        expected->rollout = result->rollout;
     }
     wait.status = status;
     if (body != NULL) wait.body = json_encode_text(body, NULL);

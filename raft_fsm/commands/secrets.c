@@ -646,15 +646,22 @@ bool check_put_secrets(const struct state *state, const Brood__PutSecrets *comma
     return true;
 }
 
-/* The number of an active rollout that gives one of the workloads new values, or 0. One that
- * awaits promotion has no process that is still trying them. */
-static uint64_t find_rotation(const struct state *state, GTree *workloads)
+uint64_t secrets_rollout_of(const struct state *state, const char *name)
+{
+    const struct change *change =
+        state_change_in(state, LAYER_OPERATION, name) ?: state_change(state, name);
+    if (change == NULL) return 0;
+    const Brood__Rollout *head = change->rollout->head;
+    bool changes_secrets = change->rotates || head->kind == ROLLOUT_KIND(SECRETS);
+    /* One that awaits promotion has no process that is still trying them. */
+    return changes_secrets && !head->awaits_promotion ? head->create_index : 0;
+}
+
+uint64_t secrets_rollout_of_any(const struct state *state, GTree *workloads)
 {
     EACH_TREE_KEY (const char, name, workloads) {
-        const struct change *change =
-            state_change_in(state, LAYER_OPERATION, name) ?: state_change(state, name);
-        if (change != NULL && change->rotates && !change->rollout->head->awaits_promotion)
-            return change->rollout->head->create_index;
+        uint64_t number = secrets_rollout_of(state, name);
+        if (number != 0) return number;
     }
     return 0;
 }
@@ -674,5 +681,5 @@ void apply_put_secrets(struct state *state, const Brood__PutSecrets *command,
     g_autoptr(GTree) users = secrets_store(state, result->secrets, NULL, 0, false);
     result->rollout = secrets_rotate(state, command->name, users, command->by);
     /* A repeated request must not succeed while the last process is still trying the value. */
-    if (result->rollout == 0) result->rollout = find_rotation(state, users);
+    if (result->rollout == 0) result->rollout = secrets_rollout_of_any(state, users);
 }

@@ -37,5 +37,9 @@ void secrets_claim(struct state *state, const Brood__ChildSpec *spec);
 /* Restarts those `users` of the application or workload `name` that have earlier values. Returns
  * the number of the rollout, or 0 if none is needed. `by` may be NULL. */
 uint64_t secrets_rotate(struct state *state, const char *name, GTree *users, const char *by);
+/* The number of an active rollout that changes the secrets of the workload, or 0. */
+uint64_t secrets_rollout_of(const struct state *state, const char *name);
+/* The same for a set of names, such as `users`. */
+uint64_t secrets_rollout_of_any(const struct state *state, GTree *workloads);
 
 #endif

@@ -515,6 +515,10 @@ static void apply_secrets(struct state *state, const Brood__WorkloadRequest *com
         result->rollout = rotation_begin(state, g_steal_pointer(&intent->draft), users);
     else result->rollout = secrets_rotate(state, application, users, command->by);
     result->changed = result->rollout != 0 || secrets_have_changes(intent->secrets);
+    /* A repeated request must not succeed while the last process is still trying the change. */
+    if (result->rollout == 0)
+        result->rollout =
+            secrets_rollout_of(state, command->names[0]) ?: secrets_rollout_of_any(state, users);
 }
 
 /* Stops that begin in one command are ordered by stops_advance. */

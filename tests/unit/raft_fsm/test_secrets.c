@@ -429,6 +429,23 @@ START_TEST(a_rotation_beside_a_canary_lasts_however_that_ends)
 }
 END_TEST
 
+START_TEST(a_repeated_change_joins_the_rollout_whose_last_process_is_trying_it)
+{
+    static const char *const changes[] = {"'KEY':'b'", "'OTHER':'b'", "'KEY':{'set':false}"};
+    g_autofree char *request = g_strdup_printf(
+        "{'name':'solo','kind':'secrets','spec':{'name':'solo','secrets':{%s}}}", changes[_i]);
+    DO(child_with("solo", "default", "'a'"));
+    bring_up("solo");
+    DO(service_request("%s", request));
+    uint64_t first = state_index(state);
+    bring_up("solo");
+    struct apply_result result = apply(state, service_request("%s", request));
+    ck_assert_int_eq(result.fault.code, FAULT_NONE);
+    ck_assert_uint_eq(result.rollout, first);
+    apply_result_clear(&result);
+}
+END_TEST
+
 START_TEST(a_repeated_value_does_not_wait_for_a_promotion)
 {
     DO(shop(2, "'b'", "'canary':1"));
@@ -669,6 +686,8 @@ Suite *suite_secrets(void)
     tcase_add_loop_test(
         tests, the_rollback_of_a_renamed_application_keeps_only_a_value_that_was_accepted, 0, 2);
     tcase_add_loop_test(tests, a_rotation_beside_a_canary_lasts_however_that_ends, 0, 3);
+    tcase_add_loop_test(tests, a_repeated_change_joins_the_rollout_whose_last_process_is_trying_it,
+                        0, 3);
     tcase_add_test(tests, a_repeated_value_does_not_wait_for_a_promotion);
     tcase_add_test(tests, a_replica_that_is_down_does_not_wait_for_the_release);
     tcase_add_loop_test(tests, a_rollout_that_supersedes_a_rotation_finishes_it, 0, 2);

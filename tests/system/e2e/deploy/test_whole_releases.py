@@ -71,6 +71,11 @@ def test_a_waiting_canary_freezes_nothing(cluster):
     check(cluster, DONE, "scale", "web", "3")
     replaces_all("restart web", "restart worker")
     replaces_all("secret set shop PASSWORD", stdin="new")
+    replaces_all("secret set web PASSWORD", stdin="newer")
+    check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="newer")
+    again = cluster.api("PATCH", "/v1/services/web?wait", {"secrets": {"PASSWORD": "newer"}})
+    assert again["outcome"] == "succeeded", again
+    check(cluster, DONE, "scale", "web", "3")
     check(cluster, DONE, "restart", "worker", "--stable", "1h", "--no-wait")
     promoted = cluster.api("POST", "/v1/rollouts/shop/promote?wait")
     assert promoted["outcome"] == "succeeded", promoted
