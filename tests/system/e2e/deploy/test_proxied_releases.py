@@ -46,7 +46,8 @@ def test_a_new_service_is_served_at_once_after_an_election(cluster):
     site = Site(cluster, update={"stable_ms": 0})
     frozen = [cluster.kill(f"server-{number}", signal.SIGSTOP) for number in (2, 3)]
     wait_until("there is no leader", lambda: cluster.get("/v1/children").status == 503)
-    assert site.visit(cluster.proxy_address).status == 404
+    # Only a leader can confirm that the service does not exist.
+    assert site.visit(cluster.proxy_address).status == 504
     for pid in frozen:
         os.kill(pid, signal.SIGCONT)
     cluster.wait_leader()

@@ -15,13 +15,9 @@ EXPOSED = {"ports": {"http": 0}, "expose": "http"}
 
 
 def visit(cluster, site, key):
-    """Returns the last line of the page too, once the proxy knows the service."""
-
-    def routed():
-        response = site.visit(cluster.proxy_address, key)
-        return response.status != 404 and (response.status, response.text.splitlines()[-1])
-
-    return wait_until("the proxy knows the service", routed)
+    """Returns the status, and the last line of the page."""
+    response = site.visit(cluster.proxy_address, key)
+    return response.status, response.text.splitlines()[-1]
 
 
 def test_the_entry_that_wakes_a_worker_also_assigns_it(cluster):
