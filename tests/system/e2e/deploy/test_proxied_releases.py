@@ -41,11 +41,12 @@ def test_a_stopping_process_keeps_the_port_that_its_own_spec_exposed(cluster):
     cluster.api("PUT", "/v1/children/site?adopt", spec | {"expose": "admin", "stop_delay_ms": 0})
 
 
+@pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=3, agents=1, proxy=True)
 def test_a_new_service_is_served_at_once_after_an_election(cluster):
     site = Site(cluster, update={"stable_ms": 0})
     frozen = [cluster.kill(f"server-{number}", signal.SIGSTOP) for number in (2, 3)]
-    wait_until("there is no leader", lambda: cluster.get("/v1/children").status == 503)
+    wait_until("there is no leader", lambda: not cluster.get("/v1/cluster?stale").json["leader"])
     # Only a leader can confirm that the service does not exist.
     assert site.visit(cluster.proxy_address).status == 504
     for pid in frozen:
