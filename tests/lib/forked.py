@@ -25,6 +25,7 @@ from tests.lib.isolation import LIBC, PR_SET_PDEATHSIG
 FIXTURES_S = 900  # what setup and teardown may add to the time limits of a process's tests
 INTERRUPTED_S = 5  # for the teardown after an interruption
 LOG_LINES = 20
+PROCESSOR_SECONDS = "processor_seconds"  # the name of a property in the last report of each test
 
 
 class TestProcess:
@@ -99,6 +100,11 @@ def capture_separately(config):
     capture.suspend_global_capture()
 
 
+def processor_seconds():
+    """The processor time of this process, and of the descendants that have been waited for."""
+    return sum(os.times()[:4])
+
+
 def run_in_child(items, scratch, results, has_low_priority):
     """Runs the tests, and writes the reports of each to the file `results`."""
 
@@ -117,7 +123,9 @@ def run_in_child(items, scratch, results, has_low_priority):
         lower_priority()
     while items:
         item = items.pop(0)
+        before = processor_seconds()
         reports = runtestprotocol(item, log=False, nextitem=items[0] if items else None)
+        reports[-1].user_properties.append((PROCESSOR_SECONDS, processor_seconds() - before))
         for report in reports:
             if report.failed:
                 report.sections.append(log_tails(scratch))

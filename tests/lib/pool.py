@@ -17,7 +17,7 @@ import time
 
 import pytest
 
-from tests.lib.forked import TestProcess
+from tests.lib.forked import PROCESSOR_SECONDS, TestProcess
 
 CPUS = os.sched_getaffinity(0)
 TICK_S = 0.05  # at most one test starts in this time, so that its load is seen before the next
@@ -181,3 +181,19 @@ def pytest_runtestloop(session):
     finally:
         pool.abandon()
     return True
+
+
+def pytest_terminal_summary(terminalreporter, config):
+    """With --durations=N, also shows the N test functions that have used the most processor time.
+    That time limits the whole run, whereas a test's duration depends on what runs beside it."""
+    if not config.option.durations:
+        return
+    seconds = collections.Counter()
+    for reports in terminalreporter.stats.values():
+        for report in reports:
+            properties = dict(getattr(report, "user_properties", ()))
+            if PROCESSOR_SECONDS in properties:
+                seconds[report.nodeid.partition("[")[0]] += properties[PROCESSOR_SECONDS]
+    terminalreporter.write_sep("=", f"processor time, of {seconds.total():.0f}s in all")
+    for name, used in seconds.most_common(config.option.durations):
+        terminalreporter.write_line(f"{used:.0f}s {name}")
