@@ -371,6 +371,8 @@ def test_with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is
         newer["fence"],
     ), "the newer one"
     assert "'n1'" not in after["reason"], f"it is said to live twice still: {after['reason']!r}"
+    # The process has the state before its agent has reported the delivery.
+    wait_until("that is reported", lambda: "conflict_delivered" in event_types(cluster, "twice"))
     types = [
         word
         for word in event_types(cluster, "twice")
