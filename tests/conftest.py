@@ -11,6 +11,7 @@ import shutil
 import signal
 import sys
 import tempfile
+import zlib
 
 import pytest
 
@@ -26,9 +27,14 @@ TIMEOUT_S, BACKGROUND_TIMEOUT_S = 60, 5400  # of a test without the marker `time
 GRACE_S = 180  # added, so that a test's own deadline, which has a better message, expires first
 
 # The tests that --sanitizers repeats, the test that makes their build, and their value of --slow.
-SANITIZED = ("tests/test_programs.py::test_the_program", "tests/system/e2e/", "tests/fuzz/")
+SCENARIOS = "tests/system/e2e/"
+SANITIZED = ("tests/test_programs.py::test_the_program", SCENARIOS, "tests/fuzz/")
 SANITIZER_BUILD = "test_the_source_builds_with_the_sanitizers"
 SANITIZER_SLOWNESS = 3
+# A scenario takes more than twice the processor time under the sanitizers, and the scenarios of a
+# feature run mostly the same code. So only those with hostile input are all repeated.
+HOSTILE_SCENARIOS = (f"{SCENARIOS}api/", f"{SCENARIOS}security/")
+REPEAT_ONE_SCENARIO_IN = 3
 
 
 def pytest_addoption(parser):
@@ -106,11 +112,19 @@ def slowness(item):
     return item.config.option.slow * (SANITIZER_SLOWNESS if has_sanitizers(item) else 1)
 
 
+def is_in_sanitizer_sample(item):
+    """The choice depends only on the test's name, so every run makes the same one."""
+    if item.nodeid.startswith(HOSTILE_SCENARIOS) or not item.nodeid.startswith(SCENARIOS):
+        return True
+    return zlib.crc32(item.nodeid.encode()) % REPEAT_ONE_SCENARIO_IN == 0
+
+
 def is_wanted(item):
     """Of a test that exists for both builds, whether this instance runs."""
     marks = {mark.name for mark in item.iter_markers()}
     if has_sanitizers(item):
-        return "sanitized" in marks or not marks & {"slow", "alone"}
+        is_cheap = not marks & {"slow", "alone"}
+        return "sanitized" in marks or (is_cheap and is_in_sanitizer_sample(item))
     return "sanitized_only" not in marks or not item.config.option.sanitizers
 
 

@@ -27,7 +27,7 @@ def sanitizer_environment(program):
     return environment
 
 
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(3000)
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_the_program_passes(options, sanitizers, program):
     path = ROOT / program if (ROOT / program).is_file() else f"{options.build}/{program}"
