@@ -378,16 +378,19 @@ bool manager_step_handoff_response(struct manager *manager, const struct manager
     struct child *child = find_in_phase(manager, event, STOP_ASKING);
     if (child == NULL)
         return manager_stale(error, event->name, "unexpected response to begin_handoff");
-    if (event->timed_out && child->live_incarnation == event->incarnation)
-        child->sleep.paused_until_ms = manager->now_ms + UNANSWERED_PAUSE_MS;
     uint64_t request = pending_request(child);
     bool is_answered =
         request != REQUEST_NONE && (request == child->stop.request || !has_failed(event->response));
     switch_request(manager, child, request);
     *signals = false;
     if (!is_answered) return true;
-    if (sleeps_into_outage(manager, child) || (is_idle_stop(child) && event->lacks_quorum))
+    if (sleeps_into_outage(manager, child) || (is_idle_stop(child) && event->lacks_quorum)) {
         cancel(manager, child, NULL);
-    else *signals = conclude(manager, child, event->response);
+        return true;
+    }
+    /* A paused worker keeps other keys waiting, so only a timeout that is reported may pause it. */
+    if (event->timed_out && child->live_incarnation == event->incarnation)
+        child->sleep.paused_until_ms = manager->now_ms + UNANSWERED_PAUSE_MS;
+    *signals = conclude(manager, child, event->response);
     return true;
 }

@@ -337,6 +337,25 @@ START_TEST(an_outage_cancels_a_sleep_that_has_begun)
 }
 END_TEST
 
+/* The failure is not reported, so nobody would learn why the worker does not give way. */
+START_TEST(a_timeout_after_a_sleep_was_called_off_does_not_postpone_the_next_sleep)
+{
+    bool is_outage = _i == 1;
+    struct lease lease = {.end_ms = 60000, .granted_ms = 1, .lease_ms = 6000, .renew_ms = 500};
+    running(WORKER " handoff=5000");
+    if (is_outage) step(s, &(struct manager_event){.kind = EVENT_LEASE, .lease = lease});
+    at(s, 1000), timer(s), expect(s, "ask web");
+    if (!is_outage) want_up(s, WORKER " handoff=5000 watched=1");
+    at(s, 6000), responded(NOTHING), expect_nothing(s);
+
+    lease.granted_ms = 6900;
+    at(s, 6900), step(s, &(struct manager_event){.kind = EVENT_LEASE, .lease = lease});
+    want_up(s, WORKER " handoff=5000");
+    ck_assert(evicted());
+    expect(s, "ask web");
+}
+END_TEST
+
 START_TEST(a_worker_serves_again_if_no_leader_commits_its_state)
 {
     calls.store_state = true;
@@ -469,6 +488,8 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_worker_whose_busy_check_cannot_run_sleeps_only_to_give_way);
     tcase_add_test(tests, sleep_does_not_wait_for_a_busy_check_that_has_been_removed);
     tcase_add_loop_test(tests, an_outage_cancels_a_sleep_that_has_begun, 0, 2);
+    tcase_add_loop_test(
+        tests, a_timeout_after_a_sleep_was_called_off_does_not_postpone_the_next_sleep, 0, 2);
     tcase_add_test(tests, a_worker_serves_again_if_no_leader_commits_its_state);
     tcase_add_loop_test(tests, silence_cancels_an_offered_stop_unless_replies_store_the_state, 0,
                         2);
