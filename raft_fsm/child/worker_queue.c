@@ -137,6 +137,14 @@ void worker_queue_add(struct state *state, const char *name, enum wake_cause cau
     child_store(state, next, NULL);
 }
 
+/* The leader does not examine a worker in the queue, so the reason of its last failure, such as a
+ * lost node, would be shown however long ago it ceased to apply. */
+static bool shows_queue_as_reason(const struct child_record *worker)
+{
+    return worker->state == BROOD__CHILD_STATE__PENDING ||
+           (worker->state == BROOD__CHILD_STATE__BACKOFF && worker->rare->worker_failure != NULL);
+}
+
 void worker_queue_track(const struct state *state, const struct child_record *old,
                         struct child_record *next)
 {
@@ -145,7 +153,7 @@ void worker_queue_track(const struct state *state, const struct child_record *ol
     /* It may have been stopped, or its process may have been found after a recovery. */
     bool is_assigned = next->node != NULL && !child_stop_has_begun(next);
     if (!child_wants_to_run(next) || is_assigned) rare->awaits_place = false;
-    if (rare->awaits_place && next->state == BROOD__CHILD_STATE__PENDING)
+    if (rare->awaits_place && shows_queue_as_reason(next))
         shared_string_set(&next->reason, REASON_AWAITS_PLACE);
 }
 
@@ -161,6 +169,8 @@ static bool admit_next(struct state *state, struct key_table *table)
     struct child_record *next = child_copy(first);
     next->rare->awaits_place = false;
     if (next->state == BROOD__CHILD_STATE__PENDING) shared_string_set(&next->reason, "");
+    else if (shows_queue_as_reason(next))
+        shared_string_set(&next->reason, worker_failure_text(first));
     child_store(state, next, "state");
     return true;
 }

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/serving.h"
+#include "raft_fsm/store/worker_places.h"
 #include "raft_fsm/store/workloads.h"
 #include "raft_fsm/views/step_records.h"
 #include "tests/unit/raft_fsm/service_rig.h"
@@ -306,6 +307,26 @@ START_TEST(unplaced_and_crashing_workers_give_way_at_max_running)
     DO(request('x'));
     DO(request('y'));
     ck_assert(worker('x')->rare->awaits_place && worker('y')->rare->awaits_place);
+}
+END_TEST
+
+START_TEST(a_key_that_has_failed_before_says_that_it_waits_for_a_place)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'max_running':1}"));
+    wake('x');
+    retire('x');
+    wake('a');
+    DO(request('x'));
+    g_autofree char *failure = g_strdup(worker('x')->rare->worker_failure);
+    ck_assert_int_eq(worker('x')->state, STATE(BACKOFF));
+    ck_assert_str_eq(worker('x')->reason, REASON_AWAITS_PLACE);
+    ck_assert_str_eq(worker_failure_text(worker('x')), failure);
+
+    report_idle('a');
+    advance('a');
+    ck_assert(!worker('x')->rare->awaits_place);
+    ck_assert_int_eq(worker('x')->state, STATE(BACKOFF));
+    ck_assert_str_eq(worker('x')->reason, failure);
 }
 END_TEST
 
@@ -1075,6 +1096,7 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, repeated_crashes_do_not_keep_a_worker_awake);
     tcase_add_test(tests, requests_retry_a_failed_worker_with_a_growing_delay_even_if_it_sleeps);
     tcase_add_test(tests, unplaced_and_crashing_workers_give_way_at_max_running);
+    tcase_add_test(tests, a_key_that_has_failed_before_says_that_it_waits_for_a_place);
     tcase_add_test(tests, a_crashing_key_counts_against_neither_its_supervisor_nor_its_node);
     tcase_add_test(tests, failed_sleepers_are_reported_unless_one_key_was_merely_mistyped);
     tcase_add_test(tests, a_release_is_tried_on_the_last_used_key_which_then_sleeps_again);
