@@ -386,17 +386,24 @@ static void resolve_servers(struct http_thread *thread)
         resolver_prefetch(servers[i]);
 }
 
+/* Without a leader there may be no quorum, and the one that has fallen silent would keep a read
+ * waiting until its timeout. Agents have short timeouts of their own. */
+static bool ends_without_leader(const struct request *request)
+{
+    return request->method == HTTP_GET && request->route->right != RIGHT_AGENT;
+}
+
 void forward_on_leader(struct http_thread *thread)
 {
     uint64_t leader_id = http_thread_status(thread)->leader_id;
 
     resolve_servers(thread);
-    if (leader_id == 0) return;
     for (struct request *request = thread->requests, *next = NULL; request != NULL;
          request = next) {
         bool sent = request->wait.call != NULL && request->data_free == free_forwarded;
         next = request->next;
         if (!sent || ((struct forwarded *)request->data)->leader_id == leader_id) continue;
+        if (leader_id == 0 && !ends_without_leader(request)) continue;
         if (!is_repeatable(request)) {
             /* An agent repeats its request as soon as it has the error from forward_done. A
              * streamed body would stall until its long timeout. */

@@ -21,7 +21,8 @@ bool forward_unless_leader(struct request *request);
 void forward_unconfirmed_read(struct request *request);
 /* Call when the servers or their leader have changed. Sends pending reads to a new leader, and
  * fails the pending writes of agents. A leader that lost power or is cut off would never respond to
- * them, and many of them wait for just that failover. */
+ * them, and many of them wait for just that failover. While no leader is known, the pending reads
+ * of other clients wait for an election like new ones, and then fail. */
 void forward_on_leader(struct http_thread *thread);
 /* Sends the leader GET /v1/tokens/self with the request's token, as request->wait.call. False: no
  * other server is known to lead. */

@@ -72,6 +72,24 @@ def test_waiting_reads_fail_at_a_follower_that_is_cut_off(cluster):
     assert cluster.get(query + "1&stale", server=follower).status == 200
 
 
+@pytest.mark.cluster(kind=Cluster, agents=0)
+def test_a_forwarded_read_fails_once_its_silent_leader_is_given_up(cluster):
+    """Only the leader lists the nodes. A suspended one never closes its connections."""
+    follower = 1 + cluster.wait_leader() % 3
+    index = cluster.get("/v1/nodes", server=follower).index
+    waiting = connect(cluster.address(follower), 50)
+    waiting.request("GET", f"/v1/nodes?index={index}&wait_ms=600000")
+    cluster.api("GET", "/v1/nodes", server=follower)
+    others = [cluster.server(number) for number in cluster.numbers() if number != follower]
+    for other in others:
+        other.freeze()
+
+    response = waiting.getresponse()
+    assert (response.status, json.load(response)["code"]) == (503, "no_leader")
+    for other in others:
+        other.thaw()
+
+
 @pytest.mark.cluster(kind=ManagedCluster, agents=0)
 def test_concurrent_forwarded_writes_keep_their_callers_and_responses(cluster):
     follower = 1 + cluster.wait_leader() % 3
