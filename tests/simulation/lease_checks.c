@@ -48,11 +48,12 @@ bool lease_checks_is_exempt(unsigned node)
  * Sets of nodes are bit masks, by their numbers. */
 
 /* Whether a leader has renewed the node's lease until `since`, and it has run without a fault from
- * then on. A prompt restart of its agent is no fault. */
+ * then on. A prompt restart of its agent is no fault, unless its records may be stale. */
 static bool is_intact(unsigned number, const Brood__LeaseParameters *parameters, moment since)
 {
     const struct agent_node *node = node_get(number);
     const struct holder *holder = &leases.holders[number];
+    if (node->disk.read_only || node->disk.writable_since > since) return false;
     return holder->parameters != NULL && holder->parameters->version == parameters->version &&
            holder->sent >= since &&
            holder->received - holder->sent <= (moment)parameters->lease_ms * MILLISECOND / 8 &&

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/rollouts.h"
@@ -449,9 +450,12 @@ struct search {
     char *why;
 };
 
+/* A surge replica stays until its child is ready, so it serves for one that fits on no node. */
 static bool find_surge_replica(const struct child_record *child, struct search *search)
 {
-    if (child->rare->surge && state_step(search->state, child->name) == NULL)
+    if (!child->rare->surge || state_step(search->state, child->name) != NULL) return true;
+    const struct child_record *original = surge_counterpart(search->state, child);
+    if (original == NULL || !original->no_node_fits)
         search->why = g_strdup_printf("the surge replica %s is left", child->name);
     return search->why == NULL;
 }

@@ -160,12 +160,17 @@ static void assist_all(void)
         assist_node(node);
 }
 
-static bool is_rolling_back(void)
+/* A rollback has a deadline of its own, and a failure that is tolerated starts a new one. */
+static bool has_second_deadline(void)
 {
     const struct server *leader = servers_leader();
     if (leader == NULL) return false;
-    EACH_ACTIVE_ROLLOUT (rollout, server_state(leader))
-        if (rollout->head->state == ROLLOUT(RUNNING) && rollout->undoes != 0) return true;
+    EACH_ACTIVE_ROLLOUT (rollout, server_state(leader)) {
+        if (rollout->head->state != ROLLOUT(RUNNING)) continue;
+        if (rollout->undoes != 0) return true;
+        EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
+            if (step->state == STEP(FAILED)) return true;
+    }
     return false;
 }
 
@@ -188,7 +193,7 @@ static void settle(const struct setting *setting)
         g_free(why);
         why = checks_unsettled(&waits);
         if (why == NULL) break;
-        moment limit = is_rolling_back() ? last + ROLLOUT_DEADLINE : last;
+        moment limit = has_second_deadline() ? last + ROLLOUT_DEADLINE : last;
         if (waits) bound = MAX(bound, MIN(world_now() + 10 * SECOND, limit));
         if (world_now() >= bound) {
             world_fail("%.0f s after the last fault: %s", (double)(world_now() - begun) / 1e6, why);
