@@ -388,8 +388,9 @@ bool manager_step_handoff_response(struct manager *manager, const struct manager
         cancel(manager, child, NULL);
         return true;
     }
-    /* A paused worker keeps other keys waiting, so only a timeout that is reported may pause it. */
-    if (event->timed_out && child->live_incarnation == event->incarnation)
+    /* A paused worker keeps other keys waiting, so only a timeout that is reported as a failure to
+     * sleep may pause it. */
+    if (event->timed_out && is_idle_stop(child) && child->live_incarnation == event->incarnation)
         child->sleep.paused_until_ms = manager->now_ms + UNANSWERED_PAUSE_MS;
     *signals = conclude(manager, child, event->response);
     return true;
