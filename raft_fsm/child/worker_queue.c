@@ -142,7 +142,7 @@ void worker_queue_add(struct state *state, const char *name, enum wake_cause cau
 static bool shows_queue_as_reason(const struct child_record *worker)
 {
     return worker->state == BROOD__CHILD_STATE__PENDING ||
-           (worker->state == BROOD__CHILD_STATE__BACKOFF && worker->rare->worker_failure != NULL);
+           worker->state == BROOD__CHILD_STATE__BACKOFF;
 }
 
 void worker_queue_track(const struct state *state, const struct child_record *old,

@@ -49,6 +49,7 @@ void workers_follow_watches(struct state *state)
 /* Why the worker has failed or waits for a restart, borrowed; NULL in any other state. */
 static const char *present_failure(const struct child_record *worker)
 {
+    if (worker->rare->awaits_place) return NULL; /* it has not been tried */
     if (worker->state != BROOD__CHILD_STATE__FAILED && worker->state != BROOD__CHILD_STATE__BACKOFF)
         return NULL;
     return worker->reported_reason[0] != '\0' ? worker->reported_reason : worker->reason;

@@ -53,8 +53,8 @@ bool worker_is_healthy(const struct child_record *worker, uint64_t now_ms)
 const char *worker_failure_text(const struct child_record *worker)
 {
     if (child_serves(worker)) return "it keeps crashing";
-    if (worker->rare->awaits_place && worker->rare->worker_failure != NULL)
-        return worker->rare->worker_failure;
+    if (worker->rare->awaits_place && worker->node == NULL) /* its reason describes the queue */
+        return worker->rare->worker_failure ?: "its last start failed";
     if (worker->state != BROOD__CHILD_STATE__STARTING && worker->reason[0] != '\0')
         return worker->reason;
     if (worker->assigned->last_failure != NULL) return worker->assigned->last_failure;
