@@ -357,10 +357,7 @@ static void end_at_nodes(struct running *running)
         if (node->machine.suspended) node_resume(fault->target);
         world_in(EXEMPT_AFTER, NULL, end_exemption, NULL, GUINT_TO_POINTER(fault->target));
         break;
-    case FAULT_AGENT_DISK:
-        if (node->disk.read_only) node->disk.writable_since = world_now();
-        node->disk.failing = node->disk.read_only = false;
-        break;
+    case FAULT_AGENT_DISK: node->disk.failing = node->disk.read_only = false; break;
     case FAULT_KILL_BOTH:
     case FAULT_LEAVE:
         if (!node->machine.off) node_boot(fault->target);

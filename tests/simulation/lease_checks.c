@@ -53,7 +53,7 @@ static bool is_intact(unsigned number, const Brood__LeaseParameters *parameters,
 {
     const struct agent_node *node = node_get(number);
     const struct holder *holder = &leases.holders[number];
-    if (node->disk.read_only || node->disk.writable_since > since) return false;
+    if (node->disk.stale_at > since) return false;
     return holder->parameters != NULL && holder->parameters->version == parameters->version &&
            holder->sent >= since &&
            holder->received - holder->sent <= (moment)parameters->lease_ms * MILLISECOND / 8 &&

@@ -174,6 +174,7 @@ void node_kill_agent(unsigned number)
 {
     struct agent_node *node = node_get(number);
     if (!node->agent.alive) return;
+    if (node->disk.read_only) node->disk.stale_at = world_now();
     node->restarts_promptly =
         process_runs(&node->renewer) && world_now() - node->agent_since >= LIVED_MS * MILLISECOND;
     end_agent(node);

@@ -455,7 +455,7 @@ static bool find_surge_replica(const struct child_record *child, struct search *
 {
     if (!child->rare->surge || state_step(search->state, child->name) != NULL) return true;
     const struct child_record *original = surge_counterpart(search->state, child);
-    if (original == NULL || !original->no_node_fits)
+    if (original == NULL || !original->no_node_fits || !child_serves(child))
         search->why = g_strdup_printf("the surge replica %s is left", child->name);
     return search->why == NULL;
 }
