@@ -234,6 +234,7 @@ def test_the_proxy_forwards_each_kind_of_message(cluster):
     assert metric('requests_total{code="200"}') == 23
 
 
+@pytest.mark.sanitized
 def test_the_proxy_trusts_neither_clients_nor_programs(cluster):
     site = Site(cluster)
     for data in (
@@ -495,6 +496,7 @@ def test_during_a_slow_start_only_a_browser_gets_the_waiting_page(cluster):
     assert visit(navigation).read_response() == (200, b"alice")
 
 
+@pytest.mark.sanitized
 def test_connections_without_a_ticket_cannot_keep_a_proxy_from_an_agent(cluster):
     deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
     host, port = cluster.api("GET", "/v1/nodes/n1")["http"].split(":")

@@ -177,6 +177,7 @@ def test_archives_pass_through_a_follower(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+@pytest.mark.sanitized
 def test_hostile_archives_are_refused_or_made_harmless(cluster, tmp_path):
     deploy(cluster, saves={"interval": "1d", "max_size": "1MiB"})
     outside = tmp_path / "outside"

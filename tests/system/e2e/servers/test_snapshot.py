@@ -85,6 +85,7 @@ def test_a_snapshot_is_consistent_and_contains_all_acknowledged_writes(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.sanitized
 def test_a_snapshot_says_what_it_holds_and_a_damaged_one_is_refused(cluster):
     cluster.apply([dict(NOWHERE, name="c", count=3)])
     held = save(cluster, "kept")
