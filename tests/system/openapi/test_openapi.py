@@ -26,7 +26,7 @@ pytestmark = pytest.mark.needs("node", "npm")
 HERE = os.path.dirname(os.path.abspath(__file__))
 DESCRIPTION = os.path.join(HERE, "..", "..", "..", "docs", "openapi.yaml")
 INSTALLED = "node_modules/installed-from.json"
-INSTALL_SECONDS = 300
+INSTALL_SECONDS = 800  # beside the builds of a full run, npm takes over ten times as long
 # The last release whose npm package contains the generator; later ones download it when they run.
 # The file also contains Jackson, which the client needs.
 JAR = "node_modules/@openapitools/openapi-generator-cli/bin/openapi-generator.jar"
