@@ -253,7 +253,7 @@ struct object_store *object_store_open(const struct object_store_options *option
     store->http = object_http_new(options->tls);
     store->troubles = object_troubles_new();
     store->replaced = g_hash_table_new(g_str_hash, g_str_equal);
-    g_cond_init(&store->upload_closed);
+    g_cond_init(&store->turn_ended);
     store->pushes = job_pool_open(NULL, JOB_POOL_UNLIMITED);
     store->stragglers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     g_mutex_init(&store->mutex);
@@ -274,7 +274,7 @@ void object_store_free(struct object_store *store)
     job_pool_wait(store->pushes, JOB_POOL_FOREVER);
     job_pool_close(store->pushes);
     g_hash_table_unref(store->replaced);
-    g_cond_clear(&store->upload_closed);
+    g_cond_clear(&store->turn_ended);
     object_troubles_free(store->troubles);
     object_http_free(store->http);
     object_disk_close(store->disk);

@@ -39,7 +39,7 @@ struct object_upload;
  * filled in. NULL with an error.
  *
  * A save does not block, and fails while the child's files are being replaced. Any other version is
- * a replacement: it waits until the child's other uploads are closed, and is then given its number
+ * a replacement: it waits until the child's other uploads have ended, and is then given its number
  * and copy epoch. */
 struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
                                          GError **error);
@@ -50,8 +50,12 @@ bool object_upload_write(struct object_upload *upload, const void *bytes, size_t
 /* Returns true once the object is durable, and the base of a difference still exists. The caller
  * then proposes the command that refers to it, which must call state_check_new_object. */
 bool object_upload_finish(struct object_upload *upload, GError **error);
-/* Call it after that command has been applied, or it may be refused. An object that no command
- * refers to is collected. Accepts NULL. */
+/* Admits the child's next upload. Call it after that command has been applied, or the command may
+ * be refused, and before the response, which the next upload may follow at once. Afterwards, the
+ * upload can only be closed. Does not block, and accepts NULL. */
+void object_upload_end_turn(struct object_upload *upload);
+/* Ends the upload's turn if necessary, and frees it, which may wait for the disk. An object that no
+ * command refers to is collected. Accepts NULL. */
 void object_upload_close(struct object_upload *upload);
 
 /* ---- Reading, on any server. A released object is deleted after a few seconds, but stays readable

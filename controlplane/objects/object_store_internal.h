@@ -35,7 +35,7 @@ struct object_store {
     uint64_t last_id;
     GQueue uploads;       /* the open struct object_upload, by id */
     GHashTable *replaced; /* the names of the children whose files are being replaced; borrowed */
-    GCond upload_closed;
+    GCond turn_ended;
     GArray *stragglers; /* a server's id for each push that has outlasted its upload */
     char *bucket_error; /* of this server's last test; or NULL */
 };

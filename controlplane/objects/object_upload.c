@@ -246,7 +246,7 @@ static bool await_turn(struct object_upload *upload, GError **error)
         if (!upload->is_replacement && !g_hash_table_contains(store->replaced, upload->name.child))
             upload->is_replacement = g_hash_table_add(store->replaced, upload->name.child);
         if (upload->is_replacement && !has_open_upload(store, upload->name.child)) return true;
-        g_cond_wait_until(&store->upload_closed, &store->mutex, g_get_monotonic_time() + POLL_US);
+        g_cond_wait_until(&store->turn_ended, &store->mutex, g_get_monotonic_time() + POLL_US);
     }
     return error_set(error, ERROR_AGAIN, "another version of '%s' is still being stored",
                      upload->name.child);
@@ -419,14 +419,22 @@ uint64_t store_oldest_upload(const struct object_store *store)
     return oldest != NULL ? object_upload_id(oldest->data) : 0;
 }
 
+void object_upload_end_turn(struct object_upload *upload)
+{
+    if (upload == NULL) return;
+    struct object_store *store = upload->store;
+    LOCK_SCOPE(&store->mutex);
+    if (upload->link.data != NULL) g_queue_unlink(&store->uploads, &upload->link);
+    if (upload->is_replacement) g_hash_table_remove(store->replaced, upload->name.child);
+    upload->link.data = NULL;
+    upload->is_replacement = false;
+    g_cond_broadcast(&store->turn_ended);
+}
+
 void object_upload_close(struct object_upload *upload)
 {
     if (upload == NULL) return;
-    g_mutex_lock(&upload->store->mutex);
-    if (upload->link.data != NULL) g_queue_unlink(&upload->store->uploads, &upload->link);
-    if (upload->is_replacement) g_hash_table_remove(upload->store->replaced, upload->name.child);
-    g_cond_broadcast(&upload->store->upload_closed);
-    g_mutex_unlock(&upload->store->mutex);
+    object_upload_end_turn(upload);
     if (upload->phase == UPLOAD_STORING && !upload->store->closed &&
         !store_is_referenced(upload->store, &upload->name))
         upload->store->has_orphans = true;

@@ -46,6 +46,8 @@ static void write_object(void *data, const GByteArray *bytes, bool is_last)
 
 static void on_committed(struct request *request, struct apply_result *result)
 {
+    const struct save *save = request->data;
+    object_upload_end_turn(save->upload);
     response_message(request, MHD_HTTP_OK, &result->save->base);
 }
 

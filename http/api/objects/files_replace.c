@@ -176,6 +176,8 @@ static bool check_command(struct request *request, struct fault *fault)
 
 static void on_written(struct request *request, struct apply_result *result)
 {
+    const struct replacement *replacement = request->data;
+    object_upload_end_turn(replacement->upload);
     unsigned status = result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK;
     bool should_run =
         result->child != NULL && result->child->desired != BROOD__DESIRED__DESIRED_STOPPED;

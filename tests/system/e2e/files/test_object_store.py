@@ -3,11 +3,13 @@ agent of the node n1 itself."""
 
 import concurrent.futures
 import contextlib
+import http.client
 import os
 import pathlib
 import signal
 import socket
 import time
+import urllib.parse
 
 import pytest
 
@@ -243,6 +245,29 @@ def test_only_the_latest_of_two_saves_is_stored(cluster):
         second.sendall(b"kept")
         assert b" 200 " in second.recv(1000)
     assert len(objects_on(server)) == 1
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+def test_an_upload_that_has_been_answered_does_not_hold_up_the_next_save(cluster):
+    """The requests are pipelined, so that the server reads each as soon as it has answered the one
+    before, and before another thread has cleaned up after that."""
+    saver, server = new_saver(cluster), cluster.server(1)
+    replace = "PUT /v1/children/notes/files?replace&abandon_data", archive({"page": b"new"})
+    requests = []
+    for after in range(20):
+        query = urllib.parse.urlencode(saver.query | {"after": after, "size_bytes": 4})
+        requests.append((f"POST {saver.path}?{query}", b"save"))
+    # A replacement fences the later saves, but they are still answered with 200.
+    requests += [replace, requests[-1]] * 10
+    with socket.create_connection(("127.0.0.1", server.port), 60) as connection:
+        for line, body in requests:
+            head = f"{line} HTTP/1.1\r\nHost: {server.http}\r\nContent-Length: {len(body)}\r\n\r\n"
+            connection.sendall(head.encode() + body)
+        responses = connection.makefile("rb")
+        for line, _ in requests:
+            status = responses.readline()
+            body = responses.read(int(http.client.parse_headers(responses)["Content-Length"]))
+            assert b" 200 " in status, (line, body)
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
