@@ -59,6 +59,9 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster, mode):
     assert len(homes) == len(KEYS) and len({home.parent for home in homes}) == 1
     assert {each["name"] for each in cluster.children()} == set(names.values())
 
+    # An agent that is killed loses the output that it has read but not yet written.
+    for name in names.values():
+        wait_until(f"the output of {name} is written", lambda: brood(cluster, "logs", name))
     expect_new_session(cluster, lambda: cluster.kill("agent-n1"))
     for key, name in names.items():
         assert call(cluster, key) == first[key], "it has outlived its agent"

@@ -405,7 +405,9 @@ def test_a_difference_from_a_base_that_has_vanished_is_not_committed(cluster, us
             assert s3.curl("DELETE", "/" + s3.objects()[name]).returncode == 0
         else:
             objects_on(cluster.server(1))[name].unlink()
-        assert saver.save(b"second change", base_id=base_id).status == 503
+        # The save notices the loss, unless the server's own pass over its objects just has.
+        refused = saver.save(b"second change", base_id=base_id)
+        assert refused.status == 503 or refused.json["result"] == "out_of_sequence", refused
         assert "notes" in cluster.problems()["versions_lost"]
         assert saver.save(b"second change", base_id=base_id).json["result"] == "out_of_sequence"
         assert saver.read(saver.commit(b"new base")["base_id"]).body == b"new base"
