@@ -34,6 +34,16 @@ CHROMIUM_FLAGS = [
 NICE = -5  # the same as a server's
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 KEYS = {"Enter": "\ue007", "Escape": "\ue00c", "Tab": "\ue004", "ArrowDown": "\ue015"}
+# Cancels the next click unless it reaches an element that matches the selector.
+GUARD_CLICK = """
+    const guard = window.clickGuard = {controller: new AbortController(), hasMissed: false};
+    addEventListener('click', (event) => {
+      if (!event.isTrusted || event.target.closest(arguments[0])) return;
+      guard.hasMissed = true;
+      event.preventDefault();
+      event.stopImmediatePropagation();
+    }, {capture: true, once: true, signal: guard.controller.signal});"""
+END_CLICK_GUARD = "window.clickGuard?.controller.abort(); return window.clickGuard?.hasMissed;"
 
 
 class WebDriverError(Exception):
@@ -167,14 +177,22 @@ class Browser:
         return self.wait(script, selector, what=f"{selector} is shown")[ELEMENT]
 
     def click(self, selector):
-        """A page that is drawn anew between the look and the click is looked at again."""
-        for attempt in range(20):
+        """The browser finds the element's position, and only then clicks there. If the page has
+        replaced or moved the element meanwhile, the click has no effect and is repeated."""
+        for _ in range(20):
+            element = self.find(selector)
+            self.run(GUARD_CLICK, selector)
             try:
-                self._command("POST", f"/element/{self.find(selector)}/click", {})
-                return
+                self._command("POST", f"/element/{element}/click", {})
+                has_failed = False
             except WebDriverError as error:
-                if attempt == 19 or not str(error).startswith("stale element reference"):
+                if not str(error).startswith("stale element reference"):
                     raise
+                has_failed = True
+            has_missed = self.run(END_CLICK_GUARD)
+            if not has_failed and not has_missed:
+                return
+        raise WebDriverError(f"{selector} keeps moving")
 
     def type(self, selector, text):
         self._command("POST", f"/element/{self.find(selector)}/value", {"text": text})

@@ -282,17 +282,17 @@ def test_a_held_child_keeps_running_when_its_node_is_silent(cluster):
 
 @pytest.mark.cluster(servers=1, agents=2, lease_ms=10000)
 def test_child_output_is_kept_across_agent_restarts(cluster):
-    cluster.put(
-        {
-            "name": "counter",
-            "command": [
-                "/bin/sh",
-                "-c",
-                "i=0; while :; do i=$((i + 1)); echo line $i; sleep 0.02; done",
-            ],
-        }
-    )
-    node = cluster.child("counter")["node"]
+    """A killed agent loses what it has read and not yet written. The child therefore pauses until
+    its output is stored, and continues as soon as the agent is dead."""
+    script = """
+        i=0
+        while :; do
+            i=$((i + 1)); echo line $i; sleep 0.02
+            while [ -e pause ]; do touch paused-at-$i; sleep 0.02; done
+        done"""
+    directory = pathlib.Path(cluster.directory)
+    cluster.put({"name": "counter", "command": ["/bin/sh", "-c", script], "cwd": str(directory)})
+    node, pause = cluster.wait_state("counter", "running")["node"], directory / "pause"
 
     def logged():
         text = cluster.get("/v1/children/counter/logs?tail=100000").text
@@ -304,21 +304,17 @@ def test_child_output_is_kept_across_agent_restarts(cluster):
 
     for _ in range(3):
         wait_for_more_output()
+        pause.touch()
+        wait_until("all is stored", lambda: (directory / f"paused-at-{logged()[-1]}").exists())
         dead = cluster.kill(f"agent-{node}")
+        pause.unlink()
         wait_until(
             "the agent is back", lambda d=dead: cluster.pid(f"agent-{node}") not in (None, d)
         )
         wait_until("the node is ready", lambda: cluster.node(node)["state"] == "ready")
     wait_for_more_output()
     numbers = logged()
-    assert len(numbers) > 50 and numbers == sorted(
-        set(numbers)
-    ), f"{len(numbers)} lines, in disorder or twice"
-    # What an agent had read and not yet written goes with it: at a line each 20 ms one at most.
-    missing = sorted(set(range(1, numbers[-1] + 1)) - set(numbers))
-    assert len(missing) <= 3 and all(
-        b > a + 1 for a, b in zip(missing, missing[1:])
-    ), f"lines are missing: {missing[:10]}"
+    assert len(numbers) > 50 and numbers == list(range(1, len(numbers) + 1))
     remark(f"{len(numbers)} lines")
 
 

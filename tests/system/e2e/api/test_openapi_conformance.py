@@ -121,10 +121,10 @@ def furnish(api, cluster):
     furnish_saved_files(api, cluster)
     api("joinGroup", 201)
     api("registerName", 201, {"address": "10.0.0.9", "ttl_ms": 3600000})
+    # This rollout stays in progress, however long the test takes.
+    stuck = {"children": [NOWHERE | {"name": "unplaced"}], "update": {"deadline_ms": 3600000}}
     ids = {
-        "shop@9": api(
-            "applyManifest", 200, {"children": [NOWHERE | {"name": "unplaced"}], "update": {}}
-        ).json["rollout"],
+        "shop@9": api("applyManifest", 200, stuck).json["rollout"],
         "t-17": api("createToken", 201).json["id"],
     }
     for operation in api.operations.values():

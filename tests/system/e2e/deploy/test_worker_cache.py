@@ -248,6 +248,7 @@ def visit_while_alarms_fire(cluster, users, seconds, alarms):
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.alone
 def test_more_users_and_alarms_than_max_running_cause_no_error(cluster):
     visit_while_alarms_fire(cluster, users=150, seconds=5, alarms=150)
 

@@ -275,7 +275,7 @@ def test_a_damaged_copy_is_not_preferred_because_its_node_boots_before_the_serve
     wait_until("the agent misses the servers", lambda: "cannot save files" in agent.log_text())
     cluster.start()
     wait_until("the copy is settled", lambda: re.search("set aside|saved again", agent.log_text()))
-    content, pid = run(cluster, "cat notes"), cluster.child(ANN)["pid"]
+    content, pid = run(cluster, "cat notes"), cluster.wait_state(ANN, "running")["pid"]
     brood(cluster, "stop", ANN, "--no-wait")
     os.kill(pid, signal.SIGKILL)
     assert content == "ab"

@@ -195,7 +195,9 @@ def test_a_job_succeeds_only_if_its_messages_are_delivered(cluster):
     job |= {"channel": True, "may_call": ["bank"]}
 
     def run(name):
-        return cluster.run("apply", "-f", "-", stdin=json.dumps(job | {"name": name}), timeout=180)
+        # With an update policy, the rollout waits for the job's end, however long that takes.
+        manifest = {"children": [job | {"name": name}], "update": {}}
+        return cluster.run("apply", "-f", "-", stdin=json.dumps(manifest), timeout=180)
 
     done = run("first")
     assert done.returncode == 0, done.stdout + done.stderr
