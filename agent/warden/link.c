@@ -20,6 +20,7 @@ enum phase { PHASE_HELLO, PHASE_CONTROLLERS, PHASE_CHILDREN, PHASE_READY, PHASE_
 static struct {
     int socket; /* -1: no agent is there */
     enum phase phase;
+    uint64_t read_ms; /* see link_read_ms */
     bool blocked, fenced_unsent, refusal_unsent, watchdog_unsent;
     struct warden_hello hello;
     struct warden_watchdog watchdog; /* all zero before link_notify_watchdog */
@@ -41,6 +42,11 @@ static void set_blocked(bool blocked, uint32_t wanted)
     loop_change(agent.socket, wanted, SOURCE_AGENT, 0);
 }
 
+static void note_if_read(void)
+{
+    if (link_is_read()) agent.read_ms = clock_boot_ms();
+}
+
 /* False: the socket is full, try again later. A message to a dead agent counts as sent. */
 static bool send_with(const void *message, size_t size, const int *descriptors, size_t count)
 {
@@ -59,6 +65,7 @@ static bool send_with(const void *message, size_t size, const int *descriptors, 
         header.msg_control = &control;
         header.msg_controllen = CMSG_SPACE(count * sizeof(int));
     }
+    note_if_read();
     if (sendmsg(agent.socket, &header, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return true;
     switch (errno) {
     case EAGAIN:
@@ -340,6 +347,7 @@ void link_open(int descriptor, unsigned agent_starts, const struct warden_lease 
 void link_close(void)
 {
     if (agent.socket < 0) return;
+    note_if_read();
     close(agent.socket);
     agent.socket = -1;
     answers.count = 0;
@@ -405,6 +413,11 @@ bool link_is_read(void)
 {
     int unread;
     return agent.socket >= 0 && ioctl(agent.socket, SIOCOUTQ, &unread) == 0 && unread == 0;
+}
+
+uint64_t link_read_ms(void)
+{
+    return agent.read_ms;
 }
 
 void link_ping(void)

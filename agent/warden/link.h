@@ -25,6 +25,8 @@ void link_notify_watchdog(const struct warden_watchdog *state);
 
 /* Has the agent read all that it was sent? False when there is none. */
 bool link_is_read(void);
+/* While link_is_read is false, the boot time since which it has been so. 0 before any agent. */
+uint64_t link_read_ms(void);
 /* Sends a ping, to test whether the agent reads its socket. */
 void link_ping(void);
 

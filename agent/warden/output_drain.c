@@ -151,6 +151,8 @@ bool output_on_end(pid_t pid)
 
 void output_on_tick(uint64_t now_ms)
 {
+    /* The last tick may be a second ago, and the unread message only a moment old. */
+    if (!silent && link_read_ms() > read_ms) read_ms = link_read_ms();
     if (link_is_read()) {
         if (silent) {
             silent = false;

@@ -1,6 +1,7 @@
 /* What children write while their agent does not read. */
 #include "tests/integration/test_warden.h"
 #include "tests/integration/warden_rig.h"
+#include "tests/lib/skip.h"
 #include <fcntl.h>
 #include <linux/userfaultfd.h>
 #include <signal.h>
@@ -11,6 +12,34 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+/* Whenever the warden looks, a message is unread, but none stays unread for long. */
+START_TEST(no_output_is_discarded_while_the_agent_is_only_busy)
+{
+    struct rig *rig = rig_open();
+    uint64_t longest_ms = 0, read_ms = rig_now_ms();
+    rig_start_script(rig, "web", "head -c 40000 /dev/zero; exec sleep 1000");
+    struct received web = rig_expect(rig, WARDEN_STARTED, "web");
+    for (int i = 0; i < 25; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "other-%d", i);
+        rig_start_script(rig, name, "exec sleep 1000");
+        usleep(100000);
+        struct received received;
+        do
+            ck_assert(rig_receive(rig, &received));
+        while (received.header.kind == WARDEN_LOST);
+        if (rig_now_ms() - read_ms > longest_ms) longest_ms = rig_now_ms() - read_ms;
+        read_ms = rig_now_ms();
+    }
+    int waiting = 0;
+    ck_assert_int_eq(ioctl(web.output[0], FIONREAD, &waiting), 0);
+    rig_free(rig);
+    /* A ping can stay unread for two rounds. */
+    if (longest_ms > 400) SKIP("the machine is too busy to play an agent that keeps reading");
+    ck_assert_int_eq(waiting, 40000);
+}
+END_TEST
 
 START_TEST(no_child_waits_for_an_agent_that_does_not_read)
 {
@@ -88,6 +117,7 @@ TCase *test_warden_output(void)
 {
     TCase *output = tcase_create("output");
     tcase_set_timeout(output, 60);
+    tcase_add_test(output, no_output_is_discarded_while_the_agent_is_only_busy);
     tcase_add_test(output, no_child_waits_for_an_agent_that_does_not_read);
     tcase_add_test(output, a_pipe_that_is_held_does_not_stop_the_warden);
     return output;
