@@ -177,8 +177,8 @@ class Browser:
         return self.wait(script, selector, what=f"{selector} is shown")[ELEMENT]
 
     def click(self, selector):
-        """The browser finds the element's position, and only then clicks there. If the page has
-        replaced or moved the element meanwhile, the click has no effect and is repeated."""
+        """The browser finds the element's position, and only then clicks there. A click that
+        finds the element replaced, or hits another one, has no effect and is repeated."""
         for _ in range(20):
             element = self.find(selector)
             self.run(GUARD_CLICK, selector)

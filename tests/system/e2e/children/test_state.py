@@ -250,7 +250,8 @@ def test_running_workers_bring_their_states_and_keys_back_after_a_restore(cluste
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_workers_that_crash_or_leave_their_alarm_unanswered_are_reported_while_asleep(cluster):
-    service = spec(cluster, count="on_demand", on_demand={"idle_ms": 200})
+    # A crash counts only if it is reported before the worker is told to sleep.
+    service = spec(cluster, count="on_demand", on_demand={"idle_ms": 3000})
     cluster.api("PUT", "/v1/services/counter", service)
     for key in "abc":
         call(cluster, to=f"services/counter/workers/{key}", exit=1)

@@ -71,7 +71,7 @@ WORKS = {
     "start": ("{}", "{}: running", "{}: running", AWAKE),
     "status": ("{}", "", "", None),
     "stop": ("{}", "{}: asleep", "{}: asleep", ASLEEP),
-    "top": ("{}", "{}", "", None),
+    "top": ("{} --timeout 10s", "{}", "", None),
 }
 # These apply to whole workloads, to jobs or to registered names, and refuse a worker.
 REFUSES = {

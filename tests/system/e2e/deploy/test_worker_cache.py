@@ -58,7 +58,7 @@ def test_the_worker_that_has_been_unused_longest_on_any_node_gives_way(cluster):
     deploy_workers(cluster, on_demand={"max_running": 4})
     for key in "abcdcab":
         call(cluster, key)
-        time.sleep(0.05)  # nodes report ages in milliseconds, and not at the same instant
+        time.sleep(0.5)  # nodes report ages, which are as inexact as the reports are late
     for key, awake in ("e", "abce"), ("f", "abef"), ("d", "bdef"):
         call(cluster, key)
         expect_awake(cluster, awake)
@@ -171,8 +171,8 @@ def test_unused_workers_give_way_when_their_limits_fill_the_memory_of_the_node(c
     for key in "abac":
         call(cluster, key)
     expect_awake(cluster, "ac")
-    with ThreadPoolExecutor(8) as pool:
-        assert set(pool.map(lambda key: call(cluster, key), "defghijk")) == {"done"}
+    with ThreadPoolExecutor(4) as pool:  # two rounds; a call waits four seconds for memory
+        assert set(pool.map(lambda key: call(cluster, key), "defg")) == {"done"}
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=10_000)

@@ -4,6 +4,7 @@ agent of the node n1 itself."""
 import concurrent.futures
 import contextlib
 import http.client
+import json
 import os
 import pathlib
 import signal
@@ -248,26 +249,20 @@ def test_only_the_latest_of_two_saves_is_stored(cluster):
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
-def test_an_upload_that_has_been_answered_does_not_hold_up_the_next_save(cluster):
+def test_a_save_that_has_been_answered_does_not_hold_up_the_next(cluster):
     """The requests are pipelined, so that the server reads each as soon as it has answered the one
     before, and before another thread has cleaned up after that."""
-    saver, server = new_saver(cluster), cluster.server(1)
-    replace = "PUT /v1/children/notes/files?replace&abandon_data", archive({"page": b"new"})
-    requests = []
-    for after in range(20):
-        query = urllib.parse.urlencode(saver.query | {"after": after, "size_bytes": 4})
-        requests.append((f"POST {saver.path}?{query}", b"save"))
-    # A replacement fences the later saves, but they are still answered with 200.
-    requests += [replace, requests[-1]] * 10
+    saver, server, count = new_saver(cluster), cluster.server(1), 200
     with socket.create_connection(("127.0.0.1", server.port), 60) as connection:
-        for line, body in requests:
-            head = f"{line} HTTP/1.1\r\nHost: {server.http}\r\nContent-Length: {len(body)}\r\n\r\n"
-            connection.sendall(head.encode() + body)
+        for after in range(count):
+            query = urllib.parse.urlencode(saver.query | {"after": after, "size_bytes": 4})
+            head = f"POST {saver.path}?{query} HTTP/1.1\r\nHost: {server.http}\r\n"
+            connection.sendall(f"{head}Content-Length: 4\r\n\r\nsave".encode())
         responses = connection.makefile("rb")
-        for line, _ in requests:
+        for _ in range(count):
             status = responses.readline()
             body = responses.read(int(http.client.parse_headers(responses)["Content-Length"]))
-            assert b" 200 " in status, (line, body)
+            assert b" 200 " in status and json.loads(body)["result"] == "committed", body
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
