@@ -12,7 +12,7 @@ packages_format_python="black"
 packages_web="chromium chromium-driver"
 packages_openapi="nodejs npm"
 # For the tests of examples/recipes and of the tutorials.
-packages_recipes="flit mypy python3-pip busybox-static podman procps runc etcd-server fossil gunicorn haproxy postgresql python3-psycopg2 puma redis-server ruby-sidekiq uvicorn"
+packages_recipes="flit mypy python3-pip busybox-static caddy podman procps runc etcd-server fossil gunicorn haproxy postgresql python3-psycopg2 puma redis-server ruby-sidekiq uvicorn"
 # For `make analyze`, and for tests/coverage.
 packages_analysis="clang-tidy-19"
 packages_coverage="gcovr"

@@ -22,9 +22,8 @@ struct spelling {
 static const struct spelling aliases[] = {
     {"service", "ls"},
     {"application", "ls"},
+    {"app", "ls"},
     {"ls ls", "ls"},
-    {"supervisor", "ls supervisors"},
-    {"ls supervisors ls", "ls supervisors"},
     {"deployment", "rollout"},
     {"rollout *", "rollout show"},
     {"rollout status", "rollout watch"},
@@ -108,7 +107,20 @@ static const struct spelling equivalents[] = {
     {"validate", "apply --check -f FILE"},
     {"plan", "diff -f FILE"},
     {"edit", "export NAME >FILE; $EDITOR FILE; brood apply -f FILE"},
+    {"config", "export NAME >FILE; $EDITOR FILE; brood apply -f FILE"},
     {"shell", "exec NAME -- sh"},
+    {"ssh", "exec NAME -- sh"},
+    {"console", "exec NAME -- sh"},
+    {"worker", "ps SERVICE"},
+    {"key", "ps SERVICE"},
+    {"supervisor", "show APPLICATION"},
+    {"open", "show SERVICE"},
+    {"port-forward", "proxy"},
+    {"dashboard", "context show"},
+    {"wait", "rollout watch NAME"},
+    {"secret create", "secret set APPLICATION SECRET"},
+    {"secret add", "secret set APPLICATION SECRET"},
+    {"secret put", "secret set APPLICATION SECRET"},
     {"revert", "rollback"},
     {"undo", "rollback"},
     {"alerts", "status"},
@@ -158,8 +170,7 @@ const char *command_word_under(const struct command *command, const struct comma
 /* Whether the command, which may be NULL, stands for a kind of object. */
 static bool is_kind(const struct command *command)
 {
-    return command != NULL &&
-           (command_is_noun(command) || command == &ls_command || command == &supervisors_command);
+    return command != NULL && (command_is_noun(command) || command == &ls_command);
 }
 
 /* By its name or an alias; NULL if there is none. */
@@ -276,6 +287,10 @@ const char *command_suggest(const struct command *noun, const char *word)
     if (top != NULL && !command_is_noun(top) && is_about_workloads(noun)) return top->name;
     g_autofree char *written = name_under(is_about_workloads(noun) ? &root_command : noun, word);
     const char *equivalent = meaning(equivalents, written);
+    if (equivalent == NULL && g_str_has_suffix(written, "s")) {
+        g_autofree char *singular = g_strndup(written, strlen(written) - 1);
+        equivalent = meaning(equivalents, singular);
+    }
     if (equivalent != NULL) return equivalent;
     return nearest_command(noun != &root_command ? noun : NULL, word);
 }

@@ -48,7 +48,6 @@ cli_libcli_a_SOURCES = \
 	cli/commands/secret.c \
 	cli/commands/services.c \
 	cli/commands/status.c \
-	cli/commands/supervisors.c \
 	cli/commands/tls.c \
 	cli/commands/top.c \
 	cli/commands/states.c \
@@ -70,6 +69,7 @@ cli_libcli_a_SOURCES = \
 	cli/output/field_text.c cli/output/field_text.h \
 	cli/output/release_text.c cli/output/release_text.h \
 	cli/output/show.c cli/output/show.h \
+	cli/output/supervisor_text.c cli/output/supervisor_text.h \
 	cli/output/table.c cli/output/table.h \
 	cli/output/usage_text.c cli/output/usage_text.h \
 	cli/wait/job.c cli/wait/job.h \

@@ -828,7 +828,7 @@ paths:
         - {"$ref": "#/components/parameters/specs"}
         - name: q
           in: query
-          description: "Words, separated by spaces, that must all occur in the name, application, node, reason, description, pid, key or groups. The case of ASCII letters is ignored. At most 256 bytes"
+          description: "Words, separated by spaces, that must all occur in the name, application, node, reason, pid, key, groups or values of `meta`. The case of ASCII letters is ignored. At most 256 bytes"
           schema: {"type": "string"}
         - name: names
           in: query
@@ -3213,6 +3213,26 @@ paths:
           description: "The client has too many requests to agents in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/traffic:
+    get:
+      operationId: getTraffic
+      tags: ["services"]
+      summary: "Count the requests through the proxies in the last hour"
+      description: "The proxies report their counts to the leader every two seconds. It keeps them only in memory, so the history begins again after an election. Workloads outside the token’s scope are left out."
+      parameters:
+        - {"$ref": "#/components/parameters/about"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The counts"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Traffic"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/nodes:
     get:
       operationId: listNodes
@@ -3633,22 +3653,6 @@ paths:
       responses:
         "204":
           description: "Signed out"
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/routes:
-    get:
-      operationId: listRoutes
-      tags: ["tokens"]
-      summary: "List the routes and the right that each needs"
-      description: "Returns the table that this server uses to authorize requests."
-      parameters:
-        - {"$ref": "#/components/parameters/pretty"}
-      responses:
-        "200":
-          description: "All routes"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RouteList"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -4377,6 +4381,7 @@ paths:
       summary: "List the main paths"
       security: []
       parameters:
+        - {"name": "routes", "in": "query", "description": "Add every route, with the right that it needs", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
@@ -4494,7 +4499,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
 components:
   securitySchemes:
-    token: {"type": "http", "scheme": "bearer", "description": "Required by a server with TLS. `GET /v1/routes` lists the right that each operation needs."}
+    token: {"type": "http", "scheme": "bearer", "description": "Required by a server with TLS. `GET /v1?routes` lists the right that each operation needs."}
   parameters:
     stale:
       name: stale
@@ -4789,10 +4794,11 @@ components:
     ApiIndex:
       type: "object"
       description: "Where to begin with the API."
-      required: ["openapi", "paths"]
+      required: ["openapi", "paths", "routes"]
       properties:
         openapi: {"type": "string", "description": "The path of the OpenAPI description."}
         paths: {"type": "array", "items": {"type": "string"}, "description": "The paths that can be read without naming an object."}
+        routes: {"type": "array", "items": {"$ref": "#/components/schemas/Route"}, "description": "Only with `?routes`: the table that this server uses to authorize requests."}
     Application:
       type: "object"
       description: "The workloads that name one `application`, or one workload that names none. It includes only what the token may read."
@@ -4927,7 +4933,7 @@ components:
     ApplicationWorkload:
       type: "object"
       description: "A service, or a child that is not a replica, as a part of its application."
-      required: ["name", "kind", "state", "ready", "count", "sleeping", "rollout", "releases"]
+      required: ["name", "kind", "state", "ready", "count", "sleeping", "rollout", "releases", "replicas"]
       properties:
         name: {"type": "string"}
         kind: {"type": "string", "enum": ["service", "per_node", "on_demand", "child", "job", "scheduled_job"]}
@@ -4937,6 +4943,7 @@ components:
         sleeping: {"type": "integer", "format": "int64"}
         rollout: {"type": "string", "nullable": true}
         releases: {"type": "array", "items": {"$ref": "#/components/schemas/ReleaseLabel"}, "description": "The releases that its children have, newest first. There are several while replicas are being replaced."}
+        replicas: {"type": "array", "items": {"$ref": "#/components/schemas/ReplicaCount"}, "description": "Its children by release and state, newest release first. Sleeping workers are not included."}
     Artifact:
       type: "object"
       description: "A file that the node fetches before it starts the child: either url and sha256, or blob, or text."
@@ -5184,9 +5191,8 @@ components:
       properties:
         name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
         application: {"type": "string", "nullable": true, "description": "The workloads of an application share their releases, secrets and restart strategy. A workload without one is its own application."}
-        description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
-        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
+        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata, such as a `description`. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
@@ -6068,9 +6074,8 @@ components:
       properties:
         name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
         application: {"type": "string", "nullable": true, "description": "The workloads of an application share their releases, secrets and restart strategy. A workload without one is its own application."}
-        description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
-        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
+        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata, such as a `description`. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
@@ -6551,6 +6556,14 @@ components:
         signal: {"type": "string", "nullable": true, "description": "A signal that is then sent to the main process."}
         config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text; changing it reloads the child. Requires `commands` or `signal`."}
         settle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "nullable": true, "description": "How long the program may take to begin its reload. Readiness is checked after this time, or after `RELOADING=1`. The default is 2 seconds, or 10 seconds with `ready: notify`."}
+    ReplicaCount:
+      type: "object"
+      description: "How many children of a workload have one release and one state."
+      required: ["release", "state", "count"]
+      properties:
+        release: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the release; null if it is not known."}
+        state: {"$ref": "#/components/schemas/ChildState"}
+        count: {"type": "integer", "format": "int64"}
     Replies:
       type: "object"
       description: "The response to a call of a group."
@@ -6717,7 +6730,7 @@ components:
         next_cursor: {"type": "string", "nullable": true}
     Route:
       type: "object"
-      description: "An item of GET /v1/routes."
+      description: "A route, and the right that it needs."
       required: ["method", "path", "right", "scope", "servers"]
       properties:
         method: {"type": "string"}
@@ -6725,12 +6738,6 @@ components:
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call", "public", "known", "agent", "join", "server", "bootstrap"]}
         scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "application", "group", "rollout"]}
         servers: {"type": "boolean", "description": "Any server may also call this route."}
-    RouteList:
-      type: "object"
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Route"}}
-        next_cursor: {"type": "string", "nullable": true}
     RoutePlace:
       type: "object"
       description: "Where a child runs. Without `node` and `epoch`, it runs nowhere."
@@ -6759,6 +6766,19 @@ components:
               node: {"type": "string"}
               error: {"type": "string"}
           description: "Each becomes a `proxy_blocked` problem for as long as it is repeated."
+        traffic:
+          type: "array"
+          maxItems: 1000
+          items:
+            type: "object"
+            description: "The requests for a workload that have ended since the proxy's previous report."
+            required: ["workload", "requests", "errors"]
+            additionalProperties: false
+            properties:
+              workload: {"type": "string"}
+              requests: {"type": "integer", "format": "int64"}
+              errors: {"type": "integer", "format": "int64"}
+          description: "Added to the history that `GET /v1/traffic` returns."
     Routes:
       type: "object"
       required: ["index", "list", "workers", "tickets", "scope"]
@@ -7147,13 +7167,12 @@ components:
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
-      required: ["name", "application", "description", "groups", "meta", "service", "command", "cwd", "user", "user_of", "isolation", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
+      required: ["name", "application", "groups", "meta", "service", "command", "cwd", "user", "user_of", "isolation", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
         name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
         application: {"type": "string", "nullable": true, "description": "The workloads of an application share their releases, secrets and restart strategy. A workload without one is its own application."}
-        description: {"type": "string", "maxLength": 1024, "description": "Free text."}
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
-        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
+        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata, such as a `description`. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
@@ -7656,6 +7675,15 @@ components:
               witnesses: {"type": "array", "items": {"type": "string"}, "description": "The witnesses that are down, or that the node cannot reach."}
           description: "The first of those nodes."
         detail: {"type": "string", "description": "A human-readable summary."}
+    Traffic:
+      type: "object"
+      description: "The requests that have passed the proxies, counted in consecutive intervals."
+      required: ["start_at", "interval_ms", "requests", "errors"]
+      properties:
+        start_at: {"type": "string", "format": "date-time", "description": "When the first interval began: an hour ago, or when the leader was elected."}
+        interval_ms: {"type": "integer", "format": "int64", "description": "The length of an interval. The last one is still in progress."}
+        requests: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The number of requests that ended in each interval."}
+        errors: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "How many of those had a 5xx status or an incomplete response."}
     UpdatePolicy:
       type: "object"
       description: "The `update` of a manifest."
@@ -7708,7 +7736,7 @@ components:
     Worker:
       type: "object"
       description: "A key of an on-demand service (docs/guides/on-demand.md). It does not include the stored state."
-      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "alarm_at", "slept_at", "create_index", "parameters"]
+      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "alarm_at", "slept_at", "create_index", "parameters", "url"]
       properties:
         key: {"type": "string"}
         service: {"type": "string"}
@@ -7724,6 +7752,7 @@ components:
         slept_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When it fell asleep; null while it is awake."}
         create_index: {"type": "integer", "format": "int64"}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
+        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it."}
     WorkerList:
       type: "object"
       required: ["items", "next_cursor"]

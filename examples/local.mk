@@ -13,8 +13,8 @@ dist_recipes_DATA = examples/daemons/gunicorn.yaml examples/daemons/haproxy.yaml
 	examples/daemons/python.yaml examples/daemons/rabbitmq.yaml examples/daemons/redis.yaml \
 	examples/daemons/tomcat.yaml examples/daemons/server.js examples/daemons/server.py
 stacksdir = $(examplesdir)/recipes
-dist_stacks_DATA = examples/recipes/dns.yaml examples/recipes/etcd.yaml \
-	examples/recipes/proxy.Caddyfile examples/recipes/proxy-login.cfg \
+dist_stacks_DATA = examples/recipes/database.yaml examples/recipes/dns.yaml examples/recipes/etcd.yaml \
+	examples/recipes/front.yaml examples/recipes/proxy.Caddyfile examples/recipes/proxy-login.cfg \
 	examples/recipes/puma.yaml examples/recipes/sidekiq.yaml examples/recipes/uvicorn.yaml \
 	examples/recipes/guestbook.py examples/recipes/podman.yaml examples/recipes/web-stack.yaml
 nodist_examples_DATA = examples/installed/hello.json examples/installed/hello-node.json

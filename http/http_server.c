@@ -61,6 +61,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->options.trusted_proxies =
         (const char *const *)g_strdupv((char **)options->trusted_proxies);
     server->agent_facts = agent_facts_new();
+    server->traffic_history = traffic_history_new();
     server->overloads = overloads_new();
     server->refusal_counts = refusal_counts_new();
     server->foreign_agents = foreign_agents_new();
@@ -115,6 +116,7 @@ void http_server_free(struct http_server *server)
     object_store_free(server->objects);
     g_free(server->threads);
     agent_facts_free(server->agent_facts);
+    traffic_history_free(server->traffic_history);
     overloads_free(server->overloads);
     refusal_counts_free(server->refusal_counts);
     foreign_agents_free(server->foreign_agents);

@@ -13,6 +13,7 @@
 #include "http/overloads.h"
 #include "http/refusal_counts.h"
 #include "http/request.h"
+#include "http/traffic_history.h"
 #include "lib/client/client.h"
 #include "lib/httpd/driver.h"
 #include <microhttpd.h>
@@ -96,6 +97,7 @@ struct http_server {
     struct controlplane *plane;
     uint64_t opened_ms; /* since 1970 */
     struct agent_facts *agent_facts;
+    struct traffic_history *traffic_history;
     struct overloads *overloads;
     struct refusal_counts *refusal_counts;
     struct foreign_agents *foreign_agents;

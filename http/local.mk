@@ -24,8 +24,10 @@ http_libhttp_a_SOURCES = \
 	http/request_wait.c http/request_wait.h \
 	http/request_write.c http/request_write.h \
 	http/response.c http/response.h \
+	http/route_advice.c http/route_advice.h \
 	http/routes.c http/routes.h \
 	http/target.c http/target.h \
+	http/traffic_history.c http/traffic_history.h \
 	http/waiting.c http/waiting.h \
 	http/api/name_filter.c http/api/name_filter.h \
 	http/api/agents.c \
@@ -73,6 +75,7 @@ http_libhttp_a_SOURCES = \
 	http/api/supervisors.c \
 	http/api/targets.c \
 	http/api/tokens.c \
+	http/api/traffic.c \
 	http/api/usage.c \
 	http/api/blobs/blob_receive.c \
 	http/api/blobs/blob_probe.c http/api/blobs/blob_probe.h \

@@ -5,6 +5,8 @@
 #include "lib/model/arena.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
+#include "lib/model/server_settings.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include "lib/model/spec/spec_diff.h"
@@ -365,6 +367,15 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     return json_encode_text(&message.base, NULL);
 }
 
+/* Returns NULL if the worker is not exposed. For g_free. */
+static char *worker_url(const struct state *state, const struct child_record *child)
+{
+    if (!child->spec->exposed) return NULL;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    return expose_child_url(spec->expose, server_settings_proxy_url(state_settings(state).servers),
+                            child->spec->service, child_key(child));
+}
+
 char *render_worker(const struct state *state, const struct child_record *child)
 {
     Brood__Worker message = BROOD__WORKER__INIT;
@@ -394,6 +405,8 @@ char *render_worker(const struct state *state, const struct child_record *child)
     if (child->stored != NULL) SET_NONZERO(&message, alarm_at, child->stored->alarm_at_ms);
     if (message.asleep) MESSAGE_SET(&message, slept_at, state_date_of(state, child->since_ms));
     message.create_index = child->create_index;
+    g_autofree char *url = worker_url(state, child);
+    message.url = url;
     return json_encode_text(&message.base, NULL);
 }
 

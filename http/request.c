@@ -9,6 +9,7 @@
 #include "http/request_wait.h"
 #include "http/request_write.h"
 #include "http/response.h"
+#include "http/route_advice.h"
 #include "lib/httpd/connections.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/views/selection.h"
@@ -85,17 +86,6 @@ static void set_id(struct request *request)
     *out = '\0';
 }
 
-/* What to use instead of an unknown path. Users often guess paths below a service. */
-static const char *advice_on_path(const struct target *target)
-{
-    static const char *const verbs[] = {"start", "stop", "restart", "reload", "signal", NULL};
-    if (target->segment_count != 4 || strcmp(target->segments[1], "services") != 0)
-        return ROUTES_ADVICE;
-    if (strcmp(target->segments[3], "logs") == 0) return "use GET /v1/logs?about=NAME";
-    if (!g_strv_contains(verbs, target->segments[3])) return ROUTES_ADVICE;
-    return "use POST /v1/workloads with {\"verb\": VERB, \"names\": [NAME]}";
-}
-
 /* Finds the route; also reports every fault that can be detected from the headers. */
 static bool find_route(struct request *request, const char *method, struct fault *fault,
                        char allow[64])
@@ -106,12 +96,9 @@ static bool find_route(struct request *request, const char *method, struct fault
     if (!target_parse(request->parsed, &request->target, fault)) return false;
     switch (routes_find(request->method, &request->target, &request->route, request->arguments,
                         allow)) {
-    case ROUTE_UNKNOWN:
-        return fault_set(fault, FAULT_NOT_FOUND, "", "route '%.100s' not found; %s", request->raw,
-                         advice_on_path(&request->target));
+    case ROUTE_UNKNOWN: return route_advice_not_found(&request->target, request->raw, fault);
     case ROUTE_WRONG_METHOD:
-        return fault_set(fault, FAULT_NOT_ALLOWED, "", "%s is not allowed here; use %s", method,
-                         allow);
+        return route_advice_not_allowed(&request->target, method, allow, fault);
     case ROUTE_FOUND: request->goal = request->route->goal; break;
     }
     if (!request_check_body_headers(request, fault)) return false;

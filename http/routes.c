@@ -199,6 +199,7 @@ const struct route routes[] = {
 
     ROUTE_AT(HERE, GET, "/v1/usage", READ, EACH, usage_get,
              .parameters = {"node", "name", "service", "about", "history", "timeout_ms"}),
+    ROUTE_AT(ON_LEADER, GET, "/v1/traffic", READ, EACH, traffic_get, .parameters = {"about"}),
     ROUTE_AT(HERE, GET, "/v1/logs", READ, EACH, logs_get_merged, .parameters = {LOGS, "about"}),
     ROUTE(GET, "/v1/resolve", READ, EACH, name_filter_resolve, .parameters = {"about"}),
 
@@ -285,7 +286,6 @@ const struct route routes[] = {
     ROUTE(POST, "/v1/tokens", ADMIN, EACH, tokens_create),
     ROUTE(GET, "/v1/tokens/{id}", ADMIN, EACH, tokens_get, .interest = tokens_interest),
     ROUTE(DELETE, "/v1/tokens/{id}", ADMIN, EACH, tokens_delete),
-    ROUTE_AT(HERE, GET, "/v1/routes", KNOWN, NONE, routes_list),
     ROUTE_AT(HERE, POST, "/v1/session", KNOWN, NONE, session_create),
     ROUTE_AT(HERE, DELETE, "/v1/session", KNOWN, NONE, session_delete),
 
@@ -312,7 +312,7 @@ const struct route routes[] = {
     ROUTE_AT(HERE, GET, "/readyz", PUBLIC, NONE, health_ready, .parameters = {"noleader"}),
     ROUTE_AT(HERE, GET, "/healthz", PUBLIC, NONE, health_ready, .parameters = {"noleader"}),
     ROUTE_AT(HERE, GET, "/metrics", METRICS, ALL, metrics_get, .parameters = {"children"}),
-    ROUTE_AT(HERE, GET, "/v1", PUBLIC, NONE, dashboard_api_index),
+    ROUTE_AT(HERE, GET, "/v1", PUBLIC, NONE, dashboard_api_index, .parameters = {"routes"}),
     ROUTE_AT(HERE, GET, "/openapi.json", PUBLIC, NONE, dashboard_openapi),
     ROUTE_AT(HERE, GET, "/", PUBLIC, NONE, dashboard_file),
     ROUTE_AT(HERE, GET, ASSET, PUBLIC, NONE, dashboard_file),

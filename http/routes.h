@@ -96,9 +96,6 @@ extern const size_t route_count;
 /* More than route_count: the metrics have a row for each route, and one for unknown paths. */
 #define ROUTES_MAX 192
 
-/* Ends the error for an unknown path. */
-#define ROUTES_ADVICE "GET /v1 lists the main paths, and /openapi.json describes all of them"
-
 enum route_match { ROUTE_FOUND, ROUTE_UNKNOWN, ROUTE_WRONG_METHOD };
 /* `route` and `arguments` are set with ROUTE_FOUND; `allow` (at least 64 bytes) with
  * ROUTE_WRONG_METHOD: the value of the Allow header, and "" otherwise. */

@@ -32,6 +32,7 @@ struct routes {
     bool is_loaded;
     GHashTable *destinations; /* name → struct destination */
     GHashTable *services;     /* set of those that have no key */
+    GHashTable *traffic;      /* a workload's name → Brood__RouteTraffic, until it is reported */
     GQueue placed;            /* workers with a place; the next to be verified is first */
     GQueue unplaced;          /* the others, once a server has been asked to wake them */
     GQueue first_wakes;       /* struct destination, in order of arrival */
@@ -571,12 +572,41 @@ static void ask_about(Brood__RouteQuery *query, GQueue *review, size_t count_max
     }
 }
 
+void routes_count_request(struct routes *routes, const struct target *target, bool has_failed)
+{
+    char workload[sizeof target->name];
+    g_strlcpy(workload, target->name, strcspn(target->name, "/") + 1);
+    if (workload[0] == '\0') return;
+    Brood__RouteTraffic *counts = g_hash_table_lookup(routes->traffic, workload);
+    if (counts == NULL) {
+        counts = message_new(&brood__route_traffic__descriptor);
+        counts->workload = g_strdup(workload);
+        g_hash_table_insert(routes->traffic, counts->workload, counts);
+    }
+    counts->requests++;
+    if (has_failed) counts->errors++;
+}
+
+/* The counts are lost if the query fails. Repeating them could count a request twice. */
+static void report_traffic(struct routes *routes, Brood__RouteQuery *query)
+{
+    GHashTableIter iterator;
+    void *counts;
+    g_hash_table_iter_init(&iterator, routes->traffic);
+    while (query->n_traffic < LIMIT_ROUTE_TRAFFIC &&
+           g_hash_table_iter_next(&iterator, NULL, &counts)) {
+        g_hash_table_iter_steal(&iterator);
+        MESSAGE_APPEND(query, traffic, counts);
+    }
+}
+
 /* Places are verified although agents withdraw their offers, because a node may lie. */
 static void on_asking(Brood__RouteQuery *query, bool is_periodic, void *data)
 {
     struct routes *routes = data;
     ask_about(query, &routes->unplaced, LIMIT_ROUTE_WORKERS / 2);
     if (is_periodic) ask_about(query, &routes->placed, LIMIT_ROUTE_WORKERS);
+    report_traffic(routes, query);
     while (!g_queue_is_empty(&routes->awaiting_query))
         route_enqueue_wait(g_queue_peek_head(&routes->awaiting_query), &routes->awaiting_list);
 }
@@ -629,6 +659,7 @@ struct routes *routes_open(const struct routes_options *options)
                                         .needs_servers = on_servers_needed};
     routes->destinations = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, destination_free);
     routes->services = g_hash_table_new(NULL, NULL);
+    routes->traffic = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, message_free);
     client_keep_connections(options->client, WAKES_MAX + 1);
     uv_idle_init(options->loop, &routes->idle);
     routes->idle.data = routes;
@@ -647,6 +678,7 @@ void routes_close(struct routes *routes)
     server_view_close(routes->view);
     g_hash_table_unref(routes->destinations);
     g_hash_table_unref(routes->services);
+    g_hash_table_unref(routes->traffic);
     g_free(routes->links.network);
     HANDLES_CLOSE(g_free, routes, &routes->idle);
 }

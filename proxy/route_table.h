@@ -62,5 +62,7 @@ enum cause routes_explain_delay(struct routes *routes, const struct target *targ
 /* A visitor that waits for the target is about to leave, and to come back in a moment. Its wake-up
  * continues meanwhile, and a failure is kept for it. */
 void routes_expect_return(struct routes *routes, const struct target *target);
+/* Counts a request that has ended, for the next report to the servers. */
+void routes_count_request(struct routes *routes, const struct target *target, bool has_failed);
 
 #endif

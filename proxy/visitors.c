@@ -155,7 +155,11 @@ static void end_exchange(struct visitor *visitor)
 {
     struct exchange *exchange = &visitor->exchange;
     if (exchange->status == 0) set_status(visitor, cause_rows[exchange->cause].status);
-    if (!visitor->is_for_metrics) visitor->all->traffic.failures[exchange->cause]++;
+    if (!visitor->is_for_metrics) {
+        visitor->all->traffic.failures[exchange->cause]++;
+        routes_count_request(visitor->all->routes, &exchange->target,
+                             traffic_is_error(exchange->status, exchange->cause));
+    }
     if (visitor->all->has_access_log && !visitor->is_for_metrics) log_access(visitor);
     return_route(visitor);
     exchange->is_open = false;

@@ -2,25 +2,26 @@
 
 import {may, mayAnywhere} from './access.js';
 import {act, applicationPath, childPath, machinePath, nodePath, read, remove, servicePath} from './api.js';
-import {ApplicationDrawer, ApplicationsView} from './applications.js';
-import {ChildDrawer} from './child.js';
+import {ApplicationPage, ApplicationsView} from './applications.js';
+import {ChildPage} from './child.js';
 import {ChildrenTable, commandLine} from './children.js';
 import {ClusterView, updateList} from './cluster.js';
 import {confirmAction, perform} from './dialogs.js';
-import {NewWorkloadDrawer} from './editor.js';
+import {NewWorkloadPage} from './editor.js';
 import {EventsView} from './events.js';
 import {childAddress, clockTime, element, formatDuration, formatNumber, plural, serverNow, setText} from './format.js';
 import {drawJobs, tickJobs} from './jobs.js';
-import {NodeDrawer} from './node.js';
+import {NodePage} from './node.js';
 import {sentenceList} from './plan.js';
 import {countOf, findProblems, healthOf, nodesFact} from './problems.js';
 import {rollBack} from './releases.js';
 import {RolloutsView} from './rollouts.js';
 import {serviceAction} from './services.js';
 import {Store} from './store.js';
-import {WorkloadDrawer} from './workload.js';
+import {WorkloadPage} from './workload.js';
 
-const problems_shown = 8;
+const problems_shown = 3; // more would push the applications off the screen
+const views = ['applications', 'rollouts', 'jobs', 'children', 'nodes', 'events'];
 const store = new Store();
 let allProblems = false;
 let newestEvent = null;
@@ -34,62 +35,68 @@ const table = new ChildrenTable(store, {
     const set = Object.entries({q, ...others}).filter(([, value]) => value);
     const query = new URLSearchParams(set).toString();
     filtersHash = `#/children${query ? `?${query}` : ''}`;
-    if (!drawer.isOpen) history.replaceState(null, '', filtersHash);
+    if (!page.isOpen) history.replaceState(null, '', filtersHash);
   },
 });
 const cluster = new ClusterView(store, {node: nodeAction, commandLine});
 const applications = new ApplicationsView(store);
 const events = new EventsView(store);
-const rollouts = new RolloutsView(store, () => drawer.refresh());
-const closeDrawer = () => {
-  location.hash = behindDrawer();
+const rollouts = new RolloutsView(store, () => page.refresh());
+const pages = {
+  application: new ApplicationPage(store, rollouts),
+  child: new ChildPage(store, {child: childAction}),
+  node: new NodePage(store, {node: nodeAction}),
+  workload: new WorkloadPage(store, rollouts),
+  new: new NewWorkloadPage(),
 };
-const drawers = {
-  application: new ApplicationDrawer(store, rollouts, closeDrawer),
-  child: new ChildDrawer(store, {child: childAction, closeDrawer}),
-  node: new NodeDrawer(store, {node: nodeAction, closeDrawer}),
-  workload: new WorkloadDrawer(store, rollouts, closeDrawer),
-  new: new NewWorkloadDrawer(closeDrawer),
-};
-let drawer = drawers.child; // the one that is open, if any is
+let page = pages.child; // the one that is open, if any is
 
-// ---- the address bar: #/children?q=…&state=…&node=…&application=…, #/nodes, #/servers,
-// #/events, #/new/workload, and #/KIND/NAME[/TAB] for an application, workload, child or node.
-// The slash in a worker's name is escaped, unless a user has typed #/child/SERVICE/KEY.
+// ---- the address bar: #/VIEW, #/children?q=…&state=…&node=…&application=…, #/new/workload,
+// #/key/SERVICE/KEY[/TAB], and #/KIND/NAME[/TAB] for an application, workload, child or node.
 
-function behindDrawer() {
+// Returns to the list from which the page was opened.
+function closePage() {
   const {view} = document.body.dataset;
-  return view === 'children' ? filtersHash : `#/${view}`;
+  location.hash = view === 'children' ? filtersHash : `#/${view}`;
 }
 
-function followAddress() {
-  const [path, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
-  const [place, name, tab] = path.split('/');
-  if (Object.hasOwn(drawers, place) && name) {
-    if (drawer !== drawers[place]) drawer.close();
-    drawer = drawers[place];
-    const isKey = place === 'child' && tab && !drawer.hasTab(tab);
-    drawer.open(decode(isKey ? path.slice('child/'.length) : name), isKey ? '' : tab);
-    if (place === 'child') table.selectName(drawer.name);
-    return;
-  }
-  drawer.close();
-  const view = ['nodes', 'servers', 'events'].includes(place) ? place : 'children';
-  document.body.dataset.view = view;
+function markNavigation(view) {
   for (const link of document.querySelectorAll('#views a')) {
     if (link.dataset.view === view) link.setAttribute('aria-current', 'page');
     else link.removeAttribute('aria-current');
   }
-  if (view === 'children') {
-    const wanted = new URLSearchParams(query);
-    table.setFilters({
-      query: wanted.get('q') ?? '',
-      state: wanted.get('state') ?? '',
-      node: wanted.get('node') ?? '',
-      application: wanted.get('application') ?? ''
-    });
-    filtersHash = `#/children${query ? `?${query}` : ''}`;
-  }
+}
+
+function openPage(kind, name, tab) {
+  if (page !== pages[kind]) page.close();
+  page = pages[kind];
+  page.open(name, tab);
+  if (kind === 'child') table.selectName(name);
+  markNavigation(kind === 'node' ? 'nodes' : 'applications');
+}
+
+function openView(view, query) {
+  page.close();
+  document.body.dataset.view = view;
+  markNavigation(view);
+  if (view !== 'children') return;
+  const wanted = new URLSearchParams(query);
+  table.setFilters({
+    query: wanted.get('q') ?? '',
+    state: wanted.get('state') ?? '',
+    node: wanted.get('node') ?? '',
+    application: wanted.get('application') ?? ''
+  });
+  filtersHash = `#/children${query ? `?${query}` : ''}`;
+}
+
+function followAddress() {
+  const [path, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
+  const [place, name, ...rest] = path.split('/').map(decode);
+  if (place === 'key' && rest[0]) openPage('child', `${name}/${rest[0]}`, rest[1]);
+  else if (Object.hasOwn(pages, place) && name) openPage(place, name, rest[0]);
+  else openView(views.includes(place) ? place : 'applications', query);
+  applications.setVisible(!page.isOpen && document.body.dataset.view === 'applications');
 }
 
 function decode(text) {
@@ -156,8 +163,7 @@ async function childAction(kind, name) {
               'move data. The child will start with the data that is on the chosen node, if any.'
                     : `The child is stopped on ${here ?? 'its node'}, then started on the other ` +
               'node under the same name.',
-      field,
-      fieldLabel: 'To',
+      fields: [['To', field]],
       dryRun: send
     });
   } else if (confirmations[kind]) {
@@ -301,9 +307,8 @@ function drawProblems() {
   setText(document.getElementById('count-problems'),
       formatNumber(total || warnings || countOf(problems, 'quiet')) +
           (total > 0 && warnings > 0 ? `, and ${plural(warnings, 'warning')}` : ''));
-  updateList(document.getElementById('problem-list'),
-      problems.slice(0, allProblems ? 100 : problems_shown), (problem) => problem.key, newProblem,
-      updateProblem);
+  drawProblemList(
+      document.getElementById('problem-list'), allProblems ? problems : problems.slice(0, problems_shown));
   const more = document.getElementById('problems-more');
   more.hidden = problems.length <= problems_shown;
   setText(more,
@@ -311,16 +316,26 @@ function drawProblems() {
   drawHealth(problems, total);
 }
 
-function newProblem({href}) {
+function newProblem({href, members}) {
+  const others = members &&
+      element('details', {class: 'problem-members'}, element('summary'), element('ul'));
   return element('li', {class: 'problem'},
       element('span', {class: 'problem-mark', 'aria-hidden': 'true'}),
       element('div', {class: 'problem-words'},
           element(href ? 'a' : 'span', {class: 'problem-title', href}),
-          element('p', {class: 'problem-reason'}), element('p', {class: 'card-detail'})),
+          element('p', {class: 'problem-reason'}), element('p', {class: 'card-detail'}), others),
       element('button', {type: 'button', class: 'button small'}));
 }
 
+function drawProblemList(list, problems) {
+  updateList(list, problems, (problem) => problem.key, newProblem, updateProblem);
+}
+
 function updateProblem(item, problem) {
+  if (problem.members) {
+    setText(item.querySelector('summary'), `Show all ${formatNumber(problem.count)}`);
+    drawProblemList(item.querySelector('ul'), problem.members);
+  }
   item.dataset.level = problem.level;
   setText(item.querySelector('.problem-title'), problem.title);
   const wait = problem.restartAt ? Date.parse(problem.restartAt) - serverNow() : 0;
@@ -328,7 +343,7 @@ function updateProblem(item, problem) {
       problem.reason +
           (wait > 500 ? `; starts again in ${formatDuration(Math.ceil(wait / 1000) * 1000)}` : ''));
   setText(item.querySelector('.card-detail'), problem.advice ?? '');
-  const button = item.querySelector('button');
+  const button = item.lastChild;
   if (!problem.action) {
     button.hidden = true;
     return;
@@ -403,9 +418,9 @@ document.addEventListener('keydown', (event) => {
     return;
   const search = document.getElementById('search');
   if (event.key === 'Escape') {
-    if (event.target.matches('#drawer input[type=search]') && event.target.value) return;
+    if (event.target.matches('#page input[type=search]') && event.target.value) return;
     if (event.target.matches('textarea')) event.target.blur();
-    else if (drawer.isOpen) closeDrawer();
+    else if (page.isOpen) closePage();
     else if (document.activeElement === search && search.value === '') search.blur();
     else if (document.activeElement === search) table.changeFilters({query: ''});
     return;
@@ -414,20 +429,17 @@ document.addEventListener('keydown', (event) => {
   else if (typing(event.target)) return;
   if (event.key === '/') {
     event.preventDefault();
-    if (document.body.dataset.view !== 'children') location.hash = filtersHash;
+    history.pushState(null, '', filtersHash);
+    followAddress();
     search.focus();
     search.select();
     return;
   }
   const step = {j: 1, k: -1, ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10}[event.key];
-  const inPanel = drawer.isOpen && event.target.closest('#drawer') && event.key.length > 1;
-  if (step && !inPanel && document.body.dataset.view === 'children') {
+  if (page.isOpen || document.body.dataset.view !== 'children') return;
+  if (step) {
     event.preventDefault();
-    const child = table.select(step);
-    if (child && drawer.isOpen) {
-      history.replaceState(null, '', childAddress(child.name, drawer.tab));
-      followAddress();
-    }
+    table.select(step);
   } else if (event.key === 'Enter' && event.target === document.body && table.selectedName) {
     table.open(table.selectedName);
   }
@@ -443,7 +455,7 @@ store.addEventListener('change', ({detail}) => {
     if (store.searches.result('deployed')) rollouts.draw();
   }
   if (detail.has('resources') || all) applications.draw();
-  if (detail.has('resources') || detail.has('children') || all) drawer.refresh();
+  if (detail.has('resources') || detail.has('children') || all) page.refresh();
   if (all) {
     document.getElementById('new-workload').hidden = !mayAnywhere('deploy');
     cluster.drawServers();
@@ -455,7 +467,7 @@ store.addEventListener('change', ({detail}) => {
     const newEvents =
         store.events.slice(0, newestEvent ? Math.max(0, store.events.indexOf(newestEvent)) : 0);
     newestEvent = store.events[0] ?? null;
-    drawer.addEvents(newEvents);
+    page.addEvents(newEvents);
   }
   drawProblems();
   drawConnection();
@@ -474,13 +486,13 @@ document.getElementById('problems-more').addEventListener('click', () => {
 document.getElementById('live').addEventListener('click', () => store.retryNow());
 document.getElementById('skip').addEventListener('click', (event) => {
   event.preventDefault();
-  document.getElementById('search').focus();
+  document.getElementById('main').focus();
 });
 addEventListener('hashchange', followAddress);
 setInterval(() => {
   if (document.hidden) return;
   table.draw();
-  drawer.tick();
+  page.tick();
   rollouts.tick();
   tickJobs();
   drawProblems();

@@ -2,13 +2,16 @@
 
 import {may} from './access.js';
 import {act, applicationPath, remove} from './api.js';
+import {commandLine} from './children.js';
 import {updateList} from './cluster.js';
 import {confirmAction, perform} from './dialogs.js';
-import {Drawer, note} from './drawer.js';
-import {applicationAddress, childLink, element, formatNumber, redraw, releaseLink, releaseText, setText, stateElement, tableElement, timeElement, workloadLink} from './format.js';
+import {Page, note} from './page.js';
+import {applicationAddress, childLink, element, formatNumber, redraw, releaseLink, releaseText, serverUrl, setText, stateElement, tableElement, timeElement, workloadLink} from './format.js';
 import {planList, sentenceList} from './plan.js';
 import {drawReleases, jobResult, rollBack} from './releases.js';
 import {readyText} from './services.js';
+import {countFailing, workloadSquares} from './squares.js';
+import {releaseMarks, TrafficChart} from './traffic.js';
 
 const page_size = 100;
 const workloads_listed = 20; // of each application in the overview
@@ -22,14 +25,16 @@ const tabs = {
 function sizeText(workload) {
   const {kind, ready, sleeping} = workload;
   if (kind === 'job' || kind === 'scheduled_job') return kind.replace('_', ' ');
-  if (kind === 'on_demand') return `${formatNumber(ready)} ready, ${formatNumber(sleeping)} asleep`;
-  return readyText(workload);
+  if (kind !== 'on_demand') return readyText(workload);
+  const failing = countFailing(workload.replicas);
+  return `${formatNumber(ready)} ready, ${formatNumber(sleeping)} asleep` +
+      (failing > 0 ? `, ${formatNumber(failing)} failing` : '');
 }
 
 function workloadRow(workload) {
   return element('div', {class: 'workload-row', 'data-name': workload.name},
       workloadLink(workload.name), stateElement(workload.state),
-      element('span', {}, sizeText(workload)),
+      element('span', {class: 'workload-size'}, sizeText(workload)), workloadSquares(workload),
       element('span', {class: 'release-links'}, ...workload.releases.map(releaseLink)));
 }
 
@@ -50,15 +55,32 @@ function cardContent({name, release, workloads}) {
 export class ApplicationsView {
   #store;
   #cursor = null; // of the page that is shown; null for the first
+  #chart = null; // while the view is visible
 
   constructor(store) {
     this.#store = store;
+    document.getElementById('applications-empty').append(
+        element('p', {class: 'empty-title'}, 'No applications yet'),
+        element('p', {}, 'Choose “New workload”, or start a process from a terminal:'),
+        commandLine(`brood run --server ${serverUrl} hello -- /bin/sh -c ` +
+            `'while :; do date; sleep 5; done'`));
+  }
+
+  // The chart of all requests is polled only while it can be seen.
+  setVisible(isVisible) {
+    if (isVisible === Boolean(this.#chart)) return;
+    this.#chart?.close();
+    this.#chart = isVisible ? new TrafficChart('') : null;
+    if (!isVisible) return;
+    document.getElementById('application-list').before(this.#chart.node);
+    this.draw();
   }
 
   draw() {
     const cursor = this.#cursor ? `&cursor=${encodeURIComponent(this.#cursor)}` : '';
     const path = `v1/applications?jobs=false&limit=${page_size}${cursor}`;
-    const {items = [], next_cursor = null} = this.#store.resources.watch('list', path) ?? {};
+    const found = this.#store.resources.watch('list', path);
+    const {items = [], next_cursor = null} = found ?? {};
     const more = document.getElementById('applications-more');
     more.hidden = !this.#cursor && !next_cursor;
     setText(more, next_cursor ? 'Next page' : 'First page');
@@ -66,21 +88,25 @@ export class ApplicationsView {
       this.#cursor = next_cursor;
       this.draw();
     };
-    document.getElementById('applications').hidden = items.length === 0 && more.hidden;
+    document.getElementById('applications-empty').hidden =
+        !found?.items || items.length > 0 || !more.hidden;
+    this.#chart?.setMarks(
+        items.flatMap(({name, release}) => releaseMarks(release ? [release] : [], `${name}@`)));
     updateList(document.getElementById('application-list'), items, ({name}) => name,
         () => element('li', {class: 'card application'}),
         (card, application) => redraw(card, application, () => cardContent(application)));
   }
 }
 
-export class ApplicationDrawer extends Drawer {
+export class ApplicationPage extends Page {
   #store;
   #rollouts;
   #cards = null; // the latest rollout, or the releases
   #details = null;
+  #chart = null;
 
-  constructor(store, rollouts, closeDrawer) {
-    super('application', tabs, closeDrawer);
+  constructor(store, rollouts) {
+    super('application', tabs);
     this.#store = store;
     this.#rollouts = rollouts;
   }
@@ -88,12 +114,15 @@ export class ApplicationDrawer extends Drawer {
   enterTab() {
     this.#cards = element('ul', {class: 'cards'});
     this.#details = element('div', {class: 'application-details'});
-    this.parts.panel.append(this.#cards, this.#details);
+    if (this.tab === 'overview') this.#chart = new TrafficChart(`application/${this.name}`);
+    this.parts.panel.append(this.#cards, this.#chart?.node ?? '', this.#details);
   }
 
   leaveTab() {
     this.#store.resources.watch('application', null);
     this.#store.resources.watch('releases', null);
+    this.#chart?.close();
+    this.#chart = null;
   }
 
   refresh() {
@@ -109,8 +138,9 @@ export class ApplicationDrawer extends Drawer {
     const mayDeploy = this.#mayDeploy(application);
     this.drawHead({reason: runningText(application)}, mayDeploy ? buttonsOf(application) : [],
         (kind) => applicationAction(kind, application.name));
+    const releases = this.#store.resources.watch('releases', `${path}/releases`)?.items ?? [];
+    this.#chart?.setMarks(releaseMarks(releases));
     if (this.tab === 'releases') {
-      const releases = this.#store.resources.watch('releases', `${path}/releases`)?.items ?? [];
       drawReleases(this.#cards, application, releases, mayDeploy);
     } else if (this.tab === 'secrets') {
       redraw(this.#details, application.secrets, () => secretsContent(application));

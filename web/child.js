@@ -2,12 +2,13 @@
 
 import {may} from './access.js';
 import {childPath, request} from './api.js';
-import {Drawer, fieldItems, note} from './drawer.js';
 import {eventItem} from './events.js';
 import {FilesView} from './files.js';
-import {applicationOf, childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, parameterRows, plural, releaseLink, timeElement, workloadAddress} from './format.js';
+import {applicationAddress, applicationOf, childAddress, childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, parameterRows, plural, releaseLink, timeElement, workloadAddress} from './format.js';
 import {describeSchedule} from './jobs.js';
+import {deleteKey, keyPath, keyRows} from './keys.js';
 import {LogView} from './logs.js';
+import {fieldItems, home, note, Page} from './page.js';
 import {describeRun, runList} from './runs.js';
 import {usageGraphs, watchUsage} from './usage.js';
 
@@ -41,7 +42,7 @@ function workerButtons(child) {
     ['stop', 'Put to sleep'], ['restart', 'Restart'],
     child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null, ['move', 'Move']
   ];
-  return (isAsleep(child) ? [['start', 'Wake']] : awake)
+  return [...(isAsleep(child) ? [['start', 'Wake']] : awake), ['remove', 'Delete…']]
       .filter((action) => action && may('operate', child));
 }
 
@@ -61,7 +62,13 @@ function buttonsOf(child) {
   ].filter((action) => action && may(action[0] === 'remove' ? 'deploy' : 'operate', child));
 }
 
-export class ChildDrawer extends Drawer {
+function trailOf(spec) {
+  const application = applicationOf(spec);
+  const trail = [home, [application, applicationAddress(application)]];
+  return spec.service ? [...trail, [spec.service, workloadAddress(spec.service)]] : trail;
+}
+
+export class ChildPage extends Page {
   #store;
   #perform;
   #logs = null;
@@ -72,9 +79,13 @@ export class ChildDrawer extends Drawer {
 
   // `actions.child(action, name)` performs what a button says.
   constructor(store, actions) {
-    super('child', tabs, actions.closeDrawer);
+    super('child', tabs);
     this.#store = store;
     this.#perform = actions.child;
+  }
+
+  get address() {
+    return childAddress(this.name);
   }
 
   enterTab() {
@@ -89,6 +100,7 @@ export class ChildDrawer extends Drawer {
 
   leaveTab() {
     this.#store.searches.watch('child', null);
+    this.#store.resources.watch('key', null);
     this.#logs?.close();
     this.#logs = null;
     this.#watchUsage(false);
@@ -100,7 +112,10 @@ export class ChildDrawer extends Drawer {
     if (!this.isOpen) return;
     const found = this.#store.searches.watch('child', {names: this.name, specs: true});
     if (!found) return;
-    const [child] = found.items;
+    const [record] = found.items;
+    const path = record?.key ? keyPath(record.spec.service, record.key) : null;
+    const worker = this.#store.resources.watch('key', path);
+    const child = record && {...record, worker: worker?.name === record.name ? worker : null};
     this.#watchUsage(this.tab === 'overview' && Boolean(child?.pid));
     this.#files.watch(this.tab === 'overview' && child?.files ? this.name : null);
     if (!child) {
@@ -111,11 +126,18 @@ export class ChildDrawer extends Drawer {
     if (JSON.stringify(child) === JSON.stringify(this.#drawn)) return;
     this.#drawn = child;
     const head = isAsleep(child) ? {...child, state: 'asleep'} : child;
-    this.drawHead(head, buttonsOf(child), (action) => this.#perform(action, this.name));
+    this.drawTrail(trailOf(child.spec));
+    this.drawHead(head, buttonsOf(child), (action) => this.#act(action));
     if (this.tab === 'overview') this.#drawOverview(child);
     else if (this.tab === 'spec') this.#drawSpec(child);
     else if (this.tab === 'runs') this.#loadRuns(child);
     else this.#logs?.setChild(child);
+  }
+
+  #act(action) {
+    const {key, spec} = this.#drawn;
+    if (key && action === 'remove') deleteKey(spec.service, key);
+    else this.#perform(action, this.name);
   }
 
   #drawMissing() {
@@ -164,8 +186,9 @@ export class ChildDrawer extends Drawer {
     const usesHealth = spec.health && spec.ready?.type === 'none';
     const rows = [
       spec.service
-          ? ['Replica of', element('a', {href: workloadAddress(spec.service)}, spec.service)]
+          ? [child.key ? 'Service' : 'Replica of', element('a', {href: workloadAddress(spec.service)}, spec.service)]
           : ['Workload', element('a', {href: workloadAddress(spec.name)}, spec.name)],
+      ...keyRows(child.worker),
       ...parameterRows(child),
       ['Release', releaseLink(child.release)],
       ['Node', child.node ? element('a', {href: nodeAddress(child.node)}, child.node) : '–'],
@@ -200,12 +223,7 @@ export class ChildDrawer extends Drawer {
       child.user ? ['User', child.user] : null,
       child.status_text ? ['Status text', child.status_text] : null,
       child.reload ? ['Last reload', child.reload.reason || child.reload.state] : null,
-      [
-        'Application',
-        element('a', {href: `#/children?application=${encodeURIComponent(applicationOf(spec))}`},
-            applicationOf(spec))
-      ],
-      spec.description ? ['Description', spec.description] : null,
+      ...Object.entries(spec.meta ?? {}).map(([key, value]) => ['Metadata', `${key}: ${value}`]),
       ['Command', element('code', {class: 'command'}, commandText(spec.command))],
       ...(spec.artifacts ?? [])
           .map((artifact) => ['Artifact',
@@ -235,7 +253,9 @@ export class ChildDrawer extends Drawer {
       ['Indexes', `created ${child.create_index ?? '–'}, modified ${child.modify_index ?? '–'}`],
     ];
     this.parts.panel.replaceChildren(
-        this.#graphs, element('dl', {class: 'fields'}, ...fieldItems(rows)), this.#files.node);
+        this.#graphs,
+        element('div', {class: 'columns'}, this.#files.node,
+            element('dl', {class: 'fields'}, ...fieldItems(rows))));
   }
 
   #drawSpec(child) {

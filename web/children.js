@@ -1,7 +1,7 @@
 // children.js — the table of children: search, filters, sorting, and a window of rows. The server
 // does the search, and only the rows around the window are fetched.
 
-import {absoluteTime, childAddress, element, formatAge, formatNumber, reasonOf, serverUrl, setText, stateElement, stateSince} from './format.js';
+import {absoluteTime, childAddress, element, formatAge, formatNumber, reasonOf, setText, stateElement, stateSince} from './format.js';
 
 const states = [
   'failed', 'lost', 'backoff', 'unknown', 'pending', 'starting', 'stopping', 'running', 'stopped',
@@ -193,11 +193,7 @@ export class ChildrenTable {
     } else if (kind === 'workers') {
       empty.replaceChildren(element('p', {}, 'Select a service to list its running workers.'));
     } else if (kind === 'none') {
-      empty.replaceChildren(element('p', {class: 'empty-title'}, 'No children yet'),
-          element('p', {},
-              'A child is a named process that the cluster keeps running. Start your first child:'),
-          commandLine(`brood run --server ${serverUrl} hello -- /bin/sh -c ` +
-              `'while :; do date; sleep 5; done'`));
+      empty.replaceChildren(element('p', {}, 'There are no children yet.'));
     } else if (kind === 'unmatched') {
       empty.replaceChildren(element('p', {class: 'empty-title'}, 'No child matches'),
           element('p', {}, 'Change the search text or the filters.'),
@@ -296,16 +292,15 @@ export class ChildrenTable {
 
   // ---- the keyboard
 
-  // Moves the selection by `step` and returns the child under it.
+  // Moves the selection by `step` rows.
   select(step) {
     const {items, offset} = this.#found;
-    if (items.length === 0) return null;
+    if (items.length === 0) return;
     let from = items.findIndex((child) => child.name === this.selectedName);
     if (from < 0 && step < 0) from = items.length;
     const to = Math.min(items.length - 1, Math.max(0, from + step));
     this.selectedName = items[to].name;
     this.#scrollToRow(offset + to);
-    return items[to];
   }
 
   #scrollToRow(index) {

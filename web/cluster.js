@@ -67,7 +67,6 @@ export class ClusterView {
         document.getElementById('tolerance'), leaderless ? '' : cluster?.tolerance?.detail ?? '');
     setText(document.getElementById('servers-count'),
         cluster ? `${servers.length} · term ${formatNumber(cluster.term ?? 0)}` : '');
-    setText(document.getElementById('count-servers'), cluster ? String(servers.length) : '');
   }
 
   drawNodes() {

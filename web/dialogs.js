@@ -20,9 +20,8 @@ function confirmedQuery(body, warning) {
 // Resolves to null, or to {query} for the request if the user has confirmed it, which is possible
 // only if the server accepts it. `dryRun(query)` sends the request with a query that makes it a dry
 // run, and `describe(body)` makes an element of the response.
-// `field` is an input or a select that the request depends on.
-export function confirmAction(
-    {title, text, confirm, danger, field = null, fieldLabel, dryRun, describe}) {
+// `fields` is a list of [label, input or select] that the request depends on.
+export function confirmAction({title, text, confirm, danger, fields = [], dryRun, describe}) {
   const dialog = document.getElementById('dialog');
   const cluster = document.getElementById('cluster-name').textContent;
   const go = element('button',
@@ -59,16 +58,16 @@ export function confirmAction(
     else if (!go.disabled)
       preview.prepend(element('p', {class: 'dialog-refusal'}, 'The plan has changed.'));
   };
-  field?.addEventListener('input', check);
-  const form = element('form', {onsubmit}, element('h2', {id: 'dialog-title'}, title),
+  const choice = ([label, field]) =>
+      element('label', {class: 'dialog-choice'}, element('span', {}, label), field);
+  const form = element('form', {onsubmit, oninput: check}, element('h2', {id: 'dialog-title'}, title),
       element('p', {id: 'dialog-text'}, text),
       cluster ? element('p', {}, 'Cluster: ', element('strong', {}, cluster)) : null,
-      field && element('label', {class: 'dialog-choice'}, element('span', {}, fieldLabel), field),
-      preview, element('div', {class: 'dialog-buttons'}, cancel, go));
+      ...fields.map(choice), preview, element('div', {class: 'dialog-buttons'}, cancel, go));
   dialog.replaceChildren(form);
   dialog.returnValue = '';
   dialog.showModal();
-  (field ?? cancel).focus();
+  (fields[0]?.[1] ?? cancel).focus();
   check();
   return new Promise((resolve) => {
     dialog.addEventListener(

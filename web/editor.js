@@ -2,7 +2,7 @@
 
 import {act, applicationPath, read, readText, servicePath} from './api.js';
 import {confirmAction, toast} from './dialogs.js';
-import {Drawer} from './drawer.js';
+import {Page} from './page.js';
 import {element, workloadAddress} from './format.js';
 import {planList} from './plan.js';
 
@@ -46,7 +46,7 @@ export class Editor {
   constructor(name, writable) {
     this.#name = name;
     this.#text.readOnly = !writable;
-    const buttons = element('div', {class: 'drawer-buttons', hidden: !writable},
+    const buttons = element('div', {class: 'page-buttons', hidden: !writable},
         this.#button('review', 'Review the plan…', 'button primary', () => this.#review()),
         this.#button('discard', 'Discard changes', 'button', () => this.#discard()));
     this.node = element('fieldset', {class: 'editor'}, this.#text,
@@ -124,9 +124,9 @@ export class Editor {
 }
 
 // The page #/new/workload.
-export class NewWorkloadDrawer extends Drawer {
-  constructor(closeDrawer) {
-    super('new', {spec: 'Manifest'}, closeDrawer);
+export class NewWorkloadPage extends Page {
+  constructor() {
+    super('new', {spec: 'Manifest'});
   }
 
   get title() {

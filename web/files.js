@@ -1,13 +1,13 @@
-// files.js — the saved files of a child: their versions, each with a download.
+// files.js — the saved files of a child: their versions, each of which can be downloaded or restored.
 
 import {may} from './access.js';
-import {childPath, errorOf, read, send} from './api.js';
-import {perform} from './dialogs.js';
-import {fieldItems} from './drawer.js';
+import {childPath, errorOf, read, request, send} from './api.js';
+import {confirmAction, perform} from './dialogs.js';
+import {fieldItems} from './page.js';
 import {element, formatBytes, formatNumber, plural, redraw, tableElement, timeElement} from './format.js';
 
 const poll_ms = 2000; // a save has no event
-const download_ms = 3600000;
+const transfer_ms = 3600000;
 const origins = {
   save: 'saved',
   upload: 'uploaded',
@@ -24,7 +24,7 @@ function formatSize(bytes) {
 // A plain link would lack the session's header. It would also keep an interrupted archive.
 async function download(name, number) {
   const path = `${childPath(name)}/files?version=${number}`;
-  const response = await send(path, {timeoutMs: download_ms});
+  const response = await send(path, {timeoutMs: transfer_ms});
   if (!response.ok) throw await errorOf(response);
   const href = URL.createObjectURL(await response.blob());
   element('a', {href, download: `${name.replaceAll('/', '-')}-${number}.tar.zst`}).click();
@@ -43,6 +43,32 @@ function downloadButton(name, number) {
       'Download');
 }
 
+async function restore(name, {number, saved_at}) {
+  const path = `${childPath(name)}/files?version=${number}`;
+  const confirmed = await confirmAction({
+    title: `Restore version ${number} of ${name}?`,
+    text: `Its files return to what they were at ${new Date(saved_at).toLocaleString()}. The ` +
+        'current files are kept as a version, and a running process is restarted.',
+    confirm: 'Restore',
+    danger: true,
+    dryRun: () => request('PUT', `${path}&dry_run`)
+  });
+  if (!confirmed) return;
+  await perform(
+      () => request('PUT', path, {timeoutMs: transfer_ms}), `Version ${number} was restored.`);
+}
+
+function restoreButton(name, version) {
+  return element('button', {
+    type: 'button',
+    class: 'button small',
+    'data-action': 'restore-files',
+    'aria-label': `Restore version ${version.number}`,
+    onclick: () => restore(name, version)
+  },
+      'Restore…');
+}
+
 function content(child) {
   const {versions, error, unsaved_on} = child.files;
   const [newest] = versions;
@@ -56,9 +82,11 @@ function content(child) {
       timeElement(version.saved_at),
       formatSize(version.size_bytes),
       (origins[version.origin] ?? version.origin) + (version.retained ? ', retained' : ''),
-      may('operate', child) ? downloadButton(child.name, version.number) : '',
+      element('div', {class: 'page-buttons'},
+          may('operate', child) ? downloadButton(child.name, version.number) : null,
+          may('deploy', child) ? restoreButton(child.name, version) : null),
   ];
-  const headings = ['Version', 'Saved', 'Size', 'Origin', 'Archive'];
+  const headings = ['Version', 'Saved', 'Size', 'Origin', 'Actions'];
   return [
     element('h3', {}, 'Files'), facts, newest ? tableElement(headings, versions.map(cells)) : ''
   ];

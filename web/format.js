@@ -32,8 +32,12 @@ export const applicationOf = (spec) =>
 export const applicationAddress = (name) => `#/application/${encodeURIComponent(name)}`;
 export const workloadAddress = (name, tab) =>
     `#/workload/${encodeURIComponent(name)}${tab ? `/${tab}` : ''}`;
-export const childAddress = (name, tab) =>
-    `#/child/${encodeURIComponent(name)}${tab ? `/${tab}` : ''}`;
+// A worker is a child named SERVICE/KEY.
+export function childAddress(name, tab) {
+  const [, service, key] = /^([^/]*)\/(.*)$/s.exec(name) ?? [];
+  const path = key ? `key/${service}/${encodeURIComponent(key)}` : `child/${encodeURIComponent(name)}`;
+  return `#/${path}${tab ? `/${tab}` : ''}`;
+}
 export const nodeAddress = (name) => `#/node/${encodeURIComponent(name)}`;
 export const childLink = (name, tab) => element('a', {href: childAddress(name, tab)}, name);
 export const workloadLink = (name) => element('a', {href: workloadAddress(name)}, name);
@@ -49,12 +53,21 @@ export const commitElement = (commit) =>
 export const releaseText = ({number, git_sha}) =>
     `release ${number}${git_sha ? ` (commit ${shortCommit(git_sha)})` : ''}`;
 
+// Gives `node` the colour of a release. Steps of the golden ratio keep nearby numbers apart, and the
+// range leaves out the colours of warnings and errors.
+export function paintRelease(node, number) {
+  if (number) node.style.setProperty('--hue', String(Math.round(100 + (number * 0.618 % 1) * 200)));
+  return node;
+}
+
 // `label` is a ReleaseLabel of the API, or null.
 export function releaseLink(label) {
   if (!label) return '–';
   const {application, number, git_sha, message} = label;
-  return element('a', {href: applicationAddress(application), title: message}, `release ${number} `,
+  const href = `${applicationAddress(application)}/releases`;
+  const link = element('a', {class: 'release-link', href, title: message}, `release ${number} `,
       commitElement(git_sha));
+  return paintRelease(link, number);
 }
 
 // A small table; `rows` are lists of cells.

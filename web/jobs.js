@@ -1,6 +1,7 @@
 // jobs.js — the list of jobs: their schedules, last runs and next due times.
 
 import {childLink, describeExit, element, formatDuration, formatNumber, redraw, setText, stateElement, tableElement, tickTimes, timeElement} from './format.js';
+import {note} from './page.js';
 
 const jobs_shown = 50;
 
@@ -14,18 +15,18 @@ export function describeSchedule({spec, schedule}) {
 export function drawJobs(store) {
   const found = store.searches.watch('jobs', {kind: 'job', sort: 'job', limit: jobs_shown});
   const {items: shown = [], matches = 0} = found ?? {};
-  document.getElementById('jobs').hidden = matches === 0;
   setText(document.getElementById('jobs-count'),
       (matches > shown.length ? `${shown.length} of ` : '') + formatNumber(matches));
   redraw(document.getElementById('job-list'),
       shown.map((job) => [job.name, job.desired, job.run, job.schedule, job.spec.schedule]),
-      () => [tableElement(['Name', 'Schedule', 'Last run', 'Next due'], shown.map(cellsOf))]);
+      () => [matches > 0 ? tableElement(['Name', 'Schedule', 'Last run', 'Next due'], shown.map(cellsOf))
+                         : note('There are no jobs.')]);
 }
 
 export const tickJobs = () => tickTimes(document.getElementById('jobs'));
 
 const cellsOf = (job) => [childLink(job.name, 'runs'),
-    job.schedule ? describeSchedule(job) : 'on demand', lastRun(job), nextDue(job)];
+    job.schedule ? describeSchedule(job) : 'none', lastRun(job), nextDue(job)];
 
 function lastRun({run}) {
   if (!run) return 'none yet';

@@ -1,39 +1,112 @@
-// keys.js — the keys of an on-demand service: one page of them, or one key with its output.
+// keys.js — the keys of an on-demand service: as a grid, and as a list in which one can be created.
 
 import {may} from './access.js';
-import {read, remove, servicePath} from './api.js';
+import {read, remove, request, servicePath} from './api.js';
 import {confirmAction, perform} from './dialogs.js';
-import {fieldItems, note} from './drawer.js';
-import {childLink, element, formatNumber, parameterRows, parameterTexts, plural, redraw, stateElement, tableElement, timeElement} from './format.js';
-import {LogView} from './logs.js';
+import {childAddress, element, formatNumber, parameterTexts, plural, redraw, stateElement, tableElement, timeElement, workloadAddress} from './format.js';
+import {note} from './page.js';
+import {childSquare, groupSquares, lookOf, scaleFor} from './squares.js';
 
 const page_size = 25;
+const band_max = 300; // squares for the keys of one kind
 const poll_ms = 2000; // a write to a state has no event
 
-const stateOf = (worker) => stateElement(worker.asleep ? 'asleep' : worker.state);
+const listPath = (service) => `${servicePath(service)}/workers`;
+export const keyPath = (service, key) => `${listPath(service)}/${encodeURIComponent(key)}`;
+
+// ---- the grid
+
+// `groups` count the keys by state, and `known` are those that have been read. While all are known,
+// each has its own square. Otherwise a square stands for many, so a million keys cost no more.
+function band(word, groups, known) {
+  const total = groups.reduce((sum, {count}) => sum + count, 0);
+  if (total === 0) return '';
+  const scale = scaleFor(total, band_max);
+  const squares = known.length === total ? known.map((key) => childSquare(key))
+                                         : groups.flatMap((group) => groupSquares(group, scale));
+  return element('div', {class: 'key-band', 'data-band': word},
+      element('p', {}, element('strong', {}, `${formatNumber(total)} ${word}`),
+          scale > 1 ? element('span', {class: 'count'}, ` each square is ${plural(scale, 'key')}`) : ''),
+      element('div', {class: 'squares'}, ...squares));
+}
+
+export class KeyGrid {
+  node = element('div', {class: 'key-grid'});
+  #store;
+
+  constructor(store) {
+    this.#store = store;
+  }
+
+  close() {
+    this.#store.resources.watch('sleepers', null);
+  }
+
+  // `found` is the result of a search for the workers that are awake, with the problems first.
+  draw({name, replicas, sleeping}, found) {
+    const isSmall = sleeping > 0 && replicas + sleeping <= band_max;
+    const listed =
+        this.#store.resources.watch('sleepers', isSmall ? `${listPath(name)}?limit=${band_max}` : null);
+    const sleepers = (listed?.items ?? [])
+                         .filter(({asleep}) => asleep)
+                         .map(({name}) => ({name, state: 'asleep'}));
+    const workers = found.items.map(({name, state, release}) => ({name, state, release}));
+    const groups = Object.entries(found.by_state).map(([state, count]) => ({state, count}));
+    const fails = ({state}) => lookOf(state) === 'failing';
+    const works = (worker) => !fails(worker);
+    redraw(this.node, [groups, workers, sleeping, sleepers], () => [
+      band('failing', groups.filter(fails), workers.filter(fails)),
+      band('awake', groups.filter(works), workers.filter(works)),
+      band('asleep', [{state: 'asleep', count: sleeping}], sleepers),
+      found.matches + sleeping === 0 ? note('There are no keys yet.') : ''
+    ]);
+  }
+}
+
+// ---- the list
+
 const button = (action, label, onclick, attributes = {}) => element('button',
     {type: 'button', class: 'button small', 'data-action': action, onclick, ...attributes}, label);
+
+function workerCells(worker) {
+  return [
+    element('a', {class: 'key-link', href: childAddress(worker.name)}, worker.key),
+    stateElement(worker.asleep ? 'asleep' : worker.state),
+    worker.node ?? '–',
+    parameterTexts(worker).join(' ') || '–',
+    plural(worker.state_bytes, 'byte'),
+    timeElement(worker.slept_at),
+  ];
+}
 
 export class KeysView {
   #service;
   #cursors = ['']; // of the pages up to the one that is shown
-  #key = ''; // the selected one; without it, a page is shown
   #newest = null; // the responses to earlier requests are ignored
   #timer = 0;
-  #log = null;
-  #input = element('input', {type: 'search', placeholder: 'Exact key', 'aria-label': 'Key'});
   #body = element('div');
 
   constructor(service) {
     this.#service = service;
+    // A browser would resolve the segments "." and "..", and so request another resource.
+    const input = element('input', {
+      type: 'search',
+      placeholder: 'Key',
+      'aria-label': 'Key',
+      required: true,
+      pattern: '(?!\\.\\.?$).*'
+    });
     const onsubmit = (event) => {
       event.preventDefault();
-      this.#select(this.#input.value);
+      location.hash = childAddress(`${service.name}/${input.value}`);
     };
-    const submit = element('button', {type: 'submit', class: 'button'}, 'Look up');
+    const create = () => input.reportValidity() && createKey(this.#service, input.value);
     this.node = element('div', {class: 'keys-view'},
-        element('form', {class: 'keys-line', onsubmit}, this.#input, submit), this.#body);
-    this.#select('');
+        element('form', {class: 'keys-line', onsubmit}, input,
+            element('button', {type: 'submit', class: 'button'}, 'Look up'),
+            may('operate', service) ? button('create-key', 'Create…', create, {class: 'button'}) : null),
+        this.#body);
+    this.#turnTo(['']);
   }
 
   draw(service) {
@@ -43,67 +116,33 @@ export class KeysView {
   close() {
     clearTimeout(this.#timer);
     this.#newest = null;
-    this.#closeLog();
-  }
-
-  #closeLog() {
-    this.#log?.close();
-    this.#log?.node.remove();
-    this.#log = null;
-  }
-
-  #path(key) {
-    const list = `${servicePath(this.#service.name)}/workers`;
-    if (key) return `${list}/${encodeURIComponent(key)}`;
-    return `${list}?limit=${page_size}&cursor=${encodeURIComponent(this.#cursors.at(-1))}`;
-  }
-
-  #select(key) {
-    this.close();
-    this.#key = key;
-    this.#input.value = key;
-    this.#drawNote('Loading…');
-    // The browser would resolve these segments, and so request another resource.
-    if (key === '.' || key === '..') this.#drawNote('This is not a valid key.');
-    else this.#load();
   }
 
   #turnTo(cursors) {
+    this.close();
     this.#cursors = cursors;
-    this.#select('');
+    this.#drawNote('Loading…');
+    this.#load();
   }
 
   async #load() {
-    const asked = read(this.#path(this.#key)).catch((error) => ({error}));
+    const query = `limit=${page_size}&cursor=${encodeURIComponent(this.#cursors.at(-1))}`;
+    const asked = read(`${listPath(this.#service.name)}?${query}`).catch((error) => ({error}));
     this.#newest = asked;
     const {body, error} = await asked;
     if (asked !== this.#newest) return;
     this.#timer = setTimeout(() => this.#load(), poll_ms);
     if (error) this.#drawNote(error.message);
-    else if (this.#key) this.#drawKey(body);
     else this.#drawPage(body);
   }
 
-  #backButton() {
-    return button('all-keys', 'All keys', () => this.#select(''));
-  }
-
   #drawNote(text) {
-    this.#closeLog();
-    redraw(this.#body, [this.#key, text], () => [note(text), this.#key ? this.#backButton() : '']);
+    redraw(this.#body, text, () => [note(text)]);
   }
 
   #drawPage({items, next_cursor}) {
     const cursors = this.#cursors;
     const total = this.#service.replicas + this.#service.sleeping;
-    const cells = (worker) => [button('show-key', worker.key, () => this.#select(worker.key),
-                                   {class: 'key-link'}),
-        stateOf(worker),
-        worker.node ?? '–',
-        parameterTexts(worker).join(' ') || '–',
-        plural(worker.state_bytes, 'byte'),
-        timeElement(worker.slept_at),
-    ];
     redraw(this.#body, [items, next_cursor, total], () => {
       if (items.length === 0 && cursors.length === 1) return [note('There are no keys.')];
       const pager = element('div', {class: 'keys-line'},
@@ -112,51 +151,57 @@ export class KeysView {
               {disabled: cursors.length === 1}),
           button('next', 'Next', () => this.#turnTo([...cursors, next_cursor]),
               {disabled: !next_cursor}));
-      return [
-        pager,
-        tableElement(
-            ['Key', 'State', 'Node', 'Parameters', 'Stored', 'Fell asleep'], items.map(cells))
-      ];
+      const headings = ['Key', 'State', 'Node', 'Parameters', 'Stored', 'Fell asleep'];
+      return [pager, tableElement(headings, items.map(workerCells))];
     });
-  }
-
-  #drawKey(worker) {
-    redraw(this.#body, worker, () => {
-      const removal = button('remove-key', 'Delete key…', () => this.#remove(worker.key),
-          {class: 'button small danger-quiet'});
-      const head = element('div', {class: 'keys-line'}, element('strong', {}, worker.key),
-          may('operate', this.#service) ? removal : null, this.#backButton());
-      return [head, element('dl', {class: 'fields'}, ...fieldItems(factsOf(worker)))];
-    });
-    if (this.#log || !worker.node) return;
-    this.#log = new LogView(worker.name);
-    this.node.append(this.#log.node);
-  }
-
-  async #remove(key) {
-    const path = this.#path(key);
-    const confirmed = await confirmAction({
-      title: `Delete the key ${key}?`,
-      text: 'Its worker is stopped, and its stored state is deleted. This cannot be undone.',
-      confirm: 'Delete',
-      danger: true,
-      dryRun: () => remove(`${path}?dry_run`)
-    });
-    if (!confirmed) return;
-    const removed = await perform(() => remove(path), `The key ${key} was deleted.`);
-    if (removed && this.node.isConnected) this.#select('');
   }
 }
 
-function factsOf(worker) {
+// ---- one key
+
+async function createKey({name}, key) {
+  const path = keyPath(name, key);
+  // The list of services has only a summary of each spec.
+  const declared = await read(servicePath(name)).then(
+      ({body}) => body.spec.on_demand?.parameters ?? [], () => []);
+  const inputs = declared.map(
+      (parameter) => element('input', {name: parameter.name, placeholder: parameter.default}));
+  const parameters = () =>
+      Object.fromEntries(inputs.filter(({value}) => value).map(({name, value}) => [name, value]));
+  const send = (query = '') => request('PUT', `${path}?async${query}`, {body: {parameters: parameters()}});
+  const confirmed = await confirmAction({
+    title: `Create the key ${key}?`,
+    text: 'Its worker is started. A key that exists already is woken, and keeps its data.',
+    confirm: 'Create',
+    fields: inputs.map((input) => [input.name, input]),
+    dryRun: () => send('&dry_run')
+  });
+  if (confirmed && await perform(() => send(), `The key ${key} is starting.`))
+    location.hash = childAddress(`${name}/${key}`);
+}
+
+export async function deleteKey(service, key) {
+  const path = keyPath(service, key);
+  const confirmed = await confirmAction({
+    title: `Delete the key ${key}?`,
+    text: 'Its worker is stopped, and its stored state and saved files are deleted. This cannot ' +
+        'be undone.',
+    confirm: 'Delete',
+    danger: true,
+    dryRun: () => remove(`${path}?dry_run`)
+  });
+  if (confirmed && await perform(() => remove(path), `The key ${key} was deleted.`))
+    location.hash = workloadAddress(service, 'keys');
+}
+
+// The rows for the page of a key. `worker` is a Worker of the API, or null.
+export function keyRows(worker) {
+  if (!worker) return [];
+  const {url, state_bytes, slept_at, alarm_at} = worker;
   return [
-    ['State', stateOf(worker)],
-    worker.reason && ['Reason', worker.reason],
-    ['Child', childLink(worker.name)],
-    ...parameterRows(worker),
-    worker.node && [worker.asleep ? 'Last node' : 'Node', worker.node],
-    ['Stored', plural(worker.state_bytes, 'byte')],
-    worker.slept_at && ['Fell asleep', timeElement(worker.slept_at)],
-    worker.alarm_at && ['Alarm', timeElement(worker.alarm_at)],
+    url && ['URL', element('a', {href: url, target: '_blank', rel: 'noopener', id: 'key-url'}, url)],
+    state_bytes > 0 && ['Stored state', plural(state_bytes, 'byte')],
+    slept_at && ['Fell asleep', timeElement(slept_at)],
+    alarm_at && ['Alarm', timeElement(alarm_at)],
   ];
 }

@@ -3,7 +3,7 @@
 import {may} from './access.js';
 import {readText} from './api.js';
 import {leaseText} from './cluster.js';
-import {Drawer, fieldItems, note} from './drawer.js';
+import {Page, fieldItems, note} from './page.js';
 import {eventItem} from './events.js';
 import {childLink, element, formatBytes, formatCores, formatNumber, plural, redraw, stateElement, tableElement} from './format.js';
 import {byNames} from './searches.js';
@@ -11,7 +11,7 @@ import {usageGraphs, watchUsage} from './usage.js';
 
 const children_shown = 50;
 
-export class NodeDrawer extends Drawer {
+export class NodePage extends Page {
   #store;
   #perform;
   #stopUsage = null;
@@ -20,7 +20,7 @@ export class NodeDrawer extends Drawer {
 
   // `actions.node(action, node)` performs what a button says.
   constructor(store, actions) {
-    super('node', {overview: 'Overview', timeline: 'Timeline'}, actions.closeDrawer);
+    super('node', {overview: 'Overview', timeline: 'Timeline'});
     this.#store = store;
     this.#perform = actions.node;
   }

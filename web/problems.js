@@ -2,10 +2,10 @@
 // server decides what is a problem; the page adds only that it cannot ask the server.
 // Pure: no page, no requests.
 
-import {childAddress, clockTime, formatDuration, formatNumber, nodeAddress, plural, workloadAddress} from './format.js';
+import {applicationAddress, childAddress, clockTime, formatDuration, formatNumber, nodeAddress, plural, workloadAddress} from './format.js';
 import {byNames} from './searches.js';
 
-const group_min = 4; // so many problems with the same code become one line
+const members_max = 50; // of the problems with one code, so many are listed
 const names_max = 3; // in one line
 const levels = {
   error: 'bad',
@@ -14,8 +14,8 @@ const levels = {
 };
 
 // Returns [{key, level: 'bad'|'warn'|'quiet', title, reason}], the worst first. Optional fields:
-// `href`, `advice`, `restartAt`, `count` (the number of problems that the line stands for) and
-// `action` ({label, kind, …}).
+// `href`, `advice`, `restartAt`, `count` (the number of problems that the line stands for),
+// `members` (the lines of those problems) and `action` ({label, kind, …}).
 export function findProblems(store, now) {
   if (!store.away && !store.loaded) return [];
   const lines = store.away ? [awayProblem(store)] : serverProblems(store, now);
@@ -93,7 +93,7 @@ const addresses = {
   child: childAddress,
   node: nodeAddress,
   service: workloadAddress,
-  application: (name) => `#/children?application=${encodeURIComponent(name)}`,
+  application: applicationAddress,
 };
 
 // For each code, the fields that differ from the default. The store may not know the subject yet.
@@ -174,24 +174,19 @@ function mixedProblem({subject: name}, {services}) {
   return {action: {...action, service: name}};
 }
 
-// Folds many problems with the same code into one line, which shows the details of the first.
+// Folds the problems with the same code into one line, which shows the details of the first.
 function foldByCode(items, lineOf) {
   return [...new Set(items.map(({code}) => code))].flatMap((code) => {
     const members = items.filter((item) => item.code === code);
     const [first, count] = [members[0], members.length];
-    if (count < group_min) return members.map(lineOf);
-    const href = first.subject_type === 'node' ? '#/nodes' : '#/children';
+    if (count === 1) return lineOf(first);
     return {
       key: `group/${code}`,
       level: levels[first.severity],
       title: `${first.title}: ${listNames(members.map(({subject}) => subject), count)}`,
       reason: `${first.subject}: ${first.detail}`,
-      advice: first.advice,
       count,
-      action: first.subject_type !== 'server' &&
-          {
-            kind: 'open', href, label: 'Show them'
-          }
+      members: members.slice(0, members_max).map(lineOf)
     };
   });
 }

@@ -59,7 +59,6 @@ const actions = {
 export class RolloutsView {
   #rollouts = []; // newest first
   #opened = new Set(); // ids that the user has asked the details of
-  #showsAll = false;
   #timer = null;
   #stale = false;
   #store;
@@ -69,10 +68,6 @@ export class RolloutsView {
   constructor(store, loaded) {
     this.#store = store;
     this.#loaded = loaded;
-    document.getElementById('rollouts-more').addEventListener('click', () => {
-      this.#showsAll = !this.#showsAll;
-      this.draw();
-    });
   }
 
   // A rollout need not have an application, so the token's scope is checked for each workload.
@@ -145,15 +140,14 @@ export class RolloutsView {
     updateList(list, shown, ({id}) => id, newCard, (card, one) => this.#fill(card, one));
   }
 
+  // The overview shows only the cards with `data-attention`.
   draw() {
-    const current = currentOf(this.#rollouts);
-    const shown = this.#showsAll ? this.#rollouts : current;
-    this.#drawCards(document.getElementById('rollout-list'), shown);
-    document.getElementById('rollouts').hidden = shown.length === 0;
-    const more = document.getElementById('rollouts-more');
-    const earlier = this.#rollouts.length - current.length;
-    more.hidden = earlier === 0;
-    setText(more, this.#showsAll ? 'Show fewer' : `Show ${earlier} earlier`);
+    const list = document.getElementById('rollout-list');
+    this.#drawCards(list, this.#rollouts);
+    document.getElementById('rollouts-empty').hidden = this.#rollouts.length > 0;
+    const open = currentOf(this.#rollouts).filter((one) => one.state !== 'succeeded');
+    for (const card of list.children)
+      card.toggleAttribute('data-attention', open.some(({id}) => id === card.dataset.id));
   }
 
   #fill(card, one) {

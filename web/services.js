@@ -82,8 +82,7 @@ export async function serviceAction(kind, {name, count}) {
     text,
     confirm,
     danger: ['stop', 'remove'].includes(kind),
-    field,
-    fieldLabel: 'Replicas',
+    fields: field ? [['Replicas', field]] : [],
     dryRun: send,
     describe
   });

@@ -2,13 +2,16 @@
 // replicas, log and spec.
 
 import {may} from './access.js';
-import {Drawer, note} from './drawer.js';
+import {applicationPath} from './api.js';
 import {Editor} from './editor.js';
-import {applicationAddress, childLink, element, formatNumber, reasonOf, redraw, releaseLink, setText, stateElement, tableElement, tag} from './format.js';
-import {KeysView} from './keys.js';
+import {applicationAddress, childLink, element, formatNumber, reasonOf, redraw, releaseLink, stateElement, tableElement, tag} from './format.js';
+import {KeyGrid, KeysView} from './keys.js';
 import {LogView} from './logs.js';
+import {home, note, Page} from './page.js';
 import {byNames} from './searches.js';
 import {buttonsOf, factsOf, readyText, serviceAction} from './services.js';
+import {replicaSquares} from './squares.js';
+import {releaseMarks, TrafficChart} from './traffic.js';
 import {totalUsage, usageGraphs, watchUsage} from './usage.js';
 
 const tabs = {
@@ -20,13 +23,15 @@ const tabs = {
 const replicas_shown = 100;
 const by_name = new Intl.Collator('en', {numeric: true});
 
-export class WorkloadDrawer extends Drawer {
+const applicationName = (service) => service.release?.application ?? service.name;
+
+export class WorkloadPage extends Page {
   #store;
   #rollouts;
   #content = null; // of the tab: it has `node`, and may have draw(service) and close()
 
-  constructor(store, rollouts, closeDrawer) {
-    super('workload', tabs, closeDrawer);
+  constructor(store, rollouts) {
+    super('workload', tabs);
     this.#store = store;
     this.#rollouts = rollouts;
   }
@@ -60,6 +65,8 @@ export class WorkloadDrawer extends Drawer {
       this.parts.panel.replaceChildren();
       return;
     }
+    const application = applicationName(service);
+    this.drawTrail([home, [application, applicationAddress(application)]]);
     this.drawHead({state: service.state, reason: `${readyText(service)}, ${factsOf(service)}`},
         buttonsOf(service), (kind) => serviceAction(kind, this.#store.services.get(this.name)));
     if (!this.#content) {
@@ -83,15 +90,27 @@ class Overview {
   #rollout = element('ul', {class: 'cards'});
   #graphs = element('div', {class: 'graphs'});
   #replicas = element('div', {class: 'replicas'});
-  #application = element('a');
-  node = element('div', {class: 'workload'}, element('p', {}, this.#application), this.#rollout,
-      this.#graphs, this.#replicas);
+  #squares = element('div', {class: 'replica-squares'});
+  #grid; // null unless the service has keys
+  #chart;
+  #stopUsage;
 
-  constructor(store, rollouts, {name, single}) {
+  constructor(store, rollouts, {name, single, on_demand}) {
     this.#store = store;
     this.#rollouts = rollouts;
-    this.close = watchUsage(
+    this.#grid = on_demand ? new KeyGrid(store) : null;
+    this.#chart = new TrafficChart(`${single ? 'child' : 'service'}/${name}`);
+    this.#stopUsage = watchUsage(
         single ? {name} : {service: name}, (body, error) => this.#drawUsage(body, error));
+    this.node = element('div', {class: 'workload'}, this.#rollout, this.#grid?.node ?? this.#squares,
+        this.#chart.node, this.#graphs, this.#replicas);
+  }
+
+  close() {
+    this.#stopUsage();
+    this.#chart.close();
+    this.#grid?.close();
+    this.#store.resources.watch('releases', null);
   }
 
   #drawUsage(body, error) {
@@ -103,11 +122,10 @@ class Overview {
 
   // Canaries and replicas that are not ready come first, so that a long list still shows them.
   draw(service) {
-    const application = service.release?.application ?? service.name;
-    this.#application.href = applicationAddress(application);
-    setText(this.#application, `Application ${application}: releases, rollback and secrets`);
+    const history = `${applicationPath(applicationName(service))}/releases`;
+    this.#chart.setMarks(releaseMarks(this.#store.resources.watch('releases', history)?.items ?? []));
     const rollout = this.#rollouts.drawLatest(this.#rollout, service);
-    const hasCanaries = rollout && !rollout.ended_at && !rollout.promoted ;
+    const hasCanaries = rollout && !rollout.ended_at && !rollout.promoted;
     const steps = hasCanaries ? rollout.children.filter((step) => step.canary) : [];
     const canaries = new Set(steps.map((step) => step.name));
     const {searches} = this.#store;
@@ -115,6 +133,7 @@ class Overview {
         searches.watch('replicas', {workload: service.name, sort: 'state', limit: replicas_shown});
     if (!found) return;
     const {matches} = found;
+    this.#grid?.draw(service, found);
     searches.watch('canaries', matches > replicas_shown ? byNames([...canaries]) : null);
     const all = [...this.#store.children.values()]
                     .filter((child) => (child.spec.service ?? child.name) === service.name)
@@ -122,9 +141,10 @@ class Overview {
                     .sort((a, b) => b.canary - a.canary || a.ready - b.ready ||
                             by_name.compare(a.name, b.name));
     const shown = all.slice(0, replicas_shown);
+    redraw(this.#squares, shown, () => replicaSquares(shown));
     redraw(this.#replicas, [shown, matches], () => {
-      if (matches === 0) return [note('There are no replicas.')];
-      const headings = ['Replica', 'State', 'Node', 'Release', 'Restarts'];
+      if (matches === 0) return this.#grid ? [] : [note('There are no replicas.')];
+      const headings = [this.#grid ? 'Worker' : 'Replica', 'State', 'Node', 'Release', 'Restarts'];
       const rest = element('a', {href: `#/children?q=${encodeURIComponent(service.name)}`},
           `Find all ${formatNumber(matches)} in the table of children`);
       return [tableElement(headings, shown.map(replicaCells)), matches > shown.length ? rest : ''];

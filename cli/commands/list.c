@@ -4,6 +4,7 @@
 #include "cli/commands/workers.h"
 #include "cli/output/release_text.h"
 #include "cli/output/show.h"
+#include "cli/output/supervisor_text.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
@@ -462,7 +463,7 @@ static int show_with_children(const struct invocation *call, const struct listin
         api_fetch(call->api, pattern, name, listing->columns->type, &response);
     if (item == NULL) return api_fail(&response);
     if (!output_is_for_people()) return show_outcome(name, response.body, "");
-    if (listing == supervisors_command.data && is_plain(item)) return run_ps(call);
+    if (listing == &supervisor_listing && is_plain(item)) return run_ps(call);
     show_rows(listing->columns, &item, 1);
     putchar('\n');
     return run_ps(call);
@@ -488,7 +489,7 @@ static int show_supervisor(const struct invocation *call, const char *name)
         show_application(decoded);
         putchar('\n');
     }
-    return show_with_children(call, supervisors_command.data, name);
+    return show_with_children(call, &supervisor_listing, name);
 }
 
 /* Shows the application of a workload, unless it consists of that workload alone. */
@@ -551,7 +552,7 @@ static int run_show(const struct invocation *call)
 const struct command show_command = {
     .name = "show",
     .summary = "Show an application, service, child, rollout or node",
-    .usage = "NAME [OPTION...]",
+    .usage = "NAME[/KEY] [OPTION...]",
     .description = "For an application, shows which releases and commits run, and whether jobs\n"
                    "such as migrations have run. For a child, shows its status, resource usage,\n"
                    "spec and recent events. For any other name, shows its status and its "

@@ -260,7 +260,7 @@ static int run_logs(const struct invocation *call)
 const struct command logs_command = {
     .name = "logs",
     .summary = "Print the output of a service or child",
-    .usage = "NAME [OPTION...]",
+    .usage = "NAME[/KEY] [OPTION...]",
     .description =
         "Prints a child's output. For any other name, merges the output of its children,\n"
         "and prefixes each line with the child's name." ANY_NAME_HELP,

@@ -163,7 +163,7 @@ static int run_delivery(const struct invocation *call)
 const struct command call_command = {
     .name = "call",
     .summary = "Call a child, a worker or a group and print the replies",
-    .usage = "[OPTION...] NAME JSON",
+    .usage = "[OPTION...] NAME[/KEY] JSON",
     .description =
         "Sends a request over a child's channel and prints the reply. With --to-group, calls\n"
         "all members in parallel. If JSON is -, it is read from standard input. A worker\n"
@@ -178,7 +178,7 @@ const struct command call_command = {
 const struct command send_command = {
     .name = "child send",
     .summary = "Send a message to a child or a group",
-    .usage = "[OPTION...] NAME JSON",
+    .usage = "[OPTION...] NAME[/KEY] JSON",
     .description =
         "Sends a message over a child's channel, or with --to-group to all members of a\n"
         "group. Returns once the message is written to the child's socket. If JSON is -,\n"

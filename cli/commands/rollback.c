@@ -141,7 +141,7 @@ static int run_rollback(const struct invocation *call)
 const struct command rollback_command = {
     .name = "rollback",
     .summary = "Return an application to an earlier release",
-    .usage = "NAME | ROLLOUT [OPTION...]",
+    .usage = "NAME [--to RELEASE] | ROLLOUT [OPTION...]",
     .description = "Returns a whole application to its previous release that worked, or undoes\n"
                    "the release that is in progress. NAME is the application or one of its\n"
                    "workloads; 'brood history NAME' lists the releases. The command prints its\n"

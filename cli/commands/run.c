@@ -168,13 +168,24 @@ static int await_start(struct api *api, const char *name, struct api_response *w
                                           .deadline_ms = wait_deadline(options.timeout_ms)});
 }
 
+/* In Heroku and Compose, `run NAME` runs a command beside the service NAME. */
+static int fail_to_begin(const char *name, const struct api_response *response)
+{
+    int exit_code = api_fail(response);
+    if (options.like == NULL && !options.new && json_is(response->json, "code", "exists"))
+        fprintf(stderr, "To run a command beside it, use 'brood run --like %s -- COMMAND'.\n",
+                name);
+    return exit_code;
+}
+
 static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
 {
     const char *name = json_string(spec, "name");
     bool waits = !options.no_wait && !options.dry_run;
     g_auto(api_response) response = {0};
     bool is_job = to_its_end || json_is(spec, "restart", "temporary");
-    if (!begin(api, spec, is_job && !has_schedule(spec), &response)) return api_fail(&response);
+    if (!begin(api, spec, is_job && !has_schedule(spec), &response))
+        return fail_to_begin(name, &response);
     if (waits) {
         int exit_code;
         if (to_its_end)

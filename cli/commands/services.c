@@ -100,10 +100,14 @@ const struct command ls_command = {
 
 static int run_scale(const struct invocation *call)
 {
+    /* Docker and Heroku write SERVICE=COUNT. */
+    g_auto(GStrv) words =
+        call->count == 1 ? g_strsplit(call->arguments[0], "=", 2) : g_strdupv(call->arguments);
+    if (g_strv_length(words) != 2) return command_fail_usage(call);
     guint64 count = 0;
-    if (!g_ascii_string_to_unsigned(call->arguments[1], 10, 0, G_MAXUINT32, &count, NULL))
-        return command_fail(EXIT_USAGE, "invalid number of replicas '%s'", call->arguments[1]);
-    resource_autoclear struct resource resource = {.name = call->arguments[0]};
+    if (!g_ascii_string_to_unsigned(words[1], 10, 0, G_MAXUINT32, &count, NULL))
+        return command_fail(EXIT_USAGE, "invalid number of replicas '%s'", words[1]);
+    resource_autoclear struct resource resource = {.name = words[0]};
     g_autoptr(cJSON) body = NULL;
     int exit_code = rollout_body_new(&body);
     if (exit_code == EXIT_DONE) exit_code = resource_resolve(call->api, &resource);
@@ -120,7 +124,7 @@ const struct command scale_command = {
                    "Scaling down removes the replicas with the highest numbers, as fast as the\n"
                    "service's limit on unavailable replicas (its availability budget) allows. The\n"
                    "next 'brood apply' resets the count to the value in the manifest.",
-    .arguments = {2, 2},
+    .arguments = {1, 2},
     .options = {pace_options, rollout_wait_options},
     .run = run_scale,
 };

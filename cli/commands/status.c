@@ -85,7 +85,7 @@ static unsigned describe(GString *out, const Brood__ClusterStatus *status, int s
     return total;
 }
 
-static void print_status(const Brood__ClusterStatus *status, bool of_cluster)
+static void print_status(const Brood__ClusterStatus *status)
 {
     g_autoptr(GString) top = g_string_new(NULL), rest = g_string_new(NULL);
     unsigned errors = describe(top, status, BROOD__CLUSTER_PROBLEM__SEVERITY__ERROR, "  ");
@@ -95,10 +95,9 @@ static void print_status(const Brood__ClusterStatus *status, bool of_cluster)
     describe(rest, status, JSON_ENUM_UNKNOWN, "problem: ");
     if (status->ok) printf("%s: ", warnings > 0 ? "no errors" : "all is well");
     else printf("%u %s found:\n%s", errors, errors == 1 ? "problem" : "problems", top->str);
-    puts(status->summary);
-    if (of_cluster && status->tolerance != NULL) puts(status->tolerance->detail);
-    if (status->cluster_name != NULL) printf("cluster name: %s\n", status->cluster_name);
-    if (of_cluster && status->cluster_id != NULL) printf("cluster id: %s\n", status->cluster_id);
+    if (status->cluster_name != NULL)
+        printf("%s (cluster %s)\n", status->summary, status->cluster_name);
+    else puts(status->summary);
     fputs(rest->str, stdout);
 }
 
@@ -122,7 +121,7 @@ static int run_status(const struct invocation *call)
         g_autofree char *text = json_encode_text(&status->base, NULL);
         show_json_text(text);
     } else {
-        print_status(status, call->count == 0);
+        print_status(status);
     }
     fflush(stdout);
     return exit_code;
@@ -132,12 +131,12 @@ const struct command status_command = {
     .name = "status",
     .summary = "Check the cluster's health",
     .usage = "[NAME] [OPTION...]",
-    .description =
-        "Checks the cluster's health, and lists problems with advice for each. Exits\n"
-        "with code 0 if the cluster is healthy, 1 if there are problems, 8 if there\n"
-        "is no leader or no brood server responds in time, and 9 if access is denied.\n"
-        "It also shows which failures the cluster can tolerate. Warnings do not\n"
-        "change the exit code. With NAME, only the problems that concern it count." ANY_NAME_HELP,
+    .description = "Checks the cluster's health, and lists problems with advice for each. Exits\n"
+                   "with code 0 if the cluster is healthy, 1 if there are problems, 8 if there\n"
+                   "is no leader or no brood server responds in time, and 9 if access is denied.\n"
+                   "A healthy cluster prints one line. Warnings do not change the exit code.\n"
+                   "'brood cluster show' says which failures the cluster can tolerate.\n"
+                   "With NAME, only the problems that concern it count." ANY_NAME_HELP,
     .arguments = {0, 1},
     .options = {status_options},
     .run = run_status,

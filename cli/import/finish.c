@@ -94,9 +94,8 @@ static bool check_spec(struct draft *child, struct fault *fault)
 /* A value outside brood's limits is dropped if the child can run without it. */
 static void validate(struct draft *child)
 {
-    static const char optional[] =
-        "^/children/0/(?|(limits|logs|backoff|ready)/"
-        "(\\w+)$|()(description|health|groups|retries|time_limit_ms)\\b)";
+    static const char optional[] = "^/children/0/(?|(limits|logs|backoff|ready)/"
+                                   "(\\w+)$|()(meta|health|groups|retries|time_limit_ms)\\b)";
     struct fault fault;
     while (!child->left_out && !check_spec(child, &fault)) {
         const char **parts = text_match(child->import, fault.field, optional);

@@ -611,7 +611,7 @@ void unit_convert(struct unit *unit)
         read_timeout(unit, "TimeoutStartSec TimeoutSec", child->is_job ? 0 : UNIT_TIMEOUT_MS);
     struct unit_value stop = read_timeout(unit, "TimeoutStopSec TimeoutSec", UNIT_TIMEOUT_MS);
     const cJSON *env = read_environment(unit);
-    draft_set_text(child, "description", unit_text(unit, "Description").text, "Description=");
+    draft_set_text(child, "meta.description", unit_text(unit, "Description").text, "Description=");
     unit_convert_commands(unit, env, start.number, stop.number);
     draft_set(child, "env", env, "Environment=");
     convert_environment_files(unit);

@@ -165,7 +165,6 @@ const struct cli_option spec_options[] = {
      "Application of the child (default: it is its own)"},
     {"group", 'g', SPEC(field_texts, "groups", "NAME"), "Add the child to this group (repeatable)"},
     {"meta", 0, SPEC(field_pairs, "meta", "KEY=VALUE"), "Metadata entry (repeatable)"},
-    {"description", 0, SPEC(field_text, "description", "TEXT"), "Free-form description"},
     {"may-run-twice", 0, SPEC(field_flag, "may_run_twice", NULL),
      "Allow a command whose work brood cannot stop, such as 'docker run'"},
     {"partition", 0, SPEC(field_text, "partition", "POLICY"),

@@ -337,7 +337,6 @@ static void show_spec(const Brood__ChildSpec *spec, const char *user)
     }
     text_field("cwd", spec->cwd);
     text_field("user", text_or(user, spec->user));
-    text_field("description", spec->description);
     text_field("application", spec_application(spec));
     words_field("groups", spec->groups, spec->n_groups);
     pairs_field("meta", spec->meta, spec->n_meta);

@@ -1,4 +1,4 @@
-"""The application of web-stack.yaml. POST records a visit, and every response has the number of
+"""A web application with a database. POST records a visit, and every response has the number of
 visits. Run as a program, it migrates the database."""
 
 import contextlib

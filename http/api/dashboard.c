@@ -2,6 +2,8 @@
 #include "http/api/handlers.h"
 #include "http/request_input.h"
 #include "http/response.h"
+#include "http/route_advice.h"
+#include "lib/base/message.h"
 #include "web/web_files.h"
 
 #include <string.h>
@@ -30,22 +32,38 @@ void dashboard_file(struct request *request)
     const char *name = request->arguments[0] != NULL ? request->arguments[0] : "";
     const struct web_file *file = web_file_find(name);
 
-    if (file != NULL) respond_file(request, file);
-    else
-        response_problem(request, FAULT_NOT_FOUND, "", "route '/%s' not found; " ROUTES_ADVICE,
-                         name);
+    if (file != NULL) {
+        respond_file(request, file);
+        return;
+    }
+    struct fault fault;
+    route_advice_not_found(&request->target, request->raw, &fault);
+    response_fault(request, &fault);
+}
+
+static Brood__Route *describe_route(const struct route *route)
+{
+    Brood__Route *shown = message_new(&brood__route__descriptor);
+    shown->method = g_strdup(http_method_name(route->method));
+    shown->path = g_strdup(route->pattern);
+    shown->right = g_strdup(route_right_name(route->right));
+    shown->scope = g_strdup(route_scope_name(route->scope));
+    shown->servers = route->servers_too;
+    return shown;
 }
 
 void dashboard_api_index(struct request *request)
 {
-    char *paths[ROUTES_MAX];
-    Brood__ApiIndex index = BROOD__API_INDEX__INIT;
-    index.openapi = (char *)"/openapi.json";
-    index.paths = paths;
-    for (size_t i = 0; i < route_count; i++)
+    bool with_routes = false;
+    if (!request_flag(request, "routes", &with_routes)) return;
+    message_autofree Brood__ApiIndex *index = message_new(&brood__api_index__descriptor);
+    index->openapi = g_strdup("/openapi.json");
+    for (size_t i = 0; i < route_count; i++) {
         if (routes[i].method == HTTP_GET && strchr(routes[i].pattern, '{') == NULL)
-            paths[index.n_paths++] = (char *)routes[i].pattern;
-    response_message(request, MHD_HTTP_OK, &index.base);
+            MESSAGE_APPEND(index, paths, g_strdup(routes[i].pattern));
+        if (with_routes) MESSAGE_APPEND(index, routes, describe_route(&routes[i]));
+    }
+    response_message(request, MHD_HTTP_OK, &index->base);
 }
 
 void dashboard_openapi(struct request *request)

@@ -1,5 +1,5 @@
 /* exposed.c — /v1/proxy/routes: tells a proxy where the exposed processes run, issues its tickets,
- * and takes its reports of failures. */
+ * and takes its reports of failures and traffic. */
 #include "http/api/exposed.h"
 #include "http/agent_facts.h"
 #include "http/api/handlers.h"
@@ -7,9 +7,11 @@
 #include "http/http_thread.h"
 #include "http/request_input.h"
 #include "http/response.h"
+#include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/proxy_ticket.h"
 #include "lib/model/auth/secret_sealing.h"
+#include "raft_fsm/store/access.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/exposed.h"
 
@@ -86,6 +88,23 @@ static void record_failures(struct request *request, const struct state *state,
     }
 }
 
+/* A follower answers stale queries, but is never asked for the history. */
+static void record_traffic(struct request *request, const struct state *state,
+                           const Brood__RouteQuery *query)
+{
+    const struct server_status *status = http_thread_status(request->thread);
+    if (!status->leads) return;
+    struct traffic_history *history = request->thread->server->traffic_history;
+    uint64_t now_ms = clock_boot_ms();
+    traffic_history_advance(history, status->term, now_ms);
+    EACH_REPEATED (const Brood__RouteTraffic, counts, query, traffic) {
+        const struct workload *workload = state_workload(state, counts->workload);
+        if (workload != NULL &&
+            access_service(request->caller.rules, BROOD__RULE__RIGHT__CALL, workload, NULL))
+            traffic_history_add(history, workload->create_index, counts);
+    }
+}
+
 void exposed_post(struct request *request)
 {
     if (!request_flag(request, "stale", &request->stale)) return;
@@ -96,6 +115,7 @@ void exposed_post(struct request *request)
     if (!check_count(request, query->n_workers, LIMIT_ROUTE_WORKERS, "/workers")) return;
     if (!check_count(request, query->n_tickets, LIMIT_NODES, "/tickets")) return;
     if (!check_count(request, query->n_failures, LIMIT_ROUTE_FAILURES, "/failures")) return;
+    if (!check_count(request, query->n_traffic, LIMIT_ROUTE_TRAFFIC, "/traffic")) return;
 
     message_autofree Brood__Routes *answer = message_new(&brood__routes__descriptor);
     const struct state *state = request_read_lock(request);
@@ -106,6 +126,7 @@ void exposed_post(struct request *request)
     add_moved_workers(answer, state, request->caller.rules, query);
     add_tickets(answer, request, state, query);
     record_failures(request, state, query);
+    record_traffic(request, state, query);
     request_read_unlock(request);
     /* An empty list would tell the proxy that everything was deleted. */
     if (answer->index == 0)

@@ -81,7 +81,7 @@ route_handler targets_children, targets_agents;
 route_handler snapshot_get;
 /* tokens.c */
 route_handler tokens_list, tokens_get, tokens_self, tokens_create, tokens_delete, tokens_bootstrap,
-    tokens_recover, nodes_revoke, routes_list;
+    tokens_recover, nodes_revoke;
 route_interest tokens_interest;
 /* join.c */
 route_handler join_post;
@@ -96,7 +96,7 @@ route_handler agents_register, agents_lease, agents_assignments, agents_report, 
 /* data.c */
 route_handler data_list, data_delete;
 /* usage.c */
-route_handler usage_get;
+route_handler usage_get, traffic_get;
 /* exec.c */
 route_handler exec_get;
 /* export.c */

@@ -104,11 +104,12 @@ static bool has_words(const struct child_record *child, char **words)
     g_autoptr(GString) text = g_string_new(NULL);
     if (child->pid != 0) g_string_printf(text, "%d", (int)child->pid);
     g_autoptr(GPtrArray) fields = child_groups(child);
-    const char *const others[] = {child->name,       application_name(child->name, child->spec),
-                                  child->node,       child->reason,
-                                  spec->description, child_key(child)};
+    const char *const others[] = {child->name, application_name(child->name, child->spec),
+                                  child->node, child->reason, child_key(child)};
     for (size_t i = 0; i < G_N_ELEMENTS(others); i++)
         if (others[i] != NULL) g_ptr_array_add(fields, (char *)others[i]);
+    EACH_REPEATED (const Brood__StringEntry, entry, spec, meta)
+        g_ptr_array_add(fields, entry->value);
     EACH_POINTER (const char, field, fields) {
         g_string_append_c(text, ' ');
         g_string_append(text, field);

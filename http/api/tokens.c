@@ -94,22 +94,6 @@ void tokens_self(struct request *request)
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 
-void routes_list(struct request *request)
-{
-    struct list list;
-    list_init(&list, request);
-    for (size_t i = 0; i < route_count; i++) {
-        Brood__Route route = BROOD__ROUTE__INIT;
-        route.method = (char *)http_method_name(routes[i].method);
-        route.path = (char *)routes[i].pattern;
-        route.right = (char *)route_right_name(routes[i].right);
-        route.scope = (char *)route_scope_name(routes[i].scope);
-        route.servers = routes[i].servers_too;
-        list_add_message(&list, NULL, &route.base);
-    }
-    list_respond(&list);
-}
-
 /* ------------------------------------------------------------------ creating */
 
 /* tokens_create has checked that the cluster has a CA. */

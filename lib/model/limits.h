@@ -148,6 +148,7 @@
 #define LIMIT_WITNESSES 5
 #define LIMIT_ROUTE_WORKERS 1000 /* in one request of a proxy */
 #define LIMIT_ROUTE_FAILURES 100 /* likewise */
+#define LIMIT_ROUTE_TRAFFIC 1000 /* workloads whose requests one query of a proxy counts */
 #define LIMIT_NODES_NAMED 20     /* in a list of GET /v1/cluster */
 /* An upper bound on the commands that a cluster has applied since its state was copied: BURST, plus
  * RATE per millisecond during the first day, plus one per millisecond afterwards. */

@@ -1,7 +1,6 @@
 #include "proxy/decide/traffic.h"
 #include <glib.h>
 #include <inttypes.h>
-#include <stdbool.h>
 
 #define PREFIX "brood_proxy_"
 #define DELAY "response_delay_seconds"
@@ -16,6 +15,13 @@ void traffic_count_response(struct traffic *traffic, unsigned status, uint64_t d
     traffic->total_ms += delay_ms;
     for (unsigned i = 0; i < TRAFFIC_BUCKETS; i++)
         if (delay_ms <= bounds_ms[i]) traffic->buckets[i]++;
+}
+
+bool traffic_is_error(unsigned status, enum cause cause)
+{
+    /* The page that waits for a start has the status 503. */
+    if (cause == CAUSE_STARTING) return false;
+    return status >= 500 || cause_rows[cause].status >= 500;
 }
 
 static void describe(GString *text, const char *name, const char *type, const char *help)

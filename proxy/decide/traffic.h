@@ -3,6 +3,7 @@
 #define BROOD_PROXY_DECIDE_TRAFFIC_H
 
 #include "proxy/decide/cause.h"
+#include <stdbool.h>
 #include <stdint.h>
 
 #define TRAFFIC_STATUSES 600
@@ -16,6 +17,8 @@ struct traffic {
 
 /* Counts a response that began `delay_ms` after its request. */
 void traffic_count_response(struct traffic *traffic, unsigned status, uint64_t delay_ms);
+/* Whether a request that has ended in this way counts as an error of the program or the cluster. */
+bool traffic_is_error(unsigned status, enum cause cause);
 /* In Prometheus' text format, for g_free. */
 char *traffic_format(const struct traffic *traffic);
 

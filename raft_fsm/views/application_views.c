@@ -255,10 +255,10 @@ static void add_label(GPtrArray *labels, const Brood__ReleaseLabel *label)
 
 /* The releases of the workload's children, or that of its spec if it has none. A replica without a
  * node runs nothing, so it counts only if no replica has one. */
-static GPtrArray *running_releases(const struct state *state, const struct workload *workload)
+static GPtrArray *running_releases(const struct state *state, const struct workload *workload,
+                                   const GPtrArray *children)
 {
     GPtrArray *labels = g_ptr_array_new();
-    g_autoptr(GPtrArray) children = workload_children(state, workload->name);
     bool is_placed = false;
     EACH_POINTER (const struct child_record, child, children)
         is_placed |= child->node != NULL;
@@ -276,6 +276,43 @@ static GPtrArray *running_releases(const struct state *state, const struct workl
         add_label(labels, label);
     }
     return labels;
+}
+
+/* Returns the entry for this release and state, after adding it if necessary. */
+static Brood__ReplicaCount *replica_count(Brood__ApplicationWorkload *shown, uint64_t release,
+                                          Brood__ChildState state)
+{
+    EACH_REPEATED (Brood__ReplicaCount, entry, shown, replicas)
+        if (entry->release == release && entry->state == state) return entry;
+    Brood__ReplicaCount *entry = message_new(&brood__replica_count__descriptor);
+    if (release != 0) MESSAGE_SET(entry, release, release);
+    entry->state = state;
+    MESSAGE_APPEND(shown, replicas, entry);
+    return entry;
+}
+
+static int compare_replica_counts(const void *a, const void *b)
+{
+    const Brood__ReplicaCount *first = *(void *const *)a, *second = *(void *const *)b;
+    if (first->release != second->release) return first->release > second->release ? -1 : 1;
+    return (int)first->state - (int)second->state;
+}
+
+static void count_replicas(const struct state *state, const GPtrArray *children,
+                           Brood__ApplicationWorkload *shown)
+{
+    const struct spec *previous = NULL;
+    uint64_t release = 0;
+    EACH_POINTER (const struct child_record, child, children) {
+        if (child_assigned_spec(child) != previous) {
+            previous = child_assigned_spec(child);
+            message_autofree Brood__ReleaseLabel *label = label_of_child(state, child);
+            release = label != NULL ? label->number : 0;
+        }
+        replica_count(shown, release, child->state)->count++;
+    }
+    if (shown->n_replicas > 1)
+        qsort(shown->replicas, shown->n_replicas, sizeof(void *), compare_replica_counts);
 }
 
 static const char *kind_of(const struct workload *workload)
@@ -303,7 +340,9 @@ static Brood__ApplicationWorkload *describe_workload(const struct state *state,
     shown->count = service->count;
     shown->sleeping = service->sleeping;
     shown->rollout = g_strdup(service->rollout);
-    GPtrArray *labels = running_releases(state, workload);
+    g_autoptr(GPtrArray) children = workload_children(state, workload->name);
+    count_replicas(state, children, shown);
+    GPtrArray *labels = running_releases(state, workload, children);
     shown->n_releases = labels->len;
     shown->releases = (Brood__ReleaseLabel **)g_ptr_array_free(labels, FALSE);
     return shown;

@@ -278,7 +278,6 @@ static bool is_in_summary(const ProtobufCFieldDescriptor *field, const Brood__Ch
     case offsetof(Brood__ChildSpec, name):
     case offsetof(Brood__ChildSpec, application):
     case offsetof(Brood__ChildSpec, service):
-    case offsetof(Brood__ChildSpec, description):
     case offsetof(Brood__ChildSpec, groups):
     case offsetof(Brood__ChildSpec, restart):
     case offsetof(Brood__ChildSpec, schedule): return true;

@@ -209,6 +209,19 @@ static bool convert_secret_names(struct reader *reader, cJSON *list, const struc
     return true;
 }
 
+/* Kubernetes and others refer to a secret with an object in place of a variable's value. */
+static bool check_variables(struct reader *reader, const cJSON *env, const struct json_path *at)
+{
+    JSON_EACH (item, env) {
+        if (!cJSON_IsObject(item)) continue;
+        struct json_path step = json_path_key(at, item->string);
+        return REFUSE(reader, &step,
+                      "must be a string, not an object; for a secret, write 'secrets: [%.64s]'",
+                      item->string);
+    }
+    return true;
+}
+
 /* `key` is the field's name, with or without its unit. Returns false if `value` is unusable. */
 static bool convert_field(struct reader *reader, const ProtobufCFieldDescriptor *field,
                           const char *key, cJSON *value, const struct json_path *at)
@@ -228,6 +241,7 @@ static bool convert_field(struct reader *reader, const ProtobufCFieldDescriptor 
     if (is_map && !cJSON_IsObject(value))
         return REFUSE(reader, at, "must be an object, not %s: write {NAME: VALUE}",
                       json_kind(value));
+    if (strcmp(key, "env") == 0 && !check_variables(reader, value, at)) return false;
     if (is_map) field = &((const ProtobufCMessageDescriptor *)field->descriptor)->fields[1];
     size_t index = 0;
     JSON_EACH (item, is_map || cJSON_IsArray(value) ? value : NULL) {

@@ -27,7 +27,6 @@ static const struct {
     {&brood__process__descriptor, "pid_file", EXPANDS_NAMES},
     {&brood__sandbox__descriptor, "read_only", EXPANDS_NAMES},
     {&brood__sandbox__descriptor, "writable", EXPANDS_NAMES},
-    {&brood__child_spec__descriptor, "description", EXPANDS_FREE_TEXT},
     {&brood__child_spec__descriptor, "meta", EXPANDS_FREE_TEXT},
     {&brood__child_spec__descriptor, "secrets", EXPANDS_FREE_TEXT},
     {&brood__reload__descriptor, "config_version", EXPANDS_FREE_TEXT},

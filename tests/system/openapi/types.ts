@@ -20,5 +20,5 @@ function probe(child: Response): string {
 }
 
 function edit(child: Response): Request {
-    return { ...child.spec, description: "changed" };
+    return { ...child.spec, meta: { note: "changed" } };
 }

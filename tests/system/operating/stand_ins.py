@@ -61,6 +61,8 @@ def is_started(service):
 
 
 def systemctl(verb, *arguments):
+    if verb == "disable":  # only brood's own services ever run here
+        return
     for service in (argument for argument in arguments if not argument.startswith("-")):
         control("start" if "--now" in arguments else verb, service)
 
@@ -88,7 +90,7 @@ def shell_on(place, commands):
 
 def ssh(host, *words):
     name = next(name for name in MACHINES if MACHINES[name] == host.removeprefix("root@"))
-    os.execvp("nsenter", shell_on(os.path.abspath(f"../../{name}"), " ".join(words)))
+    os.execvp("nsenter", shell_on(os.path.abspath(f"{os.environ['HOME']}/../../{name}"), " ".join(words)))
 
 
 if __name__ == "__main__":

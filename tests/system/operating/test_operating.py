@@ -4,6 +4,8 @@ where it runs: "# on m1", "# on each node", "# on your machine" or "# anywhere".
 that begin with ./quickstart run in one shell on one machine."""
 
 import http.client
+import http.server
+import itertools
 import json
 import os
 import re
@@ -12,6 +14,7 @@ import shutil
 import ssl
 import subprocess
 import sys
+import threading
 import time
 
 import pytest
@@ -297,6 +300,47 @@ def try_growing(_, machines, environment):
     return "no restart"
 
 
+# The machines have the packages already, and brood's files are in the source tree.
+INSTALLED = """
+apt-get() { :; }
+id brood || useradd --system brood
+"""
+
+
+def try_production(page, machines, environment):
+    """Consecutive blocks for one machine run in one shell."""
+    messages = []
+
+    class Webhook(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            messages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.send_response(204)
+            self.end_headers()
+
+    chat = http.server.HTTPServer(("10.0.0.254", 80), Webhook)
+    threading.Thread(target=chat.serve_forever, daemon=True).start()
+    for old, new in (
+        ("/usr/share/brood/examples", f"{ROOT}/examples"),
+        ("/var/backups", "/var/lib/backups"),
+        ("https://chat.example.com", "http://10.0.0.254"),
+    ):
+        page = page.replace(old, new)
+    places = {"# on each machine": NODES} | {f"# on {name}": [name] for name in NODES}
+    for place, group in itertools.groupby(blocks(page, "sh"), lambda block: block.split("\n")[0]):
+        script = script_of("".join(f"```sh\n{block}```\n" for block in group))
+        for name in places[place]:
+            machines[name].shell(INSTALLED + script, environment)
+    assert messages[0]["status"] == "test"
+
+    def has_backed_up():
+        listed = "find /var/lib/backups/brood -name '*.snapshot'"
+        return any(machines[name].shell(listed, environment) for name in NODES[:3])
+
+    wait_until("an automatic backup is written", has_backed_up, PATIENCE_S, 0.5)
+    wait_until("no problem is left", lambda: machines["m1"].shell("brood status", environment))
+    return f"{len(blocks(page, 'sh'))} blocks of commands"
+
+
 AFTER_INIT = [
     "README.md#after-init",
     "docs/tutorials/getting-started.md#after-init",
@@ -312,6 +356,7 @@ PAGES = {
     "docs/tutorials/workers.md": try_after_quickstart,
     "docs/tutorials/web-workers.md": try_after_quickstart,
     "README.md#a-cluster-of-three-machines": try_three_machines,
+    "docs/tutorials/production.md": try_production,
     "docs/guides/operating.md": try_operating,
     "docs/guides/packages.md": try_growing,
 }
@@ -321,6 +366,10 @@ MARKS = {
     "README.md#after-init": pytest.mark.extended,
     "docs/tutorials/web-workers.md": [pytest.mark.extended, pytest.mark.needs("fossil")],
     "docs/tutorials/getting-started.md": pytest.mark.manual,  # takes half a minute
+    "docs/tutorials/production.md": [
+        pytest.mark.extended,
+        pytest.mark.needs("caddy", "gunicorn", "pg_virtualenv"),
+    ],
     "docs/guides/operating.md": pytest.mark.slow,
     "docs/guides/packages.md": pytest.mark.extended,
 }
@@ -353,6 +402,12 @@ def try_page(build, name, scratch):
         "link set br0 up",
     ):
         run("ip", *command.split())
+    # The proxy and the notifier run brood as users that may be unable to read the build directory.
+    if name == "docs/tutorials/production.md":
+        run("mount", "-t", "tmpfs", "none", "/usr/local/bin")
+        for program in ("", "-warden", "-runner", "-unpack", "-gateway"):
+            shutil.copy(f"{build}/brood{program}", "/usr/local/bin")
+        build = "/usr/local/bin"
     os.mkdir(scratch + "/bin")
     for tool in ("systemctl", "ssh"):
         with open(f"{scratch}/bin/{tool}", "w", encoding="utf-8") as file:

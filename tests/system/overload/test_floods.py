@@ -153,7 +153,7 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
         assert max(growths_kib) < GROWTH_MAX_KIB, label
 
     paths = cluster.api("GET", "/openapi.json")["paths"]
-    routes = cluster.api("GET", "/v1/routes")["items"]
+    routes = cluster.api("GET", "/v1?routes")["routes"]
     routes.sort(key=lambda route: (route["method"] != "GET", route["path"].endswith("/stop")))
     for route in routes:
         if route["right"] in MACHINE_RIGHTS or options.routes not in route["path"]:

@@ -185,7 +185,7 @@ def test_nodes_find_a_new_leader_through_a_load_balancer(cluster):
 def test_status_needs_no_name_servers(cluster):
     cluster.name_servers.silence(2)
     status = cluster.run("status")
-    assert "cluster id" in status.stdout, f"status: {status.stdout}"
+    assert "ready node" in status.stdout, f"status: {status.stdout}"
 
 
 # ------------------------------------------------------------ outages and partitions

@@ -141,16 +141,16 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
     def sign_in(token):
         shows("#dialog[open]", "requires a token")
         assert "shop-web" not in browser.text(
-            "#main"
+            "#children-body"
         ), "the page shows a child before it has a token"
         browser.type("#token", token)
         browser.press("Enter")
 
     def actions(name):
         browser.run("location.hash = arguments[0];", f"#/child/{name}/logs")
-        shows("#drawer", f"output of {name}")
-        shows("#drawer .state", "running")
-        return browser.texts(".drawer-buttons button, #node-list button:not([hidden])")
+        shows("#page", f"output of {name}")
+        shows("#page .state", "running")
+        return browser.texts(".page-buttons button, #node-list button:not([hidden])")
 
     def put(name):
         cluster.put(

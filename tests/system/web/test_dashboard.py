@@ -230,7 +230,7 @@ def test_the_page_shows_fault_tolerance_and_a_maintenance_warning(view):
 
 def test_an_on_demand_service_is_one_line_that_leads_to_its_workers(view):
     path, card = "/v1/services/dash-room", '#application-list [data-name="dash-room"]'
-    view.go("#/children")
+    view.go("#/")
     view.api.ask("PUT", path, {"count": "on_demand", "command": ["/bin/sleep", "1000"]})
     awake, asleep = (view.api.ask("PUT", f"{path}/workers/{key}")["name"] for key in "ab")
     view.api.ask("POST", f"/v1/children/{asleep.replace('/', '%2F')}/stop")
@@ -251,7 +251,7 @@ def test_keys_are_listed_in_pages_looked_up_and_deleted(view):
         view.api.ask("PUT", f"{path}/workers/user{number}@example.com/state", {"total": number})
     view.api.ask("PUT", f"{path}/workers/user7@example.com?async")
     view.go("#/workload/dash-keys/keys")
-    view.wait_text(".drawer-reason", "27 asleep")
+    view.wait_text(".page-reason", "27 asleep")
     view.wait_text(".keys-view", "27 keys, page 1")
     view.shot("keys")
     first = browser.texts(".key-link")
@@ -260,18 +260,13 @@ def test_keys_are_listed_in_pages_looked_up_and_deleted(view):
     assert len(first) == 25 and len(set(first + browser.texts(".key-link"))) == 27
     browser.type(".keys-line input", "user7@example.com")
     view.click(".keys-line [type=submit]")
-    view.wait_text(".keys-view .fields", "asleep")
-    view.wait_text(".keys-view .log", "hello user7@example.com")
-    view.shot("key")
-    view.go("#/child/dash-keys/user7@example.com")
-    view.wait_text("#drawer-title", "dash-keys/user7@example.com")
-    view.wait_text(".drawer-reason", "asleep")
-    view.go("#/workload/dash-keys/keys")
-    view.wait_text(".keys-view", "27 keys")
-    browser.type(".keys-line input", "user7@example.com")
-    view.click(".keys-line [type=submit]")
-    view.wait_text(".keys-view .fields", "asleep")
-    view.click("[data-action=remove-key]")
+    view.wait_text("#page-title", "dash-keys/user7@example.com")
+    view.wait_text(".page-state", "asleep")
+    view.wait_text("#page-panel", "Stored state")
+    view.click("#tab-logs")
+    view.wait_text(".log", "hello user7@example.com")
+    assert browser.run("return location.hash;") == "#/key/dash-keys/user7%40example.com/logs"
+    view.click("#page [data-action=remove]")
     view.confirm()
     view.wait_text(".keys-view", "26 keys")
     view.go("#/children")
@@ -284,7 +279,7 @@ def test_the_versions_of_saved_files_are_listed_and_downloaded(view):
     spec = {"count": "on_demand", "saves": {"max_size": "4KiB", "interval": "1s"}}
     view.api.ask("PUT", path, spec | {"command": ["/bin/sh", "-c", script]})
     view.api.ask("PUT", "/v1/children/dash-files%2Fann/files", archive({"page": bytes(3072)}))
-    browser.open(view.api.server + "/#/child/dash-files/ann")
+    browser.open(view.api.server + "/#/key/dash-files/ann")
     view.wait_text(".files-view table", "3\u00a0KiB")
     view.api.ask("PUT", f"{path}/workers/ann?async")
     view.wait_text(".files-error", "max_size")
@@ -302,7 +297,7 @@ def test_the_versions_of_saved_files_are_listed_and_downloaded(view):
 
 
 def test_a_new_child_appears_without_a_reload(view):
-    view.api.put("dash-ticker", ["/bin/sh", "-c", TICKER], description=MARKUP, groups=["dash"])
+    view.api.put("dash-ticker", ["/bin/sh", "-c", TICKER], meta={"note": MARKUP}, groups=["dash"])
     view.api.put("dash-sleeper", ["/bin/sleep", "100000"])
     view.go("#/children?q=dash-")
     view.wait_cell("dash-ticker", "state", "running")
@@ -358,7 +353,7 @@ def test_a_crash_shows_up_live(view):
 
 
 def test_a_failed_child_is_listed_as_a_problem_with_its_reason(view):
-    view.api.put("dash-broken", ["/no/such/<b>program</b>"], wait=None, description=MARKUP)
+    view.api.put("dash-broken", ["/no/such/<b>program</b>"], wait=None, meta={"note": MARKUP})
     reason = view.api.wait_state("dash-broken", "failed")["reason"]
     view.wait_text('#problem-list [data-key="child/dash-broken"]', reason)
     view.browser.wait(
@@ -377,38 +372,36 @@ def test_markup_stays_text_everywhere(view):
     browser = view.browser
     for tab in ("", "/spec", "/timeline"):
         view.go(f"#/child/dash-broken{tab}")
-        view.wait_text("#drawer-title", "dash-broken")
-        browser.wait("return document.querySelector('#drawer-panel').textContent.length > 20;")
+        view.wait_text("#page-title", "dash-broken")
+        browser.wait("return document.querySelector('#page-panel').textContent.length > 20;")
     view.go("#/child/dash-broken")
-    view.wait_text("#drawer-panel", MARKUP)
-    view.wait_text(".drawer-reason", "<b>program</b>")
+    view.wait_text("#page-panel", MARKUP)
+    view.wait_text(".page-reason", "<b>program</b>")
     found = browser.run(
-        "return document.querySelectorAll('body img, body script, #main b, #drawer b').length;"
+        "return document.querySelectorAll('body img, body script, #main b, #page b').length;"
     )
     assert found == 0, f"{found} elements were made of text"
     assert browser.run("return typeof window.attacked;") == "undefined", "markup was run"
     browser.press("Escape")
-    browser.wait(
-        "return document.getElementById('drawer').hidden;", what="Escape closes the drawer"
-    )
+    browser.wait("return document.getElementById('page').hidden;", what="Escape closes the page")
 
 
-def test_the_drawer_shows_fields_spec_and_timeline(view):
+def test_the_page_of_a_child_shows_fields_spec_and_timeline(view):
     browser = view.browser
     view.go("#/children?q=dash-ticker")
     view.wait_cell("dash-ticker", "state", "running")
     browser.click('#children-body tr[data-name="dash-ticker"] a')
     child = view.api.child("dash-ticker")
-    view.wait_text("#drawer-panel", str(child["pid"]))
-    view.wait_text("#drawer-panel", str(child["fence"]))
-    view.shot("drawer")
+    view.wait_text("#page-panel", str(child["pid"]))
+    view.wait_text("#page-panel", str(child["fence"]))
+    view.shot("page")
     browser.click("#tab-spec")
-    browser.wait("return document.querySelector('#drawer .json') !== null;")
-    shown = json.loads(browser.text("#drawer .json"))
+    browser.wait("return document.querySelector('#page .json') !== null;")
+    shown = json.loads(browser.text("#page .json"))
     assert shown == child["spec"], "the spec that is shown is another"
     browser.click("#tab-timeline")
-    view.wait_text("#drawer .events", "created")
-    view.wait_text("#drawer .events", "running")
+    view.wait_text("#page .events", "created")
+    view.wait_text("#page .events", "running")
 
 
 def test_the_runs_of_a_job_are_listed_and_its_failure_can_be_dismissed(view):
@@ -418,11 +411,11 @@ def test_the_runs_of_a_job_are_listed_and_its_failure_can_be_dismissed(view):
     logs = f"{view.api.server}/v1/children/dash-job/logs"
     wait_until("its output is stored", lambda: b"disk full" in urllib.request.urlopen(logs).read())
     view.go("#/child/dash-job/runs")
-    view.wait_text("#drawer-panel", "exited with code 3")
-    view.browser.click("#drawer-panel summary")
-    view.wait_text("#drawer-panel pre", "disk full")
+    view.wait_text("#page-panel", "exited with code 3")
+    view.browser.click("#page-panel summary")
+    view.wait_text("#page-panel pre", "disk full")
     view.shot("runs")
-    view.browser.click('#drawer [data-action="dismiss"]')
+    view.browser.click('#page [data-action="dismiss"]')
     view.browser.wait("return document.querySelector('[data-action=dismiss]') === null;")
     assert view.api.child("dash-job")["failed_run"] is None, "the failure is still open"
 
@@ -431,30 +424,30 @@ def test_a_scheduled_job_shows_its_schedule_and_can_be_paused_and_triggered(view
     schedule = {"cron": "17 4 29 2 *", "time_zone": "Europe/Berlin"}
     view.api.put("dash-cron", ["/bin/echo", "leap day"], schedule=schedule)
     view.go("#/child/dash-cron")
-    view.wait_text("#drawer-panel", "17 4 29 2 * in Europe/Berlin")
+    view.wait_text("#page-panel", "17 4 29 2 * in Europe/Berlin")
     view.browser.wait(
-        "return document.querySelector('#drawer-panel time[datetime*=\"-02-29T03:17\"]') !== null;",
+        "return document.querySelector('#page-panel time[datetime*=\"-02-29T03:17\"]') !== null;",
         what="the next due time is shown",
     )
-    view.click('#drawer [data-action="pause"]')
-    view.wait_text("#drawer-panel", "Europe/Berlin, paused")
-    view.click('#drawer [data-action="trigger"]')
-    view.wait_text("#drawer-panel", "1, succeeded")
+    view.click('#page [data-action="pause"]')
+    view.wait_text("#page-panel", "Europe/Berlin, paused")
+    view.click('#page [data-action="trigger"]')
+    view.wait_text("#page-panel", "1, succeeded")
     view.shot("schedule")
     view.wait_text("#job-list", "dash-cron17 4 29 2 * in Europe/Berlin, pausedsucceeded")
-    view.click('#drawer [data-action="resume"]')
-    view.wait_text('#drawer [data-action="pause"]', "Pause")
+    view.click('#page [data-action="resume"]')
+    view.wait_text('#page [data-action="pause"]', "Pause")
     assert not view.api.child("dash-cron")["schedule"]["paused"], "it is still paused"
-    view.go("#/children")
+    view.click("#views [data-view=jobs]")
     view.browser.wait("return document.querySelector('#job-list time[datetime*=\"-02-29\"]');")
-    view.wait_text("#job-list", "dash-jobon demandfailed")
+    view.wait_text("#job-list", "dash-jobnonefailed")
     view.shot("jobs")
     view.click('#job-list a[href*="dash-cron"]')
-    view.wait_text("#drawer-panel", "Run 1")
+    view.wait_text("#page-panel", "Run 1")
 
     view.api.put("dash-cron", ["/bin/sleep", "1000"], schedule={"every_ms": 1000})
     view.go("#/child/dash-cron/runs")
-    view.wait_text("#drawer-panel", "due times, the previous run had not ended")
+    view.wait_text("#page-panel", "due times, the previous run had not ended")
     view.shot("scheduled-runs")
     view.api.remove("/v1/children/dash-cron?wait&timeout_ms=20000")
 
@@ -462,17 +455,17 @@ def test_a_scheduled_job_shows_its_schedule_and_can_be_paused_and_triggered(view
 def test_the_log_is_shown_and_followed(view):
     browser = view.browser
     view.go("#/child/dash-ticker/logs")
-    view.wait_text("#drawer .log", "tick-")
-    view.wait_text("#drawer .log-status", "Live")
-    last = browser.text("#drawer .log").split()[-1]
+    view.wait_text("#page .log", "tick-")
+    view.wait_text("#page .log-status", "Live")
+    last = browser.text("#page .log").split()[-1]
     browser.wait(
-        "return document.querySelector('#drawer .log').textContent.trim().split(/\\s+/).pop() "
+        "return document.querySelector('#page .log').textContent.trim().split(/\\s+/).pop() "
         "!== arguments[0];",
         last,
         what="new lines arrive",
     )
-    view.wait_text("#drawer .log", MARKUP)
-    found = browser.run("return document.querySelectorAll('#drawer .log :not(span, time)').length;")
+    view.wait_text("#page .log", MARKUP)
+    found = browser.run("return document.querySelectorAll('#page .log :not(span, time)').length;")
     assert found == 0, "markup in the log became elements"
     view.shot("log")
 
@@ -513,7 +506,7 @@ def test_the_log_has_times_a_search_and_marks_between_starts(view):
 
 def wait_graphs(view):
     view.browser.wait(
-        "const lines = [...document.querySelectorAll('#drawer .graph polyline')];"
+        "const lines = [...document.querySelectorAll('#page .graph polyline')];"
         "return lines.length === 2 && lines.every((line) => line.points.length > 1);",
         what="both graphs have a line",
     )
@@ -554,33 +547,33 @@ def test_a_node_has_a_page_with_its_usage_children_and_events(view):
     node = view.api.child("dash-ticker")["node"]
     view.go("#/nodes")
     view.click(f'#node-list [data-key="{node}"] .card-name')
-    view.wait_text("#drawer-title", node)
+    view.wait_text("#page-title", node)
     wait_graphs(view)
     view.wait_text(".node-children", "dash-tickerrunning")
     view.wait_text(".node-children", "MiB")
     view.shot("node")
-    view.click("#drawer [data-action=drain]")
+    view.click("#page [data-action=drain]")
     view.wait_text("#dialog[open] .plan", "dash-ticker moves to another node")
     view.browser.press("Escape")
-    view.click("#drawer [data-action=cordon]")
-    view.wait_text("#drawer .fields", "Eligibleno")
+    view.click("#page [data-action=cordon]")
+    view.wait_text("#page .fields", "Eligibleno")
     assert not view.api.ask("GET", f"/v1/nodes/{node}")["eligible"], "it is still eligible"
     view.click("#tab-timeline")
-    view.click("#drawer [data-action=uncordon]")
-    view.wait_text("#drawer [data-action=cordon]", "Cordon")
-    view.wait_text("#drawer .events", "by ")
+    view.click("#page [data-action=uncordon]")
+    view.wait_text("#page [data-action=cordon]", "Cordon")
+    view.wait_text("#page .events", "by ")
     view.shot("node-timeline")
     view.browser.press("Escape")
     view.browser.wait("return location.hash === '#/nodes';")
     view.go("#/node/no-such-node")
-    view.wait_text(".drawer-reason", "Node not found")
+    view.wait_text(".page-reason", "Node not found")
 
 
-def test_stop_start_and_restart_work_from_the_drawer(view):
+def test_stop_start_and_restart_work_from_the_page_of_a_child(view):
     browser = view.browser
     view.go("#/child/dash-sleeper")
-    view.wait_text("#drawer-title", "dash-sleeper")
-    browser.click('#drawer [data-action="stop"]')
+    view.wait_text("#page-title", "dash-sleeper")
+    browser.click('#page [data-action="stop"]')
     browser.wait("return document.getElementById('dialog').open;")
     view.shot("dialog")
     browser.press("Escape")
@@ -589,22 +582,22 @@ def test_stop_start_and_restart_work_from_the_drawer(view):
     )
     assert view.api.child("dash-sleeper")["desired"] == "running", "it was stopped without a yes"
     assert browser.run(
-        "return !document.getElementById('drawer').hidden;"
-    ), "Escape closed the drawer too"
-    browser.click('#drawer [data-action="stop"]')
+        "return !document.getElementById('page').hidden;"
+    ), "Escape closed the page too"
+    browser.click('#page [data-action="stop"]')
     view.confirm()
     view.api.wait_state("dash-sleeper", "stopped")
-    view.wait_text("#drawer .drawer-state", "stopped")
-    browser.wait("return document.querySelector('#drawer [data-action=start]') !== null;")
-    browser.click('#drawer [data-action="start"]')
+    view.wait_text("#page .page-state", "stopped")
+    browser.wait("return document.querySelector('#page [data-action=start]') !== null;")
+    browser.click('#page [data-action="start"]')
     before = view.api.wait_state("dash-sleeper", "running")
-    view.wait_text("#drawer .drawer-state", "running")
-    browser.wait("return document.querySelector('#drawer [data-action=restart]') !== null;")
-    browser.click('#drawer [data-action="restart"]')
+    view.wait_text("#page .page-state", "running")
+    browser.wait("return document.querySelector('#page [data-action=restart]') !== null;")
+    browser.click('#page [data-action="restart"]')
     view.confirm()
     browser.wait(
-        "return document.querySelector('#drawer .drawer-state').textContent === 'running'"
-        " && !document.querySelector('#drawer-panel').textContent.includes(`PID${arguments[0]}`);",
+        "return document.querySelector('#page .page-state').textContent === 'running'"
+        " && !document.querySelector('#page-panel').textContent.includes(`PID${arguments[0]}`);",
         str(before["pid"]),
         what="the restarted child is shown",
     )
@@ -620,21 +613,21 @@ def test_hooks_are_shown_and_a_reload_tells_its_outcome(view):
     )
     view.go("#/child/dash-daemon")
     for text in ("cat /nowhere", "rlimits core 0", "no new privileges"):
-        view.wait_text("#drawer-panel", text)
-    view.browser.click('#drawer [data-action="reload"]')
-    view.wait_text("#drawer-panel", "/nowhere: No such file")
+        view.wait_text("#page-panel", text)
+    view.browser.click('#page [data-action="reload"]')
+    view.wait_text("#page-panel", "/nowhere: No such file")
 
 
 def test_a_refused_action_shows_the_error_from_the_server(view):
     browser = view.browser
     view.go("#/child/dash-sleeper")
-    view.wait_text("#drawer .drawer-state", "running")
-    browser.click('#drawer [data-action="move"]')
+    view.wait_text("#page .page-state", "running")
+    browser.click('#page [data-action="move"]')
     browser.wait("return document.getElementById('dialog').open;")
     browser.run(
         "const select = document.querySelector('#dialog select');"
         "select.append(new Option('nowhere', 'no-such-node')); select.value = 'no-such-node';"
-        "select.dispatchEvent(new Event('input'));"
+        "select.dispatchEvent(new Event('input', {bubbles: true}));"
     )
     view.expect_refusal("no-such-node")
 
@@ -642,7 +635,7 @@ def test_a_refused_action_shows_the_error_from_the_server(view):
 def test_the_table_can_be_navigated_by_keyboard(view):
     browser = view.browser
     view.go("#/children?q=dash-")
-    browser.wait("return document.getElementById('drawer').hidden;")
+    browser.wait("return document.getElementById('page').hidden;")
     browser.wait("return document.querySelectorAll('#children-body tr[data-name]').length >= 3;")
     rows = view.rows()
     browser.run("document.activeElement.blur();")
@@ -652,18 +645,18 @@ def test_the_table_can_be_navigated_by_keyboard(view):
     selected = browser.run("return document.querySelector('tr[data-selected]')?.dataset.name;")
     assert selected in rows, f"nothing is selected, but {selected}"
     browser.press("Enter")
-    view.wait_text("#drawer-title", selected)
+    view.wait_text("#page-title", selected)
     browser.press("Escape")
-    browser.wait("return document.getElementById('drawer').hidden;")
+    browser.wait("return document.getElementById('page').hidden;")
     assert "q=dash-" in browser.run("return location.hash;"), "the search was forgotten"
 
 
 def test_remove_takes_a_child_off_the_table(view):
     view.go("#/child/dash-broken")
-    view.wait_text("#drawer-title", "dash-broken")
-    view.browser.click('#drawer [data-action="remove"]')
+    view.wait_text("#page-title", "dash-broken")
+    view.browser.click('#page [data-action="remove"]')
     view.confirm()
-    view.wait_text(".drawer-reason", "Child not found")
+    view.wait_text(".page-reason", "Child not found")
     view.browser.press("Escape")
     view.browser.wait(
         "return document.querySelector('#children-body tr[data-name=\"dash-broken\"]') === null;",
@@ -692,7 +685,7 @@ def roll_out(view, script, **update):
 
 
 def test_a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(view):
-    view.go("#/children")
+    view.click("#views [data-view=rollouts]")
     _, card = roll_out(view, "echo 1", stable_ms=0)
     view.wait_text(card, "dash-websucceeded")
     view.click(f"{card} [data-action=rollback]")
@@ -729,7 +722,6 @@ def test_a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(view):
     view.wait_text(f"{card} .rollout-count", "1 of 3")
     view.wait_text(f"{card} .rollout-failing p", "dash-web-1 failed")
     view.wait_text(f"{card} pre", MARKUP + "\nno such column: price")
-    view.browser.click("#rollouts-more")
     view.wait_text("#rollout-list", "succeeded")
     assert view.browser.run(
         "return document.querySelector('#rollouts :is(img, script, b)') === null;"
@@ -743,6 +735,7 @@ def test_events_are_filtered_and_leave_out_the_progress_of_rollouts(view):
     def shown():
         return browser.texts("#event-list .event p")
 
+    view.click("#views [data-view=events]")
     browser.click("#event-kind [value=rollout]")
     assert shown() and all(line.startswith("rollout ") for line in shown()), f"{shown()}"
     assert not any("progress" in line for line in shown()), f"shown: {shown()}"
@@ -770,12 +763,12 @@ def scripts_of_replicas(view):
 
 
 def test_a_mixed_service_is_a_problem_whose_button_rolls_it_back(view):
+    view.go("#/")
     view.click("#rollout-list [data-action=abort]")
     view.confirm()
     problem = '#problem-list [data-key="service/dash-web/service_mixed"]'
     view.wait_text(problem, "1 of 3 replicas are outdated")
     view.wait_text(f"{SERVICE} .state", "mixed")
-    view.click("#rollouts-more")
     view.shot("service-mixed")
     view.click(f"{problem} button")
     view.confirm()
@@ -799,9 +792,9 @@ def test_canaries_that_have_passed_are_a_note_whose_button_promotes_them(view):
 
 def test_a_replica_leads_to_its_service_and_cannot_be_removed(view):
     view.go("#/child/dash-web-0")
-    view.wait_text("#drawer-panel", "Replica of")
-    view.wait_texts("#drawer .drawer-buttons button", ["Stop", "Restart", "Move"])
-    view.click('#drawer-panel a[href="#/workload/dash-web"]')
+    view.wait_text("#page-panel", "Replica of")
+    view.wait_texts("#page .page-buttons button", ["Stop", "Restart", "Move"])
+    view.click('#page-panel a[href="#/workload/dash-web"]')
     view.wait_text(".replicas", "dash-web-2")
     shown = sorted(view.browser.texts(".replicas td:first-child a"))
     assert shown == [f"dash-web-{i}" for i in range(3)], f"shown: {shown}"
@@ -809,8 +802,8 @@ def test_a_replica_leads_to_its_service_and_cannot_be_removed(view):
 
 
 def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(view):
-    def press(action, within=".drawer-buttons"):
-        view.click(f"#drawer {within} [data-action={action}]")
+    def press(action, within=".page-buttons"):
+        view.click(f"#page {within} [data-action={action}]")
 
     press("scale")
     view.shot("service-scale")
@@ -820,7 +813,7 @@ def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(view):
     view.browser.press("Enter")
     wait_service(view, "ready", "2/2")
     view.wait_text("#rollout-list .rollout-title", "succeededscale")
-    assert view.browser.texts("#rollout-list [data-action=rollback]") == []
+    assert view.browser.texts("#rollout-list > :first-child [data-action=rollback]") == []
 
     before = view.api.child("dash-web-1")["pid"]
     press("restart")
@@ -828,7 +821,7 @@ def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(view):
     view.wait_text("#rollout-list .rollout-title", "succeededrestart")
     assert view.api.child("dash-web-1")["pid"] != before, "the last replica was not restarted"
 
-    view.click('.workload > p a[href="#/application/dash"]')
+    view.click('.trail a[href="#/application/dash"]')
     view.click("#tab-releases")
     press("rollback", within='[data-release="1"]')
     view.confirm()
@@ -849,7 +842,7 @@ def test_a_child_without_a_count_leads_to_its_releases_and_is_rolled_back(view):
         entry = {"name": "dash-single", "command": ["/bin/sleep", seconds]}
         view.api.ask("POST", "/v1/apply?wait", {"update": {"stable_ms": 0}, "children": [entry]})
     view.go("#/child/dash-single")
-    view.click('#drawer-panel a[href="#/application/dash-single"]')
+    view.click('.trail a[href="#/application/dash-single"]')
     view.click("#tab-releases")
     view.click('[data-release="1"] [data-action=rollback]')
     view.wait_text("#dialog[open] del", "1002")
@@ -862,9 +855,9 @@ def test_a_child_without_a_count_leads_to_its_releases_and_is_rolled_back(view):
     assert view.api.child("dash-single")["spec"]["command"][1] == "1001", "it is rolled back"
     view.go("#/workload/dash-single")
     view.wait_text(".replicas", "dash-single")
-    view.click(".drawer-buttons [data-action=remove]")
+    view.click(".page-buttons [data-action=remove]")
     view.confirm()
-    view.wait_text(".drawer-reason", "Workload not found")
+    view.wait_text(".page-reason", "Workload not found")
 
 
 def test_the_layout_fits_a_phone_in_light_and_dark_mode(view):
@@ -874,13 +867,15 @@ def test_the_layout_fits_a_phone_in_light_and_dark_mode(view):
         browser.size(1440, 900)
         browser.wait("return innerWidth === 1440;")
         view.go("#/children")
-        browser.wait("return document.getElementById('drawer').hidden;")
+        browser.wait("return document.getElementById('page').hidden;")
         view.shot(f"overview-{scheme}")
         browser.size(400, 860, mobile=True)
         for place in (
+            "applications",
+            "rollouts",
+            "jobs",
             "children",
             "nodes",
-            "servers",
             "events",
             "child/dash-ticker",
             "child/dash-ticker/logs",
@@ -964,7 +959,6 @@ def test_a_long_table_renders_only_the_visible_rows(view):
             for child in view.api.ask("GET", "/v1/children?limit=1000")["items"]
         )[-1]
         browser.wait(
-            # The rollout above the table changes its height.
             "scrollTo(0, document.body.scrollHeight);"
             "return document.querySelector(`#children-body "
             'tr[data-name="${arguments[0]}"]`) !== null;',

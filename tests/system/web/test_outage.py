@@ -26,14 +26,14 @@ def test_the_dashboard_reports_a_lost_node_and_a_lost_server(cluster, screenshot
 
         cluster.kill_node("n1")
         shows(".log-status", "Its node is not responding")
-        view.go("#/children")
+        view.go("#/")
         shows('#problem-list [data-key="node/n1"] .problem-title', "n1")
         cluster.api("POST", "/v1/nodes/n1/confirm-dead")
         shows('#problem-list [data-key="node/n1"]', "are down: db")
         view.shot("node-lost")
         view.click('#problem-list [data-key="node/n1"] .problem-title')
-        shows("#drawer .drawer-state", "lost")
-        shows("#drawer .graphs", "Usage is not available")
+        shows("#page .page-state", "lost")
+        shows("#page .graphs", "Usage is not available")
         view.shot("node-lost-page")
         view.go("#/child/db/logs")
         shows(".log-status", "the agent cannot be reached")
@@ -42,7 +42,7 @@ def test_the_dashboard_reports_a_lost_node_and_a_lost_server(cluster, screenshot
         )
         assert "No output" not in placeholder, "a log that cannot be read is called empty"
 
-        view.go("#/children")
+        view.go("#/")
         cluster.kill("server-1")
         shows("#problem-list", "The state of the cluster is unknown")
         shows("#problem-list", "no other server")

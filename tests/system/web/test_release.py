@@ -49,7 +49,7 @@ class Page(View):
             self.browser.scheme(scheme)
             self.browser.wait(
                 "return innerWidth === arguments[0] && "
-                "[...document.querySelectorAll('html, #drawer-panel, #dialog')]"
+                "[...document.querySelectorAll('html, #page-panel, #dialog')]"
                 ".every((box) => box.scrollWidth <= box.clientWidth);",
                 width,
                 what=f"{name} fits a {device}",
@@ -97,7 +97,7 @@ def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, scre
         page.audit("editor")
         page.review(MANIFEST)
         page.confirm("Create web: 2 replicas")
-        page.wait_text("#drawer .rollout", "succeeded")
+        page.wait_text("#page .rollout", "succeeded")
 
         # A colleague scales the service after the plan was made.
         page.click("#tab-spec")
@@ -115,7 +115,7 @@ def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, scre
 
         page.click("#tab-logs")
         for replica in ("web-0", "web-1"):
-            page.wait_text("#drawer .log", f"{replica} | serving blue")
+            page.wait_text("#page .log", f"{replica} | serving blue")
         page.audit("log")
         page.click("#tab-spec")
         assert page.manifest() == edited, "the text after a visit to another tab"
@@ -126,19 +126,19 @@ def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, scre
         assert colours() == ["blue", "blue"], "the replicas before the confirmation"
         page.confirm()
 
-        page.wait_text("#drawer .rollout", "awaits promotion")
+        page.wait_text("#page .rollout", "awaits promotion")
         page.wait_text(".replicas", "canary")
         (canary,) = browser.texts(".replicas td:has(.tag) a")
         assert cluster.child(canary)["spec"]["env"] == {"COLOUR": "green"}
         assert colours() == ["blue", "green"], "the replicas before the promotion"
-        page.wait_text("#drawer .graph[data-field=memory_bytes]", "MiB")
+        page.wait_text("#page .graph[data-field=memory_bytes]", "MiB")
         page.audit("canary")
-        page.click("#drawer [data-action=promote]")
+        page.click("#page [data-action=promote]")
         page.confirm("1 of 2 steps are done")
-        page.wait_text("#drawer .rollout", "succeeded")
+        page.wait_text("#page .rollout", "succeeded")
         assert colours() == ["green", "green"], "the replicas after the promotion"
 
-        page.click(".workload > p a")
+        page.click(".trail li:last-child a")
         page.wait_text(".application-details", "release 2")
         page.audit("application")
         page.click("#tab-secrets")
@@ -149,10 +149,10 @@ def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, scre
         page.click('[data-release="2"] summary')
         page.wait_text('[data-release="2"] .diff', "env/COLOURbluegreen")
         page.audit("history")
-        page.click(".drawer-buttons [data-action=rollback]")
+        page.click(".page-buttons [data-action=rollback]")
         page.confirm("2 replicas, with a restartenv/COLOURgreenblue")
         page.wait_text("#rollout-list", "websucceededrollback")
         assert colours() == ["blue", "blue"], "the replicas after the rollback"
         page.go("#/")
-        browser.find("#drawer[hidden]")
+        browser.find("#page[hidden]")
         page.audit("overview")

@@ -37,7 +37,7 @@ static const struct {
     {"'v'", NULL, "", "/vars: 'vars' must be a list of names"},
     {"[]", NULL, "'command':['a','${V}']", "/children/0/command/1: undefined variable ${V}"},
     {"[]", NULL, "'command':['${BROOD_NAME']", "undefined variable"},
-    {"[]", NULL, "'command':[],'description':'${BROOD_NAME}'", "brood does not set it"},
+    {"[]", NULL, "'command':[],'meta':{'a':'${BROOD_NAME}'}", "brood does not set it"},
     {"[]", NULL, "'command':[],'secrets':{'A':'${BROOD_NAME}'}", "undefined variable ${...}"},
     {"[]", NULL, "'command':[],'meta':{'a':'${BROOD_NAME}'}", "/meta/a: undefined variable"},
     {"[]", NULL, "'secrets':{'A':'hunt${er2}'}", "/secrets/A: undefined variable ${...}"},

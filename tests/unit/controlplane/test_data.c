@@ -263,7 +263,7 @@ END_TEST
 START_TEST(a_binding_survives_a_release_without_a_state_directory)
 {
     start_on_n1(STATE_DIRECTORY);
-    put("'description':'a mistake'");
+    put("'meta':{'note':'a mistake'}");
     ends();
     ck_assert_str_eq(place(), "n1");
     must(report_spent(state, "db"));
@@ -532,7 +532,8 @@ START_TEST(a_recovery_learns_where_a_child_ran_that_the_copy_lacks)
     must(register_node("n1", "n1", "boot"));
     must(register_node("n2", "n2", "boot"));
     restore_from_snapshot();
-    if (_i != CREATED_EARLY) put(_i == CREATED_LATE ? STATE_DIRECTORY : "'description':'no data'");
+    if (_i != CREATED_EARLY)
+        put(_i == CREATED_LATE ? STATE_DIRECTORY : "'meta':{'note':'no data'}");
     reconciler_rebuild(reconciler, state);
     ck_assert_str_eq(place(), _i == WITHOUT_DATA ? "n1" : "n2");
     ck_assert((db()->rare->data == NULL) == (_i == WITHOUT_DATA));

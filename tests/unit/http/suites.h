@@ -5,6 +5,7 @@
 #include <check.h>
 
 TCase *target_tests(void);
+TCase *traffic_history_tests(void);
 TCase *problem_tests(void);
 TCase *routes_tests(void);
 TCase *fair_share_tests(void);

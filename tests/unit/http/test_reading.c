@@ -9,13 +9,13 @@
 #include <string.h>
 #include <unistd.h>
 
-/* A change of the child's description, each time another one. */
+/* A change of the child's meta, each time another one. */
 static void touch(const char *name)
 {
     static int times;
     g_autofree char *path = g_strdup_printf("/v1/children/%s", name);
-    g_autofree char *spec =
-        g_strdup_printf("{\"command\":[\"/bin/sleep\",\"1000\"],\"description\":\"%d\"}", ++times);
+    g_autofree char *spec = g_strdup_printf(
+        "{\"command\":[\"/bin/sleep\",\"1000\"],\"meta\":{\"note\":\"%d\"}}", ++times);
     struct response *response = send_request("PUT", path, "", spec);
     ck_assert_msg(response->status == 200 || response->status == 201, "%s", response->body);
 }

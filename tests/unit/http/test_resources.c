@@ -18,7 +18,7 @@ START_TEST(a_child_is_created_changed_and_removed)
     response = expect(200, "PUT", "/v1/children/web", SPEC);
     ck_assert_double_eq(number_of(response->json, "release/number"), 1);
     response = expect(200, "PUT", "/v1/children/web",
-                      "{\"command\":[\"/bin/sleep\",\"1000\"],\"description\":\"d\"}");
+                      "{\"command\":[\"/bin/sleep\",\"1000\"],\"meta\":{\"note\":\"d\"}}");
     ck_assert_double_eq(number_of(response->json, "release/number"), 2);
     ck_assert_str_ne(header(response, "ETag"), etag);
     expect(202, "DELETE", "/v1/children/web", NULL);

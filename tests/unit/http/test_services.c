@@ -133,8 +133,8 @@ END_TEST
 START_TEST(a_new_secret_and_a_rollback_each_make_a_release)
 {
     const char *secret = "{\"secrets\":{\"B\":\"hunter2\",\"A\":\"hunter2\"}}";
-    apply("{\"name\":\"web\",\"count\":0,\"description\":\"one\"," COMMAND "}");
-    apply("{\"name\":\"web\",\"count\":0,\"description\":\"two\"," COMMAND "}");
+    apply("{\"name\":\"web\",\"count\":0,\"meta\":{\"note\":\"one\"}," COMMAND "}");
+    apply("{\"name\":\"web\",\"count\":0,\"meta\":{\"note\":\"two\"}," COMMAND "}");
     ck_assert_ptr_nonnull(text_of(expect(200, "PATCH", WEB, secret)->json, "rollout"));
     struct response *response = expect(200, "PATCH", WEB, secret);
     ck_assert_str_eq(text_of(response->json, "action"), "none");

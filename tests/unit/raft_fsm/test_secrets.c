@@ -479,7 +479,7 @@ END_TEST
 
 START_TEST(a_change_that_needs_no_restart_does_not_hide_a_new_value)
 {
-    deploy(web_with(1, "'count':2,'description':'new','secrets':{'KEY':'b'}"));
+    deploy(web_with(1, "'count':2,'meta':{'note':'new'},'secrets':{'KEY':'b'}"));
     expect_children("web-0=1b web-1=1b worker=xb");
 }
 END_TEST

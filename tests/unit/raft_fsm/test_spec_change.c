@@ -90,13 +90,21 @@ static void bring_into(enum situation situation)
                situation == WAITS ? report_spent(state, "web") : report(state, "web", end, true));
 }
 
-enum change { DESCRIPTION, BACKOFF, COMMAND, PLACE, CHANGES };
+enum change { META, BACKOFF, COMMAND, PLACE, CHANGES };
+
+static void add_note(Brood__ChildSpec *spec)
+{
+    Brood__StringEntry *entry = message_new(&brood__string_entry__descriptor);
+    entry->key = g_strdup("note");
+    entry->value = g_strdup("another word");
+    MESSAGE_APPEND(spec, meta, entry);
+}
 
 static Brood__Command *change_by(enum change change)
 {
     Brood__Command *command = put_job(change == COMMAND ? "/bin/false" : "/bin/true");
     Brood__ChildSpec *spec = command->put_child->spec;
-    if (change == DESCRIPTION) spec->description = g_strdup("another word");
+    if (change == META) add_note(spec);
     if (change == PLACE) require(spec, "zone == b");
     if (change == BACKOFF) {
         spec->backoff = g_new(Brood__Backoff, 1);
@@ -215,12 +223,12 @@ END_TEST
 START_TEST(a_misplaced_child_moves_only_with_a_restart_or_another_placement)
 {
     static const struct {
-        const char *program, *description, *constraint;
+        const char *program, *constraint;
         bool moves;
     } changes[] = {
-        {"/bin/true", "another word", "zone == a", false},
-        {"/bin/false", NULL, "zone == a", true},
-        {"/bin/true", NULL, "zone != c", true},
+        {"/bin/true", "zone == a", false},
+        {"/bin/false", "zone == a", true},
+        {"/bin/true", "zone != c", true},
     };
     Brood__Command *command = put_child("web", "/bin/true");
     require(command->put_child->spec, "zone == a");
@@ -228,7 +236,7 @@ START_TEST(a_misplaced_child_moves_only_with_a_restart_or_another_placement)
     run_on("web", "n1");
     add_node("n1", "c"), add_node("n2", "a");
     command = put_child("web", changes[_i].program);
-    command->put_child->spec->description = g_strdup(changes[_i].description);
+    if (!changes[_i].moves) add_note(command->put_child->spec);
     require(command->put_child->spec, changes[_i].constraint);
     struct apply_result result;
     state_try(state, command, &result);
@@ -307,11 +315,11 @@ static uint32_t penalty(void)
     return state_node_penalty(state, "n1", "web", state_steady_ms(state));
 }
 
-START_TEST(a_new_command_resets_failure_history_but_a_description_does_not)
+START_TEST(a_new_command_resets_failure_history_but_new_meta_does_not)
 {
     bring_into(WAITS);
     ck_assert_uint_gt(penalty(), 0);
-    ck_assert_int_eq(apply_code(state, change_by(DESCRIPTION)), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, change_by(META)), FAULT_NONE);
     ck_assert_uint_gt(penalty(), 0);
     ck_assert_int_eq((int)state_child(state, "web")->state, BROOD__CHILD_STATE__BACKOFF);
     ck_assert_str_eq(state_child(state, "web")->rare->avoid_node, "n1");
@@ -388,7 +396,7 @@ Suite *suite_spec_change(void)
     tcase_add_test(tests, a_new_neighbour_or_label_can_make_a_child_misplaced);
     tcase_add_test(tests, sibling_order_follows_the_manifest_and_not_creation_time);
     tcase_add_test(tests, a_manifest_whose_plan_says_none_changes_nothing);
-    tcase_add_test(tests, a_new_command_resets_failure_history_but_a_description_does_not);
+    tcase_add_test(tests, a_new_command_resets_failure_history_but_new_meta_does_not);
     tcase_add_test(tests, a_new_command_does_not_prefer_the_fallback_node_of_the_old_one);
     tcase_add_test(tests, a_name_that_is_used_again_has_not_failed_anywhere);
     tcase_add_test(tests, the_last_ends_of_a_replaced_program_do_not_hold_up_the_next);

@@ -200,9 +200,9 @@ BODIES = [
         None,
     ),
     (
-        "a description that is too long",
-        with_fields(description="x" * 5000),
-        "/description",
+        "a text that is too long",
+        with_fields(meta={"note": "x" * 5000}),
+        "/meta/note",
         "invalid",
         None,
     ),
@@ -298,7 +298,7 @@ BODIES = [
         None,
     ),
     ("a channel that is a word", with_fields(channel="yes"), "/channel", "invalid", None),
-    ("an object for a text", with_fields(description={}), "/description", "invalid", None),
+    ("an object for a text", with_fields(cwd={}), "/cwd", "invalid", None),
 ]
 
 ROUTES = [

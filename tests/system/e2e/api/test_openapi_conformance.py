@@ -250,7 +250,7 @@ def reads(api):
     api("getOutcome", 200, name=None, machine="n1")
     api("getOutcome", 200, name=None, wait="rebalanced", timeout_ms=0)
     api("getOutcome", 404, name=None, rollout=ABSENT["id"])
-    for name in ("getMergedLogs", "resolveName", "getStatus", "getUsage"):
+    for name in ("getMergedLogs", "resolveName", "getStatus", "getUsage", "getTraffic"):
         api(name, 404, about="nobody")
     exercise(api, "holdObjects", 204)
     exercise(api, "getSnapshot", 200, plain_secrets=True)
@@ -321,7 +321,7 @@ def names_and_groups(api):
 def rollouts(api):
     for name in ("pauseRollout", "resumeRollout", "abortRollout"):
         exercise(api, name, 200)
-    api("putChild", 200, NOWHERE | {"description": "changed since"}, name="unplaced", adopt=True)
+    api("putChild", 200, NOWHERE | {"meta": {"note": "changed since"}}, name="unplaced", adopt=True)
     api("rollbackRollout", 409)
     plan = api("applyManifest", 200, dry_run=True, stable_ms=0).json
     api("applyManifest", 200, dry_run=True, stable_ms=0, if_plan=plan["plan_id"])
@@ -365,8 +365,8 @@ def releases(api):
     api("promoteRollout", 409, id=mixed)
     api("updateService", 409)
     api("applyManifest", 200, service_manifest("3"), **RUNNING)
-    for description in ("one", "two"):
-        entry = SLEEP | {"name": "plain", "description": description}
+    for note in ("one", "two"):
+        entry = SLEEP | {"name": "plain", "meta": {"note": note}}
         api("applyManifest", 200, {"children": [entry]}, **RUNNING)
     follow(api, api("rollbackApplication", 200, name="plain"))
 

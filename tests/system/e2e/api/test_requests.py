@@ -117,13 +117,14 @@ def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
         assert_stays("the query still waits", lambda: waiting() > 0, 0.3)
         assert (
             cluster.put(
-                {"name": "watched", "command": SLEEP, "description": f"{server}{mode}"}, wait=None
+                {"name": "watched", "command": SLEEP, "meta": {"note": f"{server}{mode}"}},
+                wait=None,
             )["release"]["number"]
             > 1
         ) is True, "changed"
         got = answer()
         assert (
-            got.json["spec"]["description"] == f"{server}{mode}"
+            got.json["spec"]["meta"]["note"] == f"{server}{mode}"
         ), f"it answered with {got.json['spec']}"
         index = got.index
     began = time.monotonic()
@@ -199,14 +200,14 @@ def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
     assert (refused.status, refused.json["code"]) == (412, "precondition"), "create only, again"
     tag = cluster.get("/v1/children/c").headers["ETag"]
     changed = cluster.request(
-        "PUT", "/v1/children/c", dict(spec, description="x"), headers={"If-Match": tag}
+        "PUT", "/v1/children/c", dict(spec, meta={"note": "x"}), headers={"If-Match": tag}
     )
     assert changed.status == 200, f"If-Match with the present tag: {changed}"
     stale = cluster.request(
-        "PUT", "/v1/children/c", dict(spec, description="y"), headers={"If-Match": tag}
+        "PUT", "/v1/children/c", dict(spec, meta={"note": "y"}), headers={"If-Match": tag}
     )
     assert stale.status == 412, "If-Match with an old tag"
-    assert cluster.child("c")["spec"]["description"] == "x", "after a refused write"
+    assert cluster.child("c")["spec"]["meta"]["note"] == "x", "after a refused write"
     tag = cluster.get("/v1/children/c").headers["ETag"]
     assert (
         cluster.get("/v1/children/c", headers={"If-None-Match": tag}).status == 304

@@ -135,9 +135,9 @@ def test_the_run_command_repeats_a_job_unless_it_is_still_running(cluster):
         assert done.returncode == 0, f"exit code of run {times}: {done.stderr}"
         cluster.wait_state("backup", "completed")
         assert lines_of(runs) == times
-    cluster.put(dict(cluster.child("backup")["spec"], description="each night"), wait=None)
+    cluster.put(dict(cluster.child("backup")["spec"], meta={"note": "each night"}), wait=None)
     shutil.copy(runs, runs + ".slow")
-    assert cluster.child("backup")["state"] == "completed", "state after another description"
+    assert cluster.child("backup")["state"] == "completed", "state after a change of meta"
     assert cluster.run(*job).returncode == 0, "exit code of a long run"
     done = cluster.run(*job)
     assert done.returncode == 4, f"exit code while it still runs: {done.stdout}{done.stderr}"

@@ -184,12 +184,12 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     ), "an equal PUT changes nothing"
 
     described = cluster.put(
-        cluster.witness_spec("web", "beat=50", description="a page"), status=200
+        cluster.witness_spec("web", "beat=50", meta={"note": "a page"}), status=200
     )
     assert (described["release"]["number"], described["pid"]) == (
         2,
         first["pid"],
-    ), "a description needs no restart"
+    ), "a change of meta needs no restart"
 
     updated = cluster.put(cluster.witness_spec("web", "beat=60"), status=200)
     assert updated["release"]["number"] == 3, "generation after another command"

@@ -199,10 +199,7 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
         {},
     )
     assert shown["reason"], "the supervisor says no reason"
-    table = cluster.run("supervisors").stdout
-    assert (
-        "3 in 60 s, stop_all" in table and "3 in 60 s, stop_child" in table
-    ), f"brood ls supervisors says:\n{table}"
+    assert "3 in 60 s, stop_all" in cluster.run("show", "application/all").stdout
 
     assert_stays(
         "the sibling's state", lambda: cluster.child("all-good")["state"], 1, equal_to="failed"

@@ -108,7 +108,8 @@ stop site
 start site
 reload site
 scale site 2
-scale site=2 => brood scale SERVICE COUNT
+scale site=2
+scale site => brood scale SERVICE COUNT
 scale site --replicas 3 => brood scale SERVICE COUNT
 rollout status site
 rollout history site
@@ -124,6 +125,18 @@ rollback site
 edit site => brood export NAME
 top
 events --since 1h
+apps
+rollback site 1 => --to RELEASE
+call counter alice 5 => NAME[/KEY] JSON
+logs counter alice => NAME[/KEY]
+workers counter => brood ps SERVICE
+worker ls counter => brood ps SERVICE
+keys counter => brood ps SERVICE
+secret create password - => brood secret set APPLICATION SECRET
+ssh site => brood exec NAME -- sh
+port-forward site 8080:http => brood proxy
+config set site A=b => brood apply -f FILE
+wait site => brood rollout watch NAME
 run --name tmp -- sleep 100 => brood run NAME
 delete -f site.yaml"""
 
@@ -140,3 +153,39 @@ def test_a_first_guess_works_or_names_the_right_form(cluster):
         if done.returncode != (USAGE if advice else DONE) or advice not in done.stderr:
             wrong.append(f"{line}: {done.returncode} {done.stderr}")
     assert not wrong, "\n".join(wrong)
+
+
+def test_run_with_the_name_of_a_service_points_to_like(cluster):
+    check(cluster, DONE, "apply", "-f", "-", stdin=SITE % 1000)
+    done = cluster.run("run", "site", "--", "true")
+    assert done.returncode != DONE and "brood run --like site" in done.stderr
+
+
+def test_a_guessed_route_names_the_right_one(cluster):
+    for method, path, advice in (
+        ("POST", "/v1/services", "add /NAME to the path, and use PUT"),
+        ("GET", "/v1/services/web/releases", "GET /v1/applications/NAME/releases"),
+        ("POST", "/v1/services/web/rollback", "POST /v1/applications/NAME/rollback"),
+        ("GET", "/v1/applications/shop/logs", "GET /v1/logs?about=NAME"),
+        ("PUT", "/v1/secrets/password", "PATCH /v1/applications/NAME/secrets"),
+        ("GET", "/v1/service/web", "use /v1/services/{name}"),
+        ("GET", "/v1/nodes/n1/dta", "use /v1/nodes/{name}/data"),
+        ("GET", "/health", "GET /healthz"),
+        ("GET", "/v1/kittens", "GET /v1 lists the main paths"),
+    ):
+        assert advice in cluster.api(method, path, status=(404, 405))["detail"], path
+
+
+def test_a_field_of_another_tool_names_the_right_one(cluster):
+    for fields, advice in (
+        ("env: {PASSWORD: {secret: password}}", "'secrets: [PASSWORD]'"),
+        ("release_command: [migrate]", "'after: {JOB: completed}'"),
+        ("idle_timeout: 30s", "'on_demand: {idle: 30s}'"),
+        ("domain: www.example.com", "'expose: {hosts: "),
+        ("health: {http: /}", "'type: http'"),
+        ("description: The shop", "'meta: {description: TEXT}'"),
+    ):
+        done = cluster.run("apply", "--check", "-f", "-", stdin=SITE % 1000 + fields)
+        assert done.returncode != DONE and advice in done.stderr, done.stderr
+    done = cluster.run("apply", "--check", "-f", "-", stdin="{name: shop, services: {}}")
+    assert "'application'" in done.stderr and "'children: " in done.stderr, done.stderr

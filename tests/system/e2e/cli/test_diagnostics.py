@@ -37,11 +37,9 @@ def test_status_says_what_is_wrong_and_what_to_do(cluster):
         re.sub(due_to_load, "", done.stdout).replace("no errors", "all is well"),
     ) == (
         DONE,
-        "all is well: 1 server, 2 ready nodes, 1 child\n"
-        "The cluster cannot lose any server. "
-        "Children would survive an outage of the servers.\n"
-        f"cluster id: {cluster.api('GET', '/v1/cluster')['cluster_id']}\n",
+        "all is well: 1 server, 2 ready nodes, 1 child\n",
     ), "status"
+    assert "cannot lose any server" in cluster.run("cluster", "show").stdout
     code, status = status_of(cluster, "-s", cluster.url(1) + "/wrong")
     assert code == 8, "status with a wrong path"
     assert "check the URL" in status["problems"][0]["advice"], f"its advice: {status}"

@@ -599,3 +599,36 @@ def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_
     assert alice.read_response() == (200, b"alice")
     assert unknown.read_status() == 404
     assert cluster.wait_state("proxy", "running")["restarts"] == 0
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
+def test_the_leader_counts_the_requests_and_errors_of_each_workload(cluster):
+    def counts(about=None, server=1, headers=None):
+        path = "/v1/traffic" + (f"?about={about}" if about else "")
+        found = cluster.api("GET", path, server=server, headers=headers)
+        return sum(found["requests"]), sum(found["errors"])
+
+    def bearer(*rights):
+        token = cluster.run("token", "create", rights[0][2:], *rights).stdout.strip()
+        return {"Authorization": f"Bearer {token}"}
+
+    def has_counted():
+        """A report is lost if the leader is slow, and an election discards the history."""
+        for host, status in ("ann--notes", 200), ("bob--notes", 200), ("stopped", 503):
+            assert visit(request(host=f"{host}.localhost")).read_response()[0] == status
+        (requests, errors), (refused, failed) = counts("notes"), counts("stopped")
+        return requests >= 2 and errors == 0 and refused == failed > 0
+
+    deploy(cluster, "notes", "on_demand", sys.executable, "-c", SHOW_KEY)
+    deploy(cluster, "stopped", 1, sys.executable, "-c", SHOW_KEY, initial_state="stopped")
+    proxy = start_proxy(cluster)
+    wait_until("both are counted", has_counted, every=0.5)
+    proxy.stop()
+    for server in (1, 2, 3):
+        assert min(counts(server=server)) > 0
+    assert counts(headers=bearer("--read", "application:notes"))[1] == 0
+    cluster.api("GET", "/v1/traffic?about=notes/ann", status=400)
+
+    report = {"traffic": [{"workload": "notes", "requests": 9, "errors": 9}]}
+    cluster.api("POST", "/v1/proxy/routes", report, headers=bearer("--call", "application:stopped"))
+    assert counts("notes")[1] == 0, "a proxy has reported on a workload outside its scope"

@@ -82,7 +82,7 @@ def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluste
 def test_a_scoped_token_sees_only_its_part_of_an_application(cluster):
     def deploy(name, version, **fields):
         secrets = {name.upper(): "value"}
-        entry = dict(SPEC, name=name, count=0, description=version, secrets=secrets, **fields)
+        entry = dict(SPEC, name=name, count=0, meta={"note": version}, secrets=secrets, **fields)
         cluster.apply([entry], application="shop", message=version)
 
     deploy("mine", "hidden before it joined the group")

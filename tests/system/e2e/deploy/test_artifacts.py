@@ -647,7 +647,7 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
     wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text)
     assert "pushed" in push(cluster, contents[1]), "a blob whose files are lost is sent again"
     for number in range(21):
-        cluster.put(spec_of({"blob": new, "to": "run"}, description=str(number)), wait=None)
+        cluster.put(spec_of({"blob": new, "to": "run"}, meta={"note": str(number)}), wait=None)
     expect_blobs(new)
     assert "blobs_missing" not in cluster.get("/v1/cluster").text, "the alarm has ended"
     assert [event["type"] for event in cluster.events(query=f"topic=blob&name={old}")] == [

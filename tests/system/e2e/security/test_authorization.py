@@ -26,9 +26,9 @@ CALLERS = "none call metrics backup read operate elsewhere here admin own other"
 ALLOWED = {
     " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}, GET ca, "
     "GET /v1, GET /healthz, GET cluster/era",
-    " ".join(CALLERS[1:]): "GET tokens/self, GET routes, POST session, DELETE session",
+    " ".join(CALLERS[1:]): "GET tokens/self, POST session, DELETE session",
     "read operate elsewhere here admin": """
-        GET usage, GET export, GET names, GET search,
+        GET usage, GET traffic, GET export, GET names, GET search,
         GET children, GET supervisors, GET groups, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET rollouts, GET blobs/{sha256}, GET services,
         GET problems, GET status, GET applications""",
@@ -223,7 +223,7 @@ def test_every_route_requires_its_documented_right(cluster):
     }
     routes = {
         f"{route['method']} {route['path'].removeprefix('/v1/')}": route
-        for route in cluster.api("GET", "/v1/routes")["items"]
+        for route in cluster.api("GET", "/v1?routes")["routes"]
     }
     assert set(routes) ^ set(allowed) == set(), "routes that only the server or only ALLOWED has"
     paths = cluster.api("GET", "/openapi.json")["paths"]

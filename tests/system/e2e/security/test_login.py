@@ -202,7 +202,7 @@ def test_a_manifest_is_refused_by_any_cluster_but_the_one_that_it_names(cluster)
     assert not cluster.children()
 
     user("cluster", "set", "--name", "production")
-    assert "cluster name: production" in cluster.run("status").stdout
+    assert "(cluster production)" in cluster.run("status").stdout
     assert "in cluster production" in user(*apply, text=text)
     snapshot = os.path.join(cluster.directory, "snapshot")
     user("snapshot", "save", snapshot)

@@ -31,7 +31,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
     spec_fill_defaults(spec);
     expect_text(
         &spec->base,
-        "{'name':'web','application':null,'description':'','command':['/bin/true'],'env':{},"
+        "{'name':'web','application':null,'command':['/bin/true'],'env':{},"
         "'cwd':null,'user':null,'umask':'0022','restart':'permanent','success_exit_codes':[0],"
         "'shutdown_ms':35000,'stop_signal':'SIGTERM','backoff':{'initial_ms':100,'factor':2.0,"
         "'max_ms':30000,'jitter':0.2,'reset_after_ms':10000,'min_ms':0},'restart_limit':{'max':5,"

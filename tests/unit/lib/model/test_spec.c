@@ -103,7 +103,7 @@ START_TEST(good_specs_pass)
     expect_good("");
     expect_good("'command':['sh','-c','echo ${BROOD_PORT_HTTP} ${HOME}',''],'ports':{'http':0},"
                 "'env':{'PATH':'/bin','P':'${BROOD_NAME}','brood_x':''}");
-    expect_good("'cwd':'/','user':'www-data','umask':'7','description':'a\\nb'");
+    expect_good("'cwd':'/','user':'www-data','umask':'7','meta':{'a':'a\\nb'}");
     expect_good("'umask':'0777','shutdown_ms':-1,'stop_signal':'SIGRTMIN+3'");
     expect_good("'shutdown_ms':0,'success_exit_codes':[0,255,7,7]");
     expect_good("'backoff':{'initial_ms':0,'factor':1,'max_ms':0,'jitter':0,'reset_after_ms':0}");
@@ -332,7 +332,6 @@ START_TEST(string_lengths_are_limited)
         const char *format, *field, *sentence;
         size_t limit;
     } texts[] = {
-        {"'description':'%s'", "/description", "exceeds the limit of 1024", LIMIT_TEXT_BYTES},
         {"'meta':{'k':'%s'}", "/meta/k", "exceeds the limit of 1024", LIMIT_TEXT_BYTES},
         {"'user':'%s'", "/user", "exceeds the limit of 256", 256},
         {"'cwd':'/%s'", "/cwd", "exceeds the limit of 4095", 4094},

@@ -21,7 +21,7 @@ START_TEST(the_canonical_form_omits_defaults)
 {
     expect_same_form(
         plain,
-        "{'name':'web','application':'default','description':'','command':['/bin/true'],'env':{},"
+        "{'name':'web','application':'default','command':['/bin/true'],'env':{},"
         "'cwd':null,'umask':'0022','restart':'permanent','success_exit_codes':[0],"
         "'shutdown_ms':35000,'stop_signal':'SIGTERM','backoff':{'initial_ms':100,'factor':2,"
         "'max_ms':30000,'jitter':0.2,'reset_after_ms':10000},'restart_limit':{'max':5,"
@@ -107,7 +107,6 @@ static const struct decision {
     bool restarts;
 } decisions[] = {
     {"application", "", "'application':'shop'", false},
-    {"description", "", "'description':'x'", false},
     {"command", "'command':['/bin/true']", "'command':['/bin/true','x']", true},
     {"env", "", "'env':{'A':''}", true},
     {"secrets", "'secrets':{'A':'x'}", "'secrets':{'A':'y'}", true},

@@ -1,24 +1,24 @@
-// drawer.js — the panel at the right that shows a child, node or workload: head, tabs and focus.
+// page.js — the page of one application, workload, child or node: its head, tabs and focus.
 
 import {element, redraw, setText, stateElement, tickTimes} from './format.js';
 
+export const home = ['Applications', '#/'];
+
 // A subclass draws into `parts.panel` in refresh(), and may override enterTab() and leaveTab().
-// All drawers share one element, so at most one is open.
-export class Drawer {
+// All pages share one element, so at most one is open.
+export class Page {
   name = '';
   tab = '';
   parts = {};
   #kind;
   #tabs;
-  #requestClose;
-  #drawer = document.getElementById('drawer');
+  #page = document.getElementById('page');
   #returnFocus = null;
 
-  // Its address is #/KIND/NAME[/TAB]. `tabs` maps ids to labels; the first is the default.
-  constructor(kind, tabs, requestClose) {
+  // `tabs` maps ids to labels; the first is the default.
+  constructor(kind, tabs) {
     this.#kind = kind;
     this.#tabs = tabs;
-    this.#requestClose = requestClose;
   }
 
   get isOpen() {
@@ -29,8 +29,9 @@ export class Drawer {
     return this.name;
   }
 
-  hasTab(id) {
-    return Object.hasOwn(this.#tabs, id);
+  // That of a tab is followed by /TAB.
+  get address() {
+    return `#/${this.#kind}/${encodeURIComponent(this.name)}`;
   }
 
   open(name, wantedTab) {
@@ -43,21 +44,23 @@ export class Drawer {
     this.name = name;
     this.tab = tab;
     if (before !== name) this.#build();
-    this.#drawer.hidden = false;
-    this.#drawer.dataset.kind = this.#kind;
-    document.body.toggleAttribute('data-drawer', true);
+    this.#page.hidden = false;
+    this.#page.dataset.kind = this.#kind;
+    document.body.toggleAttribute('data-page', true);
     this.#showTab();
     this.refresh();
-    if (!before) this.#drawer.querySelector('#drawer-title').focus({preventScroll: true});
+    if (before === name) return;
+    scrollTo(0, 0);
+    this.#page.querySelector('#page-title').focus({preventScroll: true});
   }
 
   close() {
     if (!this.isOpen) return;
     this.leaveTab();
     this.name = '';
-    this.#drawer.hidden = true;
-    this.#drawer.replaceChildren();
-    document.body.removeAttribute('data-drawer');
+    this.#page.hidden = true;
+    this.#page.replaceChildren();
+    document.body.removeAttribute('data-page');
     if (this.#returnFocus?.isConnected) this.#returnFocus.focus({preventScroll: true});
     this.#returnFocus = null;
   }
@@ -71,7 +74,13 @@ export class Drawer {
   addEvents() {}
 
   tick() {
-    if (this.isOpen) tickTimes(this.#drawer);
+    if (this.isOpen) tickTimes(this.#page);
+  }
+
+  // `places` are the pages that lead here, as a list of [label, address].
+  drawTrail(places) {
+    redraw(this.parts.trail, places,
+        () => places.map(([label, href]) => element('li', {}, element('a', {href}, label))));
   }
 
   // `buttons` is a list of [action, label]; `perform(action)` is called for a click.
@@ -94,41 +103,35 @@ export class Drawer {
   }
 
   #build() {
-    const path = `#/${this.#kind}/${encodeURIComponent(this.name)}`;
+    const path = this.address;
     const link = ([id, label], at) => element('a', {
       href: at === 0 ? path : `${path}/${id}`,
       role: 'tab',
       'data-tab': id,
       id: `tab-${id}`,
-      'aria-controls': 'drawer-panel'
+      'aria-controls': 'page-panel'
     },
         label);
     this.parts = {
-      state: element('span', {class: 'drawer-state'}),
-      reason: element('p', {class: 'drawer-reason'}),
-      buttons: element('div', {class: 'drawer-buttons'}),
+      trail: element('ol', {class: 'trail'}),
+      state: element('span', {class: 'page-state'}),
+      reason: element('p', {class: 'page-reason'}),
+      buttons: element('div', {class: 'page-buttons'}),
       panel: element(
-          'div', {class: 'drawer-panel', id: 'drawer-panel', role: 'tabpanel', tabindex: '-1'}),
+          'div', {class: 'page-panel', id: 'page-panel', role: 'tabpanel', tabindex: '-1'}),
       tabs: element('div', {class: 'tabs', role: 'tablist', 'aria-label': this.title},
           ...Object.entries(this.#tabs).map(link)),
     };
-    const close = element('button', {
-      type: 'button',
-      class: 'icon-button',
-      'aria-label': 'Close',
-      'aria-keyshortcuts': 'Escape',
-      title: 'Close (Esc)',
-      onclick: this.#requestClose
-    },
-        '×');
-    this.#drawer.replaceChildren(
-        element('header', {class: 'drawer-head'},
-            element('div', {class: 'drawer-line'},
-                element('h2', {id: 'drawer-title', tabindex: '-1'}, this.title), this.parts.state,
-                close),
-            element('p', {class: 'drawer-away'}, 'Out of date: the server is not responding.'),
-            this.parts.reason, this.parts.buttons),
+    this.#page.replaceChildren(
+        element('nav', {'aria-label': 'Breadcrumb'}, this.parts.trail),
+        element('header', {class: 'page-head'},
+            element('div', {class: 'page-line'},
+                element('h2', {id: 'page-title', tabindex: '-1'}, this.title), this.parts.state,
+                this.parts.buttons),
+            element('p', {class: 'page-away'}, 'Out of date: the server is not responding.'),
+            this.parts.reason),
         this.parts.tabs, this.parts.panel);
+    this.drawTrail([this.#kind === 'node' ? ['Nodes', '#/nodes'] : home]);
     this.parts.tabs.addEventListener('keydown', (event) => {
       const step = {ArrowLeft: -1, ArrowRight: 1}[event.key];
       if (!step) return;

@@ -1,6 +1,4 @@
-/* supervisors: lists them, with the counts of their children. */
-#include "cli/command.h"
-#include "cli/output/show.h"
+#include "cli/output/supervisor_text.h"
 
 /* Such as "3 in 10 s, stop_all". */
 static void cell_limit(struct table *table, const Brood__Supervisor *supervisor)
@@ -49,12 +47,5 @@ static const struct columns supervisor_columns = {
     .add_row = add_supervisor_row,
 };
 
-const struct command supervisors_command = {
-    .name = "ls supervisors",
-    .summary = "List the restart strategies of the applications",
-    .usage = "[OPTION...]",
-    .description = "Lists the restart strategy and limits of each application, and counts its\n"
-                   "children. The row 'default' applies to all workloads that name no application.",
-    .run = run_listing,
-    .data = &(const struct listing){.path = "/v1/supervisors", .columns = &supervisor_columns},
-};
+const struct listing supervisor_listing = {.path = "/v1/supervisors",
+                                           .columns = &supervisor_columns};
