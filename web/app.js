@@ -273,9 +273,6 @@ async function problemAction(action) {
     case 'rollback':
       await rollBack(action.service, applicationPath(action.service), action.to);
       break;
-    case 'promote':
-      await rollouts.steer('promote', action.rollout);
-      break;
     case 'rollout':
       rollouts.reveal(action.rollout);
       break;
@@ -350,9 +347,7 @@ function updateProblem(item, problem) {
   }
   setText(button, problem.action.label);
   const right = problem_rights[problem.action.kind];
-  button.hidden = problem.action.kind === 'promote'
-      ? !rollouts.maySteer(problem.action.rollout)
-      : right !== undefined && !may(right, targetOf(problem.action));
+  button.hidden = right !== undefined && !may(right, targetOf(problem.action));
   button.onclick = () => problemAction(problem.action);
 }
 

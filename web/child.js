@@ -64,8 +64,10 @@ function buttonsOf(child) {
 
 function trailOf(spec) {
   const application = applicationOf(spec);
-  const trail = [home, [application, applicationAddress(application)]];
-  return spec.service ? [...trail, [spec.service, workloadAddress(spec.service)]] : trail;
+  return [
+    home, application !== spec.service && [application, applicationAddress(application)],
+    spec.service && [spec.service, workloadAddress(spec.service)]
+  ].filter(Boolean);
 }
 
 export class ChildPage extends Page {

@@ -54,7 +54,9 @@ function serverProblems(store, now) {
   const ofChildren =
       items.filter((item) => item.subject_type === 'child' || item.children.length > 0);
   store.searches.watch('problems', byNames(ofChildren.map(firstChild)));
-  const repeatsNoLeader = (item) => store.leaderless && item.code === 'no_leader';
+  // These have a line or a rollout's card of their own.
+  const isRepeated = ({code}) => (store.leaderless && code === 'no_leader') ||
+      code === 'promotion_awaited' || code === 'rollout_waiting';
   const lineOf = (item) => ({
     key: item.id,
     level: levels[item.severity],
@@ -67,7 +69,7 @@ function serverProblems(store, now) {
   return [
     store.leaderless && noLeaderProblem(store, now),
     error && {key: 'unread', title: 'Cannot load the list of problems', reason: sentence(error)},
-    ...foldByCode(items.filter((item) => !repeatsNoLeader(item)), lineOf), omitted > 0 && {
+    ...foldByCode(items.filter((item) => !isRepeated(item)), lineOf), omitted > 0 && {
       key: 'omitted',
       title: plural(omitted, 'more problem'),
       reason: 'There are too many to list.',
@@ -105,18 +107,12 @@ const presenters = {
   data_unavailable: dataProblem,
   service_mixed: mixedProblem,
   rollout_paused: showRollout,
-  rollout_waiting: showRollout,
-  promotion_awaited: promote,
   job_failed: showRuns,
   manual_job_failed: showRuns,
 };
 
 function showRollout({subject}) {
   return {action: {kind: 'rollout', rollout: subject, label: 'Show it'}};
-}
-
-function promote({subject}) {
-  return {action: {kind: 'promote', rollout: subject, label: 'Promote…'}};
 }
 
 // The problem of a service names its replicas.

@@ -71,7 +71,7 @@ export class RolloutsView {
   }
 
   // A rollout need not have an application, so the token's scope is checked for each workload.
-  maySteer(id) {
+  #maySteer(id) {
     const {workloads, application} = this.#rollouts.find((one) => one.id === id) ?? {};
     const find = (name) => this.#store.workload(name, application);
     return (workloads?.length ? workloads : ['']).every((name) => may('deploy', find(name)));
@@ -155,7 +155,7 @@ export class RolloutsView {
     const state = stateElement(stateOf(one));
     card.dataset.level = state.dataset.level;
     redraw(part('title'), stateOf(one), () => titleOf(one, state));
-    const allowed = this.maySteer(one.id);
+    const allowed = this.#maySteer(one.id);
     const applicable = Object.keys(actions).filter((name) => allowed && actions[name].fits(one));
     if (!one.detailed && (one.failing.length > 0 || hasTurnedBack(one)))
       applicable.unshift('details');
@@ -181,14 +181,14 @@ export class RolloutsView {
   #button(name, id) {
     const onclick = async () => {
       if (name === 'details') this.#opened.add(id);
-      else await this.steer(name, id);
+      else await this.#steer(name, id);
       this.refresh(0);
     };
     return element('button', {type: 'button', class: 'button small', 'data-action': name, onclick},
         actions[name]?.label ?? 'Show details');
   }
 
-  async steer(name, id) {
+  async #steer(name, id) {
     if (name === 'rollback') return rollBack(id, pathOf(id));
     const {label, done, warning, describe} = actions[name];
     const confirm = label.replace('…', '');

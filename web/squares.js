@@ -3,7 +3,7 @@
 
 import {childAddress, element, formatNumber, paintRelease} from './format.js';
 
-const row_max = 30; // squares of a workload in a list
+const row_max = 22; // squares of a workload in a list
 
 const looks = {
   running: 'ready',

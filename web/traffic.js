@@ -5,11 +5,11 @@ import {element, formatDuration, formatNumber, plural} from './format.js';
 
 const poll_ms = 5000;
 const height = 170;
-const span_min_s = 300; // a short history is not stretched over the whole width
+const intervals_min = 30; // a short history is not stretched over the whole width
+const dark_mode = matchMedia('(prefers-color-scheme: dark)');
 
 const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
-// A function, so that the chart follows a change between light and dark mode.
-const colour = (name) => () => getComputedStyle(document.body).getPropertyValue(name);
+const colour = (name) => getComputedStyle(document.body).getPropertyValue(name);
 const clock = (seconds) => new Date(seconds * 1000).toLocaleTimeString('en-GB');
 
 // `releases` are those of the API. Returns marks for TrafficChart.
@@ -25,18 +25,20 @@ export class TrafficChart {
   #marks = [];
   #plot = null;
   #timer = 0;
-  #closed = false;
+  #closed = new AbortController();
+  #latest = null; // the response that is shown
   #observer = new ResizeObserver(() => this.#plot?.setSize(this.#size()));
 
   // `about` is a name as the API takes it, or '' for the whole cluster.
   constructor(about) {
     this.#path = `v1/traffic${about ? `?about=${encodeURIComponent(about)}` : ''}`;
     this.#observer.observe(this.#box);
+    dark_mode.addEventListener('change', () => this.#repaint(), {signal: this.#closed.signal});
     this.#poll();
   }
 
   close() {
-    this.#closed = true;
+    this.#closed.abort();
     clearTimeout(this.#timer);
     this.#observer.disconnect();
     this.#plot?.destroy();
@@ -54,29 +56,39 @@ export class TrafficChart {
     return {width: this.#box.clientWidth, height};
   }
 
+  // A canvas does not follow the style sheet.
+  #repaint() {
+    this.#plot?.destroy();
+    this.#plot = null;
+    if (this.#latest) this.#draw(this.#latest);
+  }
+
   async #poll() {
     try {
       if (!document.hidden) await this.#draw((await request('GET', this.#path)).body);
     } catch (error) {
       this.#caption.replaceChildren(`The chart is out of date: ${error.message}`);
     }
-    if (!this.#closed) this.#timer = setTimeout(() => this.#poll(), poll_ms);
+    if (!this.#closed.signal.aborted) this.#timer = setTimeout(() => this.#poll(), poll_ms);
   }
 
-  async #draw({start_at, interval_ms, requests, errors}) {
+  async #draw(traffic) {
+    const {start_at, interval_ms, requests, errors} = this.#latest = traffic;
     const total = sum(requests);
     // Most visits need no chart, so the library is loaded on demand.
     const library = total > 0 ? (await import('./uPlot.esm.js')).default : null;
-    if (this.#closed) return;
+    if (this.#closed.signal.aborted) return;
     this.node.hidden = total === 0;
     if (total === 0) return;
     this.#caption.replaceChildren(element('strong', {}, plural(total, 'request')), ' and ',
         element('strong', {}, plural(sum(errors), 'error')),
         ` in the last ${formatDuration(requests.length * interval_ms)}, counted every ${
             formatDuration(interval_ms)}`);
-    const times = requests.map((_, at) => (Date.parse(start_at) + at * interval_ms) / 1000);
+    const unknown = Array(Math.max(0, intervals_min - requests.length)).fill(null);
+    const timeOf = (_, at) => (Date.parse(start_at) + (at - unknown.length) * interval_ms) / 1000;
+    const counts = [[...unknown, ...requests], [...unknown, ...errors]];
     this.#plot ??= new library(this.#options(library, interval_ms / 1000), [[], [], []], this.#box);
-    this.#plot.setData([times, requests, errors]);
+    this.#plot.setData([counts[0].map(timeOf), ...counts]);
   }
 
   #options(library, interval) {
@@ -86,8 +98,7 @@ export class TrafficChart {
         ({label, paths, value, width: 0, fill: colour(name), points: {show: false}});
     const lines = {stroke: colour('--line'), width: 1};
     const axis = {stroke: colour('--soft'), grid: lines, ticks: lines};
-    const range = (_, first, last) =>
-        [Math.min(first, last + interval - span_min_s), last + interval];
+    const range = (_, first, last) => [first, last + interval];
     return {
       ...this.#size(),
       padding: [18, 24, 0, 0],
@@ -111,7 +122,7 @@ export class TrafficChart {
     const shown = this.#marks.filter(({at}) => at >= x.min && at <= x.max).sort((a, b) => b.at - a.at);
     canvas.save();
     canvas.font = `${11 * devicePixelRatio}px sans-serif`;
-    canvas.fillStyle = colour('--text')();
+    canvas.fillStyle = colour('--text');
     canvas.textAlign = 'right';
     canvas.textBaseline = 'bottom';
     let free = Infinity;

@@ -777,14 +777,13 @@ def test_a_mixed_service_is_a_problem_whose_button_rolls_it_back(view):
     view.browser.wait("return !document.querySelector(arguments[0]);", problem, what="it ends")
 
 
-def test_canaries_that_have_passed_are_a_note_whose_button_promotes_them(view):
-    rollout, card = roll_out(view, "echo 3", stable_ms=0, canary=1)
-    problem = f'#problem-list [data-key="rollout/{rollout}/promotion_awaited"]'
-    view.wait_text(problem, "awaits promotion")
+def test_canaries_that_have_passed_are_on_the_overview_and_are_promoted_after_a_confirmation(view):
+    _, card = roll_out(view, "echo 3", stable_ms=0, canary=1)
+    view.wait_text(card, "awaits promotion")
     view.wait_texts(f"{card} button", ["Promote…", "Abort…", "Roll back…"])
     view.browser.find(f"{SERVICE} .release-links a + a")
     view.shot("service-canary")
-    view.click(f"{problem} button")
+    view.click(f"{card} [data-action=promote]")
     view.confirm("1 of 3 steps are done")
     view.wait_text(f"{card} .state", "succeeded")
     assert scripts_of_replicas(view) == ["echo 3"] * 3, f"{scripts_of_replicas(view)}"
