@@ -1054,7 +1054,7 @@ paths:
       operationId: reloadChild
       tags: ["children"]
       summary: "Reload a child’s configuration"
-      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The reload is done when the child is ready again (docs/guides/daemons.md)."
+      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The reload is done when the child is ready again (docs/reference/daemons.md)."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2624,7 +2624,7 @@ paths:
       operationId: applyManifest
       tags: ["apply"]
       summary: "Apply one or more manifests as one release"
-      description: "The body is a Manifest, or several in the form Manifests. It is accepted or rejected as a whole, and creates one rollout (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `application` is created if it does not exist. Its settings from an earlier manifest are reset if this one omits them. `prune` removes the workloads of the application that the manifest omits, except temporary ones. A child of another application is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
+      description: "The body is a Manifest, or several in the form Manifests. It is accepted or rejected as a whole, and creates one rollout (docs/reference/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `application` is created if it does not exist. Its settings from an earlier manifest are reset if this one omits them. `prune` removes the workloads of the application that the manifest omits, except temporary ones. A child of another application is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -4640,7 +4640,7 @@ components:
     Idempotency-Key:
       name: Idempotency-Key
       in: header
-      description: "A request repeated with the same key within an hour takes effect only once, unless 10,000 other requests with keys have arrived in between. For a call this holds only if the child stores a state with its reply, and within the bounds in docs/guides/state.md"
+      description: "A request repeated with the same key within an hour takes effect only once, unless 10,000 other requests with keys have arrived in between. For a call this holds only if the child stores a state with its reply, and within the bounds in docs/reference/state.md"
       schema: {"type": "string", "maxLength": 128}
   responses:
     BadRequest:
@@ -5183,7 +5183,7 @@ components:
       type: "object"
       additionalProperties: false
       properties:
-        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/reference/state.md)."}
     ChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
@@ -5762,7 +5762,7 @@ components:
         start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 0, "description": "Added to `ready.timeout_ms` as time for the first successful check. Not allowed with `notify`."}
     Hook:
       type: "object"
-      description: "A command that runs beside the program, with its environment, attributes and cgroup. See docs/guides/daemons.md."
+      description: "A command that runs beside the program, with its environment, attributes and cgroup. See docs/reference/daemons.md."
       required: ["command"]
       additionalProperties: false
       properties:
@@ -6377,7 +6377,7 @@ components:
       properties:
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
-        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/reference/state.md)."}
     Placement:
       type: "object"
       additionalProperties: false
@@ -6622,7 +6622,7 @@ components:
       properties:
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
-        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/reference/state.md)."}
         to: {"type": "integer", "format": "int64", "minimum": 1, "description": "The release to return to. Default: the previous one that worked."}
         only: {"type": "array", "maxItems": 100, "items": {"type": "string"}, "description": "Roll back only these workloads. The application then runs parts of two releases."}
     RollbackTarget:
@@ -7273,7 +7273,7 @@ components:
         start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Added to `ready.timeout_ms` as time for the first successful check. Not allowed with `notify`."}
     StoredHook:
       type: "object"
-      description: "A command that runs beside the program, with its environment, attributes and cgroup. See docs/guides/daemons.md."
+      description: "A command that runs beside the program, with its environment, attributes and cgroup. See docs/reference/daemons.md."
       required: ["command", "timeout_ms", "ignore_failure", "privileges"]
       properties:
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The command, which may use `${MAINPID}`. Required."}
@@ -7775,7 +7775,7 @@ components:
         applications: {"type": "array", "maxItems": 1000, "items": {"type": "string"}, "description": "Each stands for those of its workloads to which the verb applies."}
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
-        discard_state: {"type": "boolean", "description": "For `restart`: start the new processes without the state of the old ones (docs/guides/state.md)."}
+        discard_state: {"type": "boolean", "description": "For `restart`: start the new processes without the state of the old ones (docs/reference/state.md)."}
         purge: {"type": "boolean", "description": "For `remove`: also erase their specs and secrets. This cannot be undone."}
         signal: {"type": "string", "description": "For `signal`: a signal name, such as SIGHUP."}
     WorkloadsResponse:

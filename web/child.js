@@ -313,7 +313,7 @@ function describeCheck(check) {
   return `${check.type}${where}${path}${command}${often}`;
 }
 
-// The fields of docs/guides/daemons.md that the spec has.
+// The fields of docs/reference/daemons.md that the spec has.
 function daemonRows(spec) {
   const commands = (label, hooks) => (hooks ??
       []).map((hook) => [label, element('code', {class: 'command'}, commandText(hook.command))]);

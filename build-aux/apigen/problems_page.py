@@ -9,7 +9,7 @@ ROW = re.compile(r'^ROW\((\w+),\s*(\w+),\s*(\w+),\s*"([^"]*)",', re.MULTILINE)
 SEVERITIES = ["ERROR", "WARNING", "INFO"]
 HEAD = f"""# Problem codes
 
-[Problems](../guides/monitoring.md#problems) are listed in this order.
+[Problems](monitoring.md#problems) are listed in this order.
 This page is generated from `{TABLE}`.
 
 | code | severity | subject | meaning |

@@ -1,4 +1,4 @@
-# A web server in a container. Each node needs Debian's podman. See "Containers" in docs/guides/daemons.md.
+# A web server in a container. Each node needs Debian's podman. See "Containers" in docs/reference/daemons.md.
 #     tar -C /bin -c busybox | podman import - localhost/busybox  # on each node; needs busybox-static
 #     PASSWORD=... brood apply -f podman.yaml
 vars:

@@ -1,5 +1,5 @@
 /* stored_state.h — what the cluster stores for a child with a channel: its state, its alarm, its
- * outbox, and the receipts of its idempotent calls (docs/guides/state.md). Servers and agents apply
+ * outbox, and the receipts of its idempotent calls (docs/reference/state.md). Servers and agents apply
  * changes with the same function. Pure; any thread.
  *
  * The outbox has a line for each message that the child has sent, until that is delivered. The line

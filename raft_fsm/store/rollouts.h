@@ -1,5 +1,5 @@
 /* rollouts.h — what an apply, a rollback or a request to a service changes, and how far it has
- * come. docs/guides/rollouts.md has the rules. Pure.
+ * come. docs/reference/rollouts.md has the rules. Pure.
  *
  * A rollout has a *change* for each workload that it concerns, which says what should
  * run there and what ran before. Its *steps*, one for each child that has to change or to be

@@ -370,7 +370,7 @@ static bool needs_repair(const struct state *state)
 }
 
 /* A program may decline to sleep for ever, and one that is silent is not asked again for ten
- * minutes: docs/guides/on-demand.md#sleep. Nothing is done while another worker could give way. */
+ * minutes: docs/reference/workers.md#sleep. Nothing is done while another worker could give way. */
 void callers_assist(const struct state *state)
 {
     if (needs_repair(state)) release_good(NULL);

@@ -1,4 +1,4 @@
-/* rollout_checks.h — the guarantees of docs/guides/services.md and docs/guides/rollouts.md:
+/* rollout_checks.h — the guarantees of docs/guides/services.md and docs/reference/rollouts.md:
  *
  * - every voluntary stop of a replica is within the availability budget, and leaves it a node;
  * - a rollout that has succeeded has left every replica on its target;

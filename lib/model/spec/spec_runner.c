@@ -1,4 +1,4 @@
-/* spec_runner.c — the rules for the fields that a runner carries out (docs/guides/daemons.md):
+/* spec_runner.c — the rules for the fields that a runner carries out (docs/reference/daemons.md):
  * environment files, directories, process attributes, the sandbox, hooks and reloads. */
 #include "lib/model/limits.h"
 #include "lib/model/spec/attributes.h"
