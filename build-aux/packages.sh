@@ -16,6 +16,8 @@ packages_recipes="flit mypy python3-pip busybox-static caddy podman procps runc 
 # For `make analyze`, and for tests/coverage.
 packages_analysis="clang-tidy-19"
 packages_coverage="gcovr"
+# For `make site`.
+packages_site="mkdocs mkdocs-material"
 # For tests/models.
 packages_models="spin"
 # For the test of a fresh machine.

@@ -17,3 +17,11 @@ libraft_notice_DATA = $(wildcard $(LIBRAFT_PREFIX)/share/doc/libraft-dev/copyrig
 .PHONY: update-api-docs check-api-docs
 update-api-docs check-api-docs: $(descriptor_set)
 	$(AM_V_at)$(apigen) $(@:-api-docs=-docs) $(descriptor_set)
+
+# The documentation as a website, in site/. This needs MkDocs with the theme Material.
+EXTRA_DIST += mkdocs.yml build-aux/site_hooks.py
+.PHONY: site
+site:
+	@command -v mkdocs >/dev/null || { echo "This needs the packages mkdocs and mkdocs-material." >&2; exit 1; }
+	$(AM_V_at)PYTHONDONTWRITEBYTECODE=1 mkdocs build --config-file $(srcdir)/mkdocs.yml --site-dir $(abs_builddir)/site
+	@echo "To read the site, run: python3 -m http.server -b 127.0.0.1 -d $(abs_builddir)/site"

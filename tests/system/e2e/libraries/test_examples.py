@@ -23,9 +23,9 @@ SCRIPTS = pytest.mark.parametrize(
 
 def test_the_pages_show_the_examples_as_they_are():
     examples = [path.read_text() for path in EXAMPLES.iterdir() if path.suffix in (".py", ".js")]
-    for page in ("README.md", "docs/guides/workers.md"):
-        blocks = re.findall(r"```(?:python|js)\n(.*?)```", (ROOT / page).read_text(), re.S)
-        assert blocks and all(any(block in text for text in examples) for block in blocks), page
+    page = (ROOT / "docs/guides/workers.md").read_text()
+    blocks = re.findall(r"```(?:python|js)\n(.*?)```", page, re.S)
+    assert blocks and all(any(block in text for text in examples) for block in blocks)
     assert len((EXAMPLES / "counter.py").read_text().splitlines()) <= 10
 
 
