@@ -1,6 +1,6 @@
 /* stored_state.h — what the cluster stores for a child with a channel: its state, its alarm, its
- * outbox, and the receipts of its idempotent calls (docs/reference/state.md). Servers and agents apply
- * changes with the same function. Pure; any thread.
+ * outbox, and the receipts of its idempotent calls (docs/reference/state.md). Servers and agents
+ * apply changes with the same function. Pure; any thread.
  *
  * The outbox has a line for each message that the child has sent, until that is delivered. The line
  * begins with the decimal time of sending, in ms since 1970; only agent/decide/outbox.h reads the

@@ -19,7 +19,9 @@ def test_the_site_is_built_with_a_search_index(directory):
     command = ["mkdocs", "build", "--config-file", ROOT / "mkdocs.yml", "--site-dir", site]
     subprocess.run(["env", "PYTHONDONTWRITEBYTECODE=1", *command], check=True)
     index = json.loads((site / "search/search_index.json").read_text("utf-8"))
-    assert "docs/guides/files.html#durable-responses" in {page["location"] for page in index["docs"]}
+    assert "docs/guides/files.html#durable-responses" in {
+        page["location"] for page in index["docs"]
+    }
     for page in site.rglob("*.html"):
         assert "```" not in page.read_text("utf-8"), f"{page} has a code block that is not rendered"
 

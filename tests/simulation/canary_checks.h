@@ -1,4 +1,5 @@
-/* canary_checks.h — the limits on a revision that is not known to work (docs/reference/rollouts.md):
+/* canary_checks.h — the limits on a revision that is not known to work
+ * (docs/reference/rollouts.md):
  *
  * - without a promotion, it reaches no more names than `canary`, and the rollout does not succeed;
  * - after two nodes were lost under it, the rollout pauses, and it reaches no further node;

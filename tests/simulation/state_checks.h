@@ -1,4 +1,5 @@
-/* state_checks.h — the guarantees of docs/reference/state.md. A violation is reported to world_fail.
+/* state_checks.h — the guarantees of docs/reference/state.md. A violation is reported to
+ * world_fail.
  *
  * Every state that a simulated program makes is a version, which remembers the one it was made
  * from. Its JSON is its number. Version 0 is the state of a program that has not received any.

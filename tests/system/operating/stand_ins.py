@@ -90,7 +90,9 @@ def shell_on(place, commands):
 
 def ssh(host, *words):
     name = next(name for name in MACHINES if MACHINES[name] == host.removeprefix("root@"))
-    os.execvp("nsenter", shell_on(os.path.abspath(f"{os.environ['HOME']}/../../{name}"), " ".join(words)))
+    os.execvp(
+        "nsenter", shell_on(os.path.abspath(f"{os.environ['HOME']}/../../{name}"), " ".join(words))
+    )
 
 
 if __name__ == "__main__":

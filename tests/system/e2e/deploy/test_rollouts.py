@@ -1,5 +1,5 @@
-"""Rollouts with real processes (docs/reference/rollouts.md). $BROOD_ROLLOUT_REPLICAS sets the number
-of replicas, and with it how often the leader is killed during a rollout."""
+"""Rollouts with real processes (docs/reference/rollouts.md). $BROOD_ROLLOUT_REPLICAS sets the
+number of replicas, and with it how often the leader is killed during a rollout."""
 
 import concurrent.futures
 import json
