@@ -828,7 +828,7 @@ paths:
         - {"$ref": "#/components/parameters/specs"}
         - name: q
           in: query
-          description: "Words, separated by spaces, that must all occur in the name, application, node, reason, pid, key, groups or values of `meta`. The case of ASCII letters is ignored. At most 256 bytes"
+          description: "Words, separated by spaces, that must all occur in the name, application, node, reason, pid, key, groups or `meta.description`. The case of ASCII letters is ignored. At most 256 bytes"
           schema: {"type": "string"}
         - name: names
           in: query
@@ -3218,7 +3218,7 @@ paths:
       operationId: getTraffic
       tags: ["services"]
       summary: "Count the requests through the proxies in the last hour"
-      description: "The proxies report their counts to the leader every two seconds. It keeps them only in memory, so the history begins again after an election. Workloads outside the token’s scope are left out."
+      description: "The proxies report their counts to the leader every two seconds. It keeps them only in memory, so the history begins again after an election, and covers at most 4,096 workloads. Workloads outside the token’s scope are left out."
       parameters:
         - {"$ref": "#/components/parameters/about"}
         - {"$ref": "#/components/parameters/stale"}
@@ -3228,6 +3228,7 @@ paths:
         "200":
           description: "The counts"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Traffic"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -7752,7 +7753,7 @@ components:
         slept_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When it fell asleep; null while it is awake."}
         create_index: {"type": "integer", "format": "int64"}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
-        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it."}
+        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it, if its key fits into a host name."}
     WorkerList:
       type: "object"
       required: ["items", "next_cursor"]

@@ -367,13 +367,18 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     return json_encode_text(&message.base, NULL);
 }
 
-/* Returns NULL if the worker is not exposed. For g_free. */
+/* Returns NULL if no host name leads to this worker. For g_free. */
 static char *worker_url(const struct state *state, const struct child_record *child)
 {
-    if (!child->spec->exposed) return NULL;
+    const char *service = child->spec->service, *key = child_key(child);
+    if (!child->spec->exposed || !expose_key_fits_label(service, key)) return NULL;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    return expose_child_url(spec->expose, server_settings_proxy_url(state_settings(state).servers),
-                            child->spec->service, child_key(child));
+    Brood__Expose expose = *spec->expose;
+    /* A host without a wildcard needs a key header, which a link cannot send. */
+    if (expose.n_hosts > 0 && !g_str_has_prefix(expose.hosts[0], EXPOSE_WILDCARD))
+        expose.n_hosts = 0;
+    return expose_child_url(&expose, server_settings_proxy_url(state_settings(state).servers),
+                            service, key);
 }
 
 char *render_worker(const struct state *state, const struct child_record *child)

@@ -76,6 +76,7 @@ void traffic_history_add(struct traffic_history *history, uint64_t create_index,
     LOCK_SCOPE(&history->mutex);
     uint64_t current = current_interval(history);
     struct series *series = g_hash_table_lookup(history->by_workload, counts->workload);
+    if (series == NULL && g_hash_table_size(history->by_workload) == TRAFFIC_WORKLOADS) return;
     if (series == NULL || series->create_index != create_index) {
         series = g_new(struct series, 1);
         *series = (struct series){.create_index = create_index, .newest = current};

@@ -9,6 +9,8 @@
 
 #define TRAFFIC_INTERVAL_MS 10000
 #define TRAFFIC_INTERVALS 360
+/* Bounds the memory (12 MB), and the time for which a sum holds the state's lock. */
+#define TRAFFIC_WORKLOADS 4096
 
 struct traffic_history;
 struct traffic_history *traffic_history_new(void);
@@ -18,7 +20,7 @@ void traffic_history_free(struct traffic_history *history);
  * Raft `term` discards the history, because other leaders may have taken reports meanwhile. */
 void traffic_history_advance(struct traffic_history *history, uint64_t term, uint64_t now_ms);
 /* Adds to the current interval. `create_index` tells the workload from earlier ones of its name,
- * whose counts are discarded. */
+ * whose counts are discarded. Workloads beyond TRAFFIC_WORKLOADS are not counted. */
 void traffic_history_add(struct traffic_history *history, uint64_t create_index,
                          const Brood__RouteTraffic *counts);
 

@@ -330,7 +330,8 @@ function drawProblemList(list, problems) {
 
 function updateProblem(item, problem) {
   if (problem.members) {
-    setText(item.querySelector('summary'), `Show all ${formatNumber(problem.count)}`);
+    setText(item.querySelector('summary'), `Show ${problem.members.length < problem.count ?
+        `${problem.members.length} of` : 'all'} ${formatNumber(problem.count)}`);
     drawProblemList(item.querySelector('ul'), problem.members);
   }
   item.dataset.level = problem.level;

@@ -114,7 +114,8 @@ export class ChildPage extends Page {
     if (!this.isOpen) return;
     const found = this.#store.searches.watch('child', {names: this.name, specs: true});
     if (!found) return;
-    const [record] = found.items;
+    // The server takes an unknown key with a comma for a list of names.
+    const record = found.items.find(({name}) => name === this.name);
     const path = record?.key ? keyPath(record.spec.service, record.key) : null;
     const worker = this.#store.resources.watch('key', path);
     const child = record && {...record, worker: worker?.name === record.name ? worker : null};
@@ -129,15 +130,14 @@ export class ChildPage extends Page {
     this.#drawn = child;
     const head = isAsleep(child) ? {...child, state: 'asleep'} : child;
     this.drawTrail(trailOf(child.spec));
-    this.drawHead(head, buttonsOf(child), (action) => this.#act(action));
+    this.drawHead(head, buttonsOf(child), (action) => this.#act(action, child));
     if (this.tab === 'overview') this.#drawOverview(child);
     else if (this.tab === 'spec') this.#drawSpec(child);
     else if (this.tab === 'runs') this.#loadRuns(child);
     else this.#logs?.setChild(child);
   }
 
-  #act(action) {
-    const {key, spec} = this.#drawn;
+  #act(action, {key, spec}) {
     if (key && action === 'remove') deleteKey(spec.service, key);
     else this.#perform(action, this.name);
   }

@@ -161,6 +161,11 @@ export class KeysView {
 
 async function createKey({name}, key) {
   const path = keyPath(name, key);
+  // The PUT would replace the parameters of an existing key, and restart it.
+  if (await read(path).then(() => true, () => false)) {
+    location.hash = childAddress(`${name}/${key}`);
+    return;
+  }
   // The list of services has only a summary of each spec.
   const declared = await read(servicePath(name)).then(
       ({body}) => body.spec.on_demand?.parameters ?? [], () => []);
@@ -171,7 +176,7 @@ async function createKey({name}, key) {
   const send = (query = '') => request('PUT', `${path}?async${query}`, {body: {parameters: parameters()}});
   const confirmed = await confirmAction({
     title: `Create the key ${key}?`,
-    text: 'Its worker is started. A key that exists already is woken, and keeps its data.',
+    text: 'Its worker is started.',
     confirm: 'Create',
     fields: inputs.map((input) => [input.name, input]),
     dryRun: () => send('&dry_run')

@@ -108,8 +108,9 @@ static bool has_words(const struct child_record *child, char **words)
                                   child->node, child->reason, child_key(child)};
     for (size_t i = 0; i < G_N_ELEMENTS(others); i++)
         if (others[i] != NULL) g_ptr_array_add(fields, (char *)others[i]);
+    /* All of `meta` could be so long that searching it would delay writes. */
     EACH_REPEATED (const Brood__StringEntry, entry, spec, meta)
-        g_ptr_array_add(fields, entry->value);
+        if (strcmp(entry->key, "description") == 0) g_ptr_array_add(fields, entry->value);
     EACH_POINTER (const char, field, fields) {
         g_string_append_c(text, ' ');
         g_string_append(text, field);

@@ -253,6 +253,16 @@ static void add_label(GPtrArray *labels, const Brood__ReleaseLabel *label)
     g_ptr_array_insert(labels, position, message_copy(&label->base));
 }
 
+/* Whether `child` is sure to have the label of `previous`, a replica of its workload or NULL.
+ * Finding a label reads the history, which is too slow for each of many replicas. */
+static bool has_label_of(const struct state *state, const struct child_record *child,
+                         const struct child_record *previous)
+{
+    return previous != NULL && child_assigned_spec(child) == child_assigned_spec(previous) &&
+           child_assigned_release(child) == child_assigned_release(previous) &&
+           child_secrets_rollout(state, child) == child_secrets_rollout(state, previous);
+}
+
 /* The releases of the workload's children, or that of its spec if it has none. A replica without a
  * node runs nothing, so it counts only if no replica has one. */
 static GPtrArray *running_releases(const struct state *state, const struct workload *workload,
@@ -262,11 +272,11 @@ static GPtrArray *running_releases(const struct state *state, const struct workl
     bool is_placed = false;
     EACH_POINTER (const struct child_record, child, children)
         is_placed |= child->node != NULL;
-    const struct spec *previous = NULL;
+    const struct child_record *previous = NULL;
     EACH_POINTER (const struct child_record, replica, children) {
         if (is_placed && replica->node == NULL) continue;
-        if (child_assigned_spec(replica) == previous) continue;
-        previous = child_assigned_spec(replica);
+        if (has_label_of(state, replica, previous)) continue;
+        previous = replica;
         message_autofree Brood__ReleaseLabel *label = label_of_child(state, replica);
         add_label(labels, label);
     }
@@ -301,11 +311,11 @@ static int compare_replica_counts(const void *a, const void *b)
 static void count_replicas(const struct state *state, const GPtrArray *children,
                            Brood__ApplicationWorkload *shown)
 {
-    const struct spec *previous = NULL;
+    const struct child_record *previous = NULL;
     uint64_t release = 0;
     EACH_POINTER (const struct child_record, child, children) {
-        if (child_assigned_spec(child) != previous) {
-            previous = child_assigned_spec(child);
+        if (!has_label_of(state, child, previous)) {
+            previous = child;
             message_autofree Brood__ReleaseLabel *label = label_of_child(state, child);
             release = label != NULL ? label->number : 0;
         }

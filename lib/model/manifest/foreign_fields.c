@@ -46,7 +46,7 @@ static const struct foreign_field entries[] = {
      "brood runs programs: name one in 'command', and deliver its files with 'artifacts'"},
     {"Release", "services processes programs apps tasks", "children",
      "write a list of specs with names, 'children: [{name: web, ...}]', or use 'brood import'"},
-    {"Release", "name app project", "application", NULL},
+    {"Release", "app project", "application", NULL},
     {"Artifact", "fromfile file source", NULL,
      "use 'text'; only the command line reads a local file, with 'from_file: PATH'"},
     {"Limits", "cpu cpus", NULL, "use 'cpu_millis', where 1000 is one core"},

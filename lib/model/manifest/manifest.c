@@ -62,6 +62,10 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
     if (!cJSON_IsObject(object))
         return json_path_refuse(path, fault, "a manifest must be an object, not %s",
                                 json_kind(object));
+    if (json_member(object, "name") != NULL)
+        return json_path_refuse_key(path, "name", fault,
+                                    "unknown field 'name' in the manifest; did you mean "
+                                    "'application'?");
     for (const cJSON *item = object->child; item != NULL; item = item->next)
         if (!g_strv_contains(reader_manifest.others, item->string) &&
             !accepts_field(reader_manifest.messages[0], item->string) &&

@@ -337,7 +337,10 @@ def try_production(page, machines, environment):
         return any(machines[name].shell(listed, environment) for name in NODES[:3])
 
     wait_until("an automatic backup is written", has_backed_up, PATIENCE_S, 0.5)
-    wait_until("no problem is left", lambda: machines["m1"].shell("brood status", environment))
+    wait_until(
+        "no problem is left",
+        lambda: "all is well" in machines["m1"].shell("brood status", environment),
+    )
     return f"{len(blocks(page, 'sh'))} blocks of commands"
 
 

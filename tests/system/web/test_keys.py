@@ -135,6 +135,16 @@ def test_releases_keys_and_requests_are_shown_as_pictures(
         page.confirm()
         page.wait_text(".page-state", "asleep")
 
+        # Creating a key that exists only opens its page. A PUT would replace its parameters.
+        page.go("#/workload/notes/keys")
+        browser.type(".keys-line input", "ann")
+        page.click("[data-action=create-key]")
+        page.wait_text("#page-title", "notes/ann")
+        page.go("#/key/notes/ann,old")
+        page.wait_text("#page", "not found")
+        page.go("#/key/notes/ann")
+        page.wait_text(".page-state", "asleep")
+
         for key in ("bob", "eve", "broken-1", "broken-2"):
             cluster.api("PUT", f"/v1/services/notes/workers/{key}?async", status=202)
         page.click('.trail a[href="#/workload/notes"]')

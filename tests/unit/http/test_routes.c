@@ -39,6 +39,7 @@ START_TEST(every_blocking_route_declares_its_interest)
                          g_str_equal(routes[i].pattern, "/v1/status") ||
                          g_str_equal(routes[i].pattern, "/v1/resolve") ||
                          g_str_equal(routes[i].pattern, "/v1/search") ||
+                         g_str_equal(routes[i].pattern, "/v1/traffic") ||
                          g_str_has_prefix(routes[i].pattern, "/v1/machines") ||
                          g_str_has_suffix(routes[i].pattern, "/outcome") ||
                          g_str_has_prefix(routes[i].pattern, "/v1/targets/");

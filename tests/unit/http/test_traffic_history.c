@@ -102,6 +102,20 @@ START_TEST(a_false_report_cannot_overflow_a_count_or_have_more_errors_than_reque
 }
 END_TEST
 
+START_TEST(the_number_of_workloads_is_limited_until_their_counts_expire)
+{
+    for (int i = 0; i <= TRAFFIC_WORKLOADS; i++) {
+        g_autofree char *name = g_strdup_printf("web%d", i);
+        add(name, 1, 1, 0);
+    }
+    add("web0", 1, 10, 0);
+    expect_sum("", 1, "0:4106/0");
+    go_to(TRAFFIC_INTERVALS);
+    add("api", 1, 1, 0);
+    expect_sum("", TRAFFIC_INTERVALS, "359:1/0");
+}
+END_TEST
+
 TCase *traffic_history_tests(void)
 {
     TCase *tests = tcase_create("traffic history");
@@ -110,5 +124,6 @@ TCase *traffic_history_tests(void)
     tcase_add_test(tests, counts_older_than_an_hour_do_not_reappear);
     tcase_add_test(tests, a_new_term_or_a_new_workload_of_the_same_name_starts_without_counts);
     tcase_add_test(tests, a_false_report_cannot_overflow_a_count_or_have_more_errors_than_requests);
+    tcase_add_test(tests, the_number_of_workloads_is_limited_until_their_counts_expire);
     return tests;
 }
