@@ -81,8 +81,10 @@ def on_page_markdown(markdown, **_):
 
 
 def on_page_content(content, **_):
-    """MkDocs does not resolve a link to a file without a suffix."""
-    return re.sub(r'(href="[./]*NEWS)"', r'\1.txt"', content)
+    # MkDocs does not resolve a link to a file without a suffix.
+    content = re.sub(r'(href="[./]*NEWS)"', r'\1.txt"', content)
+    # The theme would break the names of fields in narrow columns.
+    return content + "<style>.md-typeset td code { word-break: normal }</style>"
 
 
 class Page(html.parser.HTMLParser):
