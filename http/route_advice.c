@@ -14,6 +14,7 @@ static const struct {
     {"/health", "GET /healthz"},
     {"/v1/health", "GET /v1/status"},
     {"/v1/apps", "GET /v1/applications"},
+    {"/v1/pods", "GET /v1/children"},
     {"/v1/jobs", "GET /v1/search?kind=job"},
     {"/v1/jobs/{name}", "/v1/children/NAME"},
     {"/v1/deployments", "GET /v1/rollouts"},

@@ -44,6 +44,6 @@ def test_guessed_requests_work_or_name_the_right_one(cluster):
 
     curl("PATCH", site, '{"count":3}', PATCH, "400", says=f"POST {site}/scale")
     curl("PATCH", site, '{"env":{}}', PATCH, "400", says=f"PUT {site}")
-    for path in "/v1/pods", "/health":
-        curl("GET", path, status="404", says="GET /v1 lists")
+    curl("GET", "/v1/pods", status="404", says="GET /v1/children")
+    curl("GET", "/health", status="404", says="GET /healthz")
     curl("DELETE", site)

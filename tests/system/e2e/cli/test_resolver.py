@@ -195,7 +195,7 @@ def test_a_large_rollout_prints_few_lines(cluster):
 def test_an_error_leads_to_the_right_form(cluster, tmp_path):
     file = tmp_path / "no-extension"
     for text, advice in {
-        "{name: a, command: [x], health: {http: /}}\n": "the fields here are type, ",
+        "{name: a, command: [x], health: {probe: /}}\n": "the fields here are type, ",
         "name: a\nschedule: */5 * * * *\n": "quote values",
         "name: acommand: [x]": "--data-binary",
         'job "a" {}\n': "brood import",
