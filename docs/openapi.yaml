@@ -3218,7 +3218,7 @@ paths:
       operationId: getTraffic
       tags: ["services"]
       summary: "Count the requests through the proxies in the last hour"
-      description: "The proxies report their counts to the leader every two seconds. It keeps them only in memory, so the history begins again after an election, and covers at most 4,096 workloads. Workloads outside the token’s scope are left out."
+      description: "The proxies report their counts to the leader every two seconds. It keeps them only in memory, so the history begins again after an election, and covers at most 4,096 workloads. With `?stale`, a follower returns zeros. Workloads outside the token’s scope are left out."
       parameters:
         - {"$ref": "#/components/parameters/about"}
         - {"$ref": "#/components/parameters/stale"}

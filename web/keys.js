@@ -161,8 +161,9 @@ export class KeysView {
 
 async function createKey({name}, key) {
   const path = keyPath(name, key);
-  // The PUT would replace the parameters of an existing key, and restart it.
-  if (await read(path).then(() => true, () => false)) {
+  // The PUT would replace the parameters of an existing key, and restart it. In doubt, the key's
+  // page is opened instead.
+  if (await read(path).then(() => true, (error) => error.code !== 'not_found')) {
     location.hash = childAddress(`${name}/${key}`);
     return;
   }

@@ -88,7 +88,7 @@ static void record_failures(struct request *request, const struct state *state,
     }
 }
 
-/* A follower answers stale queries, but is never asked for the history. */
+/* A follower answers stale queries, but keeps no history. */
 static void record_traffic(struct request *request, const struct state *state,
                            const Brood__RouteQuery *query)
 {
