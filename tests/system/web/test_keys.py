@@ -6,10 +6,10 @@ import time
 
 import pytest
 
-from tests.lib.harness import free_port, wait_until
+from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import connect, send_request
-from tests.system.e2e.cli.test_proxy_http import start_proxy
+from tests.system.e2e.cli.test_proxy_http import proxy_port, start_proxy
 from tests.system.web.test_release import Page, axe  # noqa: F401
 from tests.system.web.webdriver import Browser
 
@@ -82,10 +82,10 @@ def test_releases_keys_and_requests_are_shown_as_pictures(
         assert cluster.run("exec", "notes/ann", "--", "sh", "-c", script).returncode == 0
         assert cluster.run("stop", "notes/ann").returncode == 0
 
-    port = free_port()
+    port = proxy_port()
     proxy, url = f"127.0.0.1:{port}", f"http://localhost:{port}"
     cluster.api("PATCH", "/v1/cluster", {"name": "production", "proxy_url": url})
-    start_proxy(cluster, "--listen", proxy, "--metrics-listen", f"127.0.0.1:{port + 1}")
+    start_proxy(cluster)
     cluster.apply([NOTES])
     cluster.api("POST", "/v1/apply?wait", shop("4f2a9c1e", "Add the basket"))
     load("web", errors=False)

@@ -5,7 +5,7 @@ import pathlib
 
 import pytest
 
-from tests.lib.harness import wait_until
+from tests.lib.harness import skip_part, wait_until
 
 
 def runs_of(cluster, name):
@@ -102,6 +102,9 @@ def test_a_job_succeeds_only_if_its_subprocesses_finish(cluster):
         assert slow["state"] == "succeeded" and result.exists(), slow
         cut = run(f"cut-{mode}", "sleep 1000 &", stop_mode=mode, shutdown_ms=100)
         assert (cut["state"], cut["failure"]) == ("failed", "unfinished"), cut["reason"]
+    if cluster.node("n1")["containment"] == "weak":
+        skip_part("a forking child needs cgroups")
+        return
     pid_file = pathlib.Path(cluster.directory, "pid")
     forks = f"sleep 1000 & (until [ -e {pid_file}.go ]; do sleep 0.05; done) & echo $! >{pid_file}"
     cut = run(

@@ -358,7 +358,7 @@ sys.exit(1)
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=ManagedCluster, agents=1, lease_ms=60000)
 def test_calls_outlast_an_agents_reload_a_servers_stop_and_the_quorum(cluster):
-    cluster.put(speaker("web", user="root"))
+    cluster.put(speaker("web", user=str(os.geteuid())))
     agent = cluster.pid("agent-n1")
     late = {"do": "late", "ms": 2000}
     with concurrent.futures.ThreadPoolExecutor(8) as pool:

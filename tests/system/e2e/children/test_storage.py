@@ -159,6 +159,7 @@ def test_a_job_finds_the_share_and_an_undeclared_one_is_reported(cluster, start_
     wait_problem(cluster, "storage_undeclared", "is not mounted on this node")
 
 
+@pytest.mark.root
 @pytest.mark.cluster(servers=1, agents=0)
 def test_a_shared_directory_works_although_root_cannot_enter_it(cluster, start_node):
     share = make_directory(pathlib.Path(cluster.directory, "share"), 0o700, USER)

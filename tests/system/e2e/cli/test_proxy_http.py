@@ -2,6 +2,7 @@
 the program: a child shares its listening socket with the test."""
 
 import contextlib
+import functools
 import http.client
 import os
 import pathlib
@@ -15,27 +16,26 @@ import sys
 import pytest
 
 from tests.lib.cluster import ISOLATED_IF_POSSIBLE
-from tests.lib.harness import DEADLINE_S, wait_until
+from tests.lib.harness import DEADLINE_S, free_port, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import Program, fetch
 
 pytestmark = pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 
-PROXY, METRICS = ("127.0.0.1", 4780), "127.0.0.1:4781"
 CHUNKED = "Transfer-Encoding: chunked"
 UPGRADE = ("Connection: Upgrade", "Upgrade: websocket")
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 SHARE_LISTENER = """
-import os, signal, socket
-server = socket.create_server(("", int(os.environ["BROOD_PORT_HTTP"])))
+import os, signal, socket, sys
+server = socket.create_server((os.environ["BROOD_ADDRESS"], int(os.environ["BROOD_PORT_HTTP"])))
 mailbox = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-mailbox.connect("\\0listener")
+mailbox.connect("\\0" + sys.argv[1])
 socket.send_fds(mailbox, [b"."], [server.fileno()])
 signal.pause()
 """
 SHOW_KEY = """
 import os, socket
-server = socket.create_server(("", int(os.environ["BROOD_PORT_HTTP"])))
+server = socket.create_server((os.environ["BROOD_ADDRESS"], int(os.environ["BROOD_PORT_HTTP"])))
 while True:
     with server.accept()[0] as peer:
         if peer.recv(9999):
@@ -51,11 +51,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
             time.sleep(0.01)
         self.wfile.write(b"HTTP/1.0 200 OK\\r\\n\\r\\n%d" % os.getpid())
     do_POST = do_GET
-http.server.ThreadingHTTPServer(("", int(os.environ["PORT"])), Handler).serve_forever()
+address = os.environ["BROOD_ADDRESS"], int(os.environ["PORT"])
+http.server.ThreadingHTTPServer(address, Handler).serve_forever()
 """
 STREAM = """
 import os, signal, socket
-server = socket.create_server(("", int(os.environ["BROOD_PORT_HTTP"])))
+server = socket.create_server((os.environ["BROOD_ADDRESS"], int(os.environ["BROOD_PORT_HTTP"])))
 while not (peer := server.accept()[0]).recv(9999):
     pass
 peer.sendall(b"HTTP/1.1 101 OK\\r\\nConnection: Upgrade\\r\\nUpgrade: websocket\\r\\n\\r\\n")
@@ -113,14 +114,26 @@ class Peer:
         self.socket.close()
 
 
+@functools.cache
+def proxy_port():
+    """The port of this test's proxy; its metrics are on the next one. Without root, the tests share
+    one network."""
+    return free_port()
+
+
+def listen_flags():
+    port = proxy_port()
+    return ["--listen", f"127.0.0.1:{port}", "--metrics-listen", f"127.0.0.1:{port + 1}"]
+
+
 def visit(data, source="127.0.0.1"):
-    client = Peer(socket.create_connection(PROXY, source_address=(source, 0)))
+    client = Peer(socket.create_connection(("127.0.0.1", proxy_port()), source_address=(source, 0)))
     client.send(data)
     return client
 
 
 def metric(name):
-    text = fetch(METRICS, "GET", "/metrics").text
+    text = fetch(f"127.0.0.1:{proxy_port() + 1}", "GET", "/metrics").text
     return float(re.search(rf"^brood_proxy_{name} (\S+)$", text, re.M).group(1))
 
 
@@ -135,7 +148,7 @@ def start_proxy(cluster, *flags, wrapper=()):
         f"proxy-{len(cluster.programs)}",
         [cluster.brood, "--server", cluster.url(), "proxy"],
     )
-    proxy.flags, proxy.wrapper = ["--metrics-listen", METRICS, *flags], wrapper
+    proxy.flags, proxy.wrapper = [*listen_flags(), *flags], wrapper
     token = cluster.run("token", "create", proxy.name, "--call", "all").stdout.strip()
     proxy.environment = dict(cluster.environment, BROOD_TOKEN=token)
     cluster.programs[proxy.name] = proxy.start()
@@ -148,9 +161,10 @@ class Site:
 
     def __init__(self, cluster, *flags, fields=None, **options):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as mailbox:
-            mailbox.bind("\0listener")
+            name = f"listener-{proxy_port()}"
+            mailbox.bind(f"\0{name}")
             mailbox.settimeout(DEADLINE_S)
-            deploy(cluster, "web", 1, sys.executable, "-Sc", SHARE_LISTENER, **(fields or {}))
+            deploy(cluster, "web", 1, sys.executable, "-Sc", SHARE_LISTENER, name, **(fields or {}))
             self.listener = socket.socket(fileno=socket.recv_fds(mailbox, 1, 1)[1][0])
         self.listener.settimeout(DEADLINE_S)
         cluster.wait_all_running(1)
@@ -583,7 +597,7 @@ def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_
     servers = pathlib.Path(cluster.directory, "servers")
     servers.write_text("https://127.0.0.1:1\n")
     command = ["/usr/bin/env", f"BROOD_ADDR_FILE={servers}", cluster.public_copy(cluster.brood)]
-    command += ["proxy", "--metrics-listen", METRICS]
+    command += ["proxy", *listen_flags()]
     spec = {"command": command, "api": {"call": "all"}, "ready": {"type": "notify"}}
     cluster.put({"name": "proxy", **spec}, wait=None)
     wait_until("it has failed", lambda: "cannot list" in cluster.run("logs", "proxy").stdout)

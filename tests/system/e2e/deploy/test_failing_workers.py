@@ -215,7 +215,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response(200)
         self.end_headers()
         self.wfile.write(" ".join(sorted(glob.glob("page*"))).encode())
-address = "", int(os.environ["BROOD_PORT_HTTP"])
+address = os.environ["BROOD_ADDRESS"], int(os.environ["BROOD_PORT_HTTP"])
 http.server.socketserver.TCPServer(address, Handler).serve_forever()
 """
 

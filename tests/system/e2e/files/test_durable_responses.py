@@ -56,7 +56,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.do_GET()
 class Server(http.server.socketserver.ThreadingTCPServer):
     allow_reuse_address = True
-Server(("", int(os.environ["BROOD_PORT_HTTP"])), Handler).serve_forever()
+Server((os.environ["BROOD_ADDRESS"], int(os.environ["BROOD_PORT_HTTP"])), Handler).serve_forever()
 """
 # A message gives the size of the file. The reply has a state, so that it leaves a receipt.
 RESIZER = """
