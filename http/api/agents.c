@@ -15,7 +15,6 @@
 #include "http/response.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
-#include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/child_token.h"
 #include "lib/model/auth/secret_sealing.h"
@@ -33,7 +32,6 @@
 
 #include <string.h>
 
-#define ADDRESSES_REUSE_MS 1000
 #define UNENFORCED_LIMITS_MAX 16 /* a later version may know more limits */
 #define KEY_DIGEST_SIZE 44
 #define SWEEP_SKEW_MAX_MS 3600000
@@ -178,30 +176,23 @@ void agents_register(struct request *request)
 
 /* ------------------------------------------------------------------ leases */
 
-/* Adds the addresses of all nodes, unless the agent has them. Returns their list, which
- * `grant` borrows, for g_strfreev; or NULL. The thread remembers their digest, so that most
- * renewals scan no nodes. */
-static char **add_node_addresses(struct http_thread *thread, const struct state *state,
-                                 uint32_t agent_digest, Brood__LeaseGrant *grant)
+/* Adds the addresses of all nodes, unless the agent has them. After a change every agent needs
+ * them, so the thread keeps their list. `grant` borrows it until the thread's next call. */
+static void add_node_addresses(struct http_thread *thread, const struct state *state,
+                               uint32_t agent_digest, Brood__LeaseGrant *grant)
 {
-    uint64_t now_ms = uv_now(&thread->loop);
-    if (now_ms < thread->addresses_until_ms && agent_digest == thread->addresses_digest)
-        return NULL;
-    g_autoptr(GPtrArray) addresses = g_ptr_array_new();
-    uint32_t sum = 0;
-    for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        EACH_REPEATED (char, address, at.node->registration, ip_addresses) {
-            g_ptr_array_add(addresses, address);
-            sum += (uint32_t)hash_pair(address, "");
-        }
-    thread->addresses_digest = MAX(sum, 1); /* 0 stands for an agent that has none */
-    thread->addresses_until_ms = now_ms + ADDRESSES_REUSE_MS;
-    if (agent_digest == thread->addresses_digest) return NULL;
-    MESSAGE_SET(grant, addresses_digest, thread->addresses_digest);
-    grant->n_node_addresses = addresses->len;
-    g_ptr_array_add(addresses, NULL);
-    grant->node_addresses = g_strdupv((char **)addresses->pdata);
-    return grant->node_addresses;
+    uint32_t digest = state_addresses_digest(state);
+    if (agent_digest == digest) return;
+    if (thread->addresses_digest != digest) {
+        g_ptr_array_set_size(thread->node_addresses, 0);
+        EACH_NODE (node, state, NULL)
+            EACH_REPEATED (const char, address, node->registration, ip_addresses)
+                g_ptr_array_add(thread->node_addresses, g_strdup(address));
+        thread->addresses_digest = digest;
+    }
+    MESSAGE_SET(grant, addresses_digest, digest);
+    grant->n_node_addresses = thread->node_addresses->len;
+    grant->node_addresses = (char **)thread->node_addresses->pdata;
 }
 
 static void lease_done(struct request *request, struct operation *operation)
@@ -226,8 +217,7 @@ static void lease_done(struct request *request, struct operation *operation)
         agent_facts_ask_renewal(request->thread->server->agent_facts, request->arguments[0],
                                 authority->version, sender_date_ms(request)))
         MESSAGE_SET(&response, renew_certificate, true);
-    g_auto(GStrv) addresses G_GNUC_UNUSED =
-        add_node_addresses(request->thread, state, request->write.addresses_digest, &response);
+    add_node_addresses(request->thread, state, request->write.addresses_digest, &response);
     shared_state_done(request->thread->plane->state);
     response_message(request, MHD_HTTP_OK, &response.base);
 }

@@ -387,6 +387,9 @@ void state_child_counts(const struct state *state, size_t *counts, size_t size);
 /* Stops that had to kill, among the commands that this server has applied since its start. */
 uint64_t state_kill_count(const struct state *state);
 size_t state_node_child_count(const struct state *state, const char *node);
+/* A hash of the `ip_addresses` of all nodes, in any order. Never 0, which stands for an agent that
+ * has none of them. O(1). */
+uint32_t state_addresses_digest(const struct state *state);
 /* The highest wanted_index that any of the node's assignments has had. */
 uint64_t state_node_wanted_index(const struct state *state, const char *node);
 struct supervisor_counts {
