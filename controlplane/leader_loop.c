@@ -465,15 +465,19 @@ void leader_loop_restored(struct leader_loop *loop)
     loop->rebuild = true;
 }
 
+/* The time counts from the first call. The first decision also prepares the scheduler, which with
+ * thousands of nodes would leave no time for the decisions that profit from it. */
 static bool is_time_up(void *data)
 {
-    return uv_hrtime() >= *(const uint64_t *)data;
+    uint64_t *end_ns = data;
+    if (*end_ns == 0) *end_ns = uv_hrtime() + ROUND_MS * UINT64_C(1000000);
+    return uv_hrtime() >= *end_ns;
 }
 
 static void run_round(struct leader_loop *loop)
 {
     const struct state *state = shared_state_peek(loop->state);
-    uint64_t end_ns = uv_hrtime() + ROUND_MS * UINT64_C(1000000);
+    uint64_t end_ns = 0;
     GPtrArray *commands = g_ptr_array_new();
     if (loop->rebuild) {
         loop->rebuild = false;

@@ -298,7 +298,10 @@ static void decide_placement(struct round *round, const struct child_record *chi
         return;
     }
     bool allowed = may_place(round, child, reason, sizeof reason);
-    if (allowed && round->scheduler == NULL) round->scheduler = scheduler_new(round->state);
+    if (allowed && round->scheduler == NULL) {
+        round->scheduler = scheduler_new(round->state);
+        scheduler_expect(round->scheduler, 1 + round->reconciler->list.length);
+    }
     const struct node_record *node =
         allowed ? scheduler_choose(round->scheduler, child, reason, sizeof reason) : NULL;
     if (node == NULL) {

@@ -30,7 +30,7 @@ struct candidate {
 struct scheduler {
     const struct state *state;
     GArray *candidates; /* in the order of names */
-    size_t choices;
+    size_t choices, expected_choices;
     GHashTable *spreads; /* see spreads_new; with the choices of this round */
     /* Zone → GSequence of its candidates that take children, the best first. Made on demand. */
     GHashTable *rankings;
@@ -52,6 +52,11 @@ struct scheduler *scheduler_new(const struct state *state)
         g_array_append_val(scheduler->candidates, candidate);
     }
     return scheduler;
+}
+
+void scheduler_expect(struct scheduler *scheduler, size_t choices)
+{
+    scheduler->expected_choices = choices;
 }
 
 void scheduler_free(struct scheduler *scheduler)
@@ -369,8 +374,8 @@ static void rank_by(struct scheduler *scheduler, const struct spread *spread)
 static struct candidate *find_first_ranked(struct scheduler *scheduler, const struct fit *fit)
 {
     const struct child_record *child = fit->child;
-    if (scheduler->choices < SORT_AFTER || child->spec->constrained ||
-        child->rare->move_to != NULL || scheduler->sidecars_bytes > 0)
+    if (MAX(scheduler->choices, scheduler->expected_choices) < SORT_AFTER) return NULL;
+    if (child->spec->constrained || child->rare->move_to != NULL || scheduler->sidecars_bytes > 0)
         return NULL;
     if (child->rare->avoid_node != NULL || child->previous_node != NULL) return NULL;
     if (scheduler->rankings == NULL) rank_all(scheduler);

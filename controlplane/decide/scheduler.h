@@ -10,6 +10,10 @@
  * The replicas of a service are counted once, at the first choice for one of them. */
 struct scheduler;
 struct scheduler *scheduler_new(const struct state *state);
+/* Announces about how many choices will follow. If they are many, the scheduler sorts the nodes
+ * before the first one; otherwise, with thousands of nodes, a round would spend all its time on the
+ * first few. It changes no result. */
+void scheduler_expect(struct scheduler *scheduler, size_t choices);
 void scheduler_free(struct scheduler *scheduler);
 
 /* Chooses in this order: the target of a move; never where the child is moved away from, unless

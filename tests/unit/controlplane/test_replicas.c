@@ -163,6 +163,7 @@ START_TEST(a_long_round_spreads_replicas_like_a_full_scan)
     add_service("db", 1, ",'placement':{'require':['zone != c']}");
     add_child("plain", NULL, NULL);
     struct scheduler *scheduler = scheduler_new(state);
+    if (_i == 1) scheduler_expect(scheduler, 200);
     for (unsigned i = 0; i < 200; i++) {
         const struct child_record *next = child(names[i % G_N_ELEMENTS(names)]);
         message_autofree Brood__Placing *placing = scheduler_explain(scheduler, next);
@@ -515,7 +516,7 @@ TCase *replica_tests(void)
     tcase_add_loop_test(tests, a_preference_and_binpack_count_more_than_the_spread, 0, 2);
     tcase_add_test(tests, a_restarted_replica_stays_beside_its_peer);
     tcase_add_test(tests, a_surge_replica_is_no_peer);
-    tcase_add_test(tests, a_long_round_spreads_replicas_like_a_full_scan);
+    tcase_add_loop_test(tests, a_long_round_spreads_replicas_like_a_full_scan, 0, 2);
     tcase_add_test(tests, a_rebalance_repairs_the_spread_of_even_nodes);
     tcase_add_test(tests, a_rebalance_leaves_a_node_fuller_rather_than_worsen_the_spread);
     tcase_add_test(tests, a_rebalance_ends_after_its_waiting_moves);

@@ -37,6 +37,7 @@ START_TEST(a_long_round_chooses_the_same_nodes_as_a_full_scan)
     add_node("n1", "a"), add_node("n2", "b"), add_node("n3", "c"), add_node("n4", "a");
     add_child("web", NULL, NULL), add_child("here", "zone == a", NULL);
     struct scheduler *scheduler = scheduler_new(state);
+    if (_i == 1) scheduler_expect(scheduler, 200);
     for (unsigned i = 0; i < 200; i++) {
         const struct child_record *child = state_child(state, children[i % G_N_ELEMENTS(children)]);
         Brood__Placing *placing = scheduler_explain(scheduler, child);
@@ -254,7 +255,7 @@ TCase *scheduler_tests(void)
     tcase_add_test(tests, a_child_returns_to_where_it_ran_but_not_to_where_it_is_moved_away_from);
     tcase_add_test(tests, a_ring_moves_few_names_when_a_node_comes);
     tcase_add_test(tests, weights_share_out_by_spread_and_by_ring);
-    tcase_add_test(tests, a_long_round_chooses_the_same_nodes_as_a_full_scan);
+    tcase_add_loop_test(tests, a_long_round_chooses_the_same_nodes_as_a_full_scan, 0, 2);
     tcase_add_test(tests, binpack_leaves_nodes_free);
     tcase_add_test(tests, apart_from_separates_children_and_explains_a_conflict);
     tcase_add_test(tests, a_placement_is_explained_for_each_node);
