@@ -178,14 +178,30 @@ static struct chunk *own_chunk(struct name_set *set, guint at)
     return own;
 }
 
-/* Makes room in a full chunk. An append starts a new chunk, so sorted input fills chunks
- * completely; any other insert splits the chunk in half. */
+/* Makes room in a full chunk by moving names that precede `place` to the previous chunk. Returns
+ * false if none can move. With splits alone, every run of ascending names, such as the replicas of
+ * a workload, would leave its chunks half empty. */
+static bool fill_previous_chunk(struct name_set *set, struct place *place)
+{
+    if (place->chunk == 0) return false;
+    guint moved = MIN(CHUNK_MAX - chunk_at(set, place->chunk - 1)->count, place->item);
+    if (moved == 0) return false;
+    struct chunk *previous = own_chunk(set, place->chunk - 1);
+    struct chunk *chunk = own_chunk(set, place->chunk);
+    memcpy(previous->items + previous->count, chunk->items, moved * sizeof *chunk->items);
+    previous->count += moved;
+    chunk->count -= moved;
+    memmove(chunk->items, chunk->items + moved, chunk->count * sizeof *chunk->items);
+    place->item -= moved;
+    return true;
+}
+
+/* Makes room in a full chunk by splitting it in half. */
 static void split_chunk(struct name_set *set, struct place *place)
 {
     struct chunk *chunk = own_chunk(set, place->chunk);
     struct chunk *next = chunk_new();
-    bool appends = place->item == CHUNK_MAX && place->chunk == set->chunks->len - 1;
-    guint kept = appends ? CHUNK_MAX : CHUNK_MAX / 2;
+    guint kept = CHUNK_MAX / 2;
     next->count = CHUNK_MAX - kept;
     memcpy(next->items, chunk->items + kept, next->count * sizeof *next->items);
     chunk->count = kept;
@@ -215,7 +231,8 @@ void name_set_put(struct name_set *set, char *name)
         return;
     }
     if (set->chunks->len == 0) g_ptr_array_add(set->chunks, chunk_new());
-    if (chunk_at(set, place.chunk)->count == CHUNK_MAX) split_chunk(set, &place);
+    bool is_full = chunk_at(set, place.chunk)->count == CHUNK_MAX;
+    if (is_full && !fill_previous_chunk(set, &place)) split_chunk(set, &place);
     struct chunk *chunk = own_chunk(set, place.chunk);
     memmove(chunk->items + place.item + 1, chunk->items + place.item,
             (chunk->count - place.item) * sizeof *chunk->items);

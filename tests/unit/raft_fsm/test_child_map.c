@@ -114,6 +114,38 @@ START_TEST(a_copy_of_the_map_is_independent_of_the_original)
 }
 END_TEST
 
+/* Insertions move names between chunks, and the copy shares all of those. */
+START_TEST(insertions_between_names_do_not_change_a_copy)
+{
+    struct state *state = state_of_many(NAMES);
+    struct name_set *map = child_map_new();
+    struct walk copied = {.count = 0}, all = {.count = 0};
+    for (unsigned i = 0; i < NAMES; i += 2)
+        child_map_put(map, child_of(state, i));
+    struct name_set *copy = name_set_copy(map);
+    for (unsigned i = 1; i < NAMES; i += 2) {
+        struct name_set *sharer = name_set_copy(map);
+        struct child_record *child = child_of(state, i);
+        child_map_put(map, child);
+        ck_assert_ptr_eq(child_map_get(map, child->name), child);
+        struct walk shared = {.count = 0};
+        EACH_CHILD (each, child_map_walk(sharer, NULL))
+            walk_child(each, &shared);
+        ck_assert_uint_eq(shared.count, name_set_count(map) - 1);
+        name_set_free(sharer);
+    }
+    state_free(state);
+    EACH_CHILD (each, child_map_walk(map, NULL))
+        walk_child(each, &all);
+    ck_assert_uint_eq(all.count, NAMES);
+    name_set_free(map);
+    EACH_CHILD (each, child_map_walk(copy, NULL))
+        walk_child(each, &copied);
+    ck_assert_uint_eq(copied.count, NAMES / 2);
+    name_set_free(copy);
+}
+END_TEST
+
 /* ---- a snapshot that is written in another thread */
 
 struct writing {
@@ -187,6 +219,7 @@ TCase *child_map_tests(void)
     tcase_set_timeout(tests, 120);
     tcase_add_test(tests, the_map_stays_ordered_and_complete_under_random_changes);
     tcase_add_test(tests, a_copy_of_the_map_is_independent_of_the_original);
+    tcase_add_test(tests, insertions_between_names_do_not_change_a_copy);
     tcase_add_test(tests, a_snapshot_written_elsewhere_is_the_state_as_it_was);
     tcase_add_test(tests, a_snapshot_outlives_its_state);
     return tests;
