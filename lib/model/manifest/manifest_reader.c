@@ -51,10 +51,10 @@ static const ProtobufCFieldDescriptor *find_field(const struct reader_shape *sha
 {
     static const char *const units[] = {"", "_ms", "_bytes"};
     for (size_t i = 0; i < G_N_ELEMENTS(units); i++) {
-        g_autofree char *name = g_strconcat(key, units[i], NULL);
+        g_autofree char *with_unit = i > 0 ? g_strconcat(key, units[i], NULL) : NULL;
         for (const ProtobufCMessageDescriptor *const *type = shape->messages; *type; type++) {
             const ProtobufCFieldDescriptor *field =
-                protobuf_c_message_descriptor_get_field_by_name(*type, name);
+                protobuf_c_message_descriptor_get_field_by_name(*type, with_unit ?: key);
             if (field != NULL) return field;
         }
     }
@@ -275,11 +275,12 @@ static bool convert_member(struct reader *reader, const struct reader_shape *sha
 {
     const char *key = item->string;
     g_autofree char *meant = NULL;
-    if (!is_known(shape, key)) {
+    const ProtobufCFieldDescriptor *field = find_field(shape, key);
+    if (field == NULL && !g_strv_contains(shape->others, key)) {
         key = meant = refuse_field(reader, shape, item, at);
         if (meant == NULL || !is_known(shape, meant)) return false;
+        field = find_field(shape, key);
     }
-    const ProtobufCFieldDescriptor *field = find_field(shape, key);
     if (field == NULL) convert_other(reader, key, item, at);
     else if (!convert_field(reader, field, key, item, at)) json_set_type(item, cJSON_Invalid);
     const char *name = field != NULL ? field->name : key;
