@@ -378,6 +378,7 @@ static struct candidate *find_first_ranked(struct scheduler *scheduler, const st
     if (child->spec->constrained || child->rare->move_to != NULL || scheduler->sidecars_bytes > 0)
         return NULL;
     if (child->rare->avoid_node != NULL || child->previous_node != NULL) return NULL;
+    if (child->rare->n_nodes_without_data > 0) return NULL;
     if (scheduler->rankings == NULL) rank_all(scheduler);
     const struct spread *spread = spread_of(scheduler, child, NULL);
     if (spread != scheduler->ranked) rank_by(scheduler, spread);

@@ -1,5 +1,7 @@
 /* Which node a child gets, and the reason when none fits. */
 #include "controlplane/decide/scheduler.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/records.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 
@@ -46,6 +48,21 @@ START_TEST(a_long_round_chooses_the_same_nodes_as_a_full_scan)
         brood__placing__free_unpacked(placing, NULL);
     }
     scheduler_free(scheduler);
+}
+END_TEST
+
+START_TEST(a_long_round_avoids_a_node_that_lacked_the_data)
+{
+    char reason[256];
+    add_node("n1", "a"), add_node("n2", "a");
+    add_child("web", NULL, NULL);
+    struct child_record *child = child_copy(state_child(state, "web"));
+    MESSAGE_APPEND(child->rare, nodes_without_data, g_strdup("n1"));
+    struct scheduler *scheduler = scheduler_new(state);
+    scheduler_expect(scheduler, 200);
+    ck_assert_str_eq(scheduler_choose(scheduler, child, reason, sizeof reason)->name, "n2");
+    scheduler_free(scheduler);
+    child_unref(child);
 }
 END_TEST
 
@@ -256,6 +273,7 @@ TCase *scheduler_tests(void)
     tcase_add_test(tests, a_ring_moves_few_names_when_a_node_comes);
     tcase_add_test(tests, weights_share_out_by_spread_and_by_ring);
     tcase_add_loop_test(tests, a_long_round_chooses_the_same_nodes_as_a_full_scan, 0, 2);
+    tcase_add_test(tests, a_long_round_avoids_a_node_that_lacked_the_data);
     tcase_add_test(tests, binpack_leaves_nodes_free);
     tcase_add_test(tests, apart_from_separates_children_and_explains_a_conflict);
     tcase_add_test(tests, a_placement_is_explained_for_each_node);
