@@ -123,9 +123,11 @@ START_TEST(insertions_between_names_do_not_change_a_copy)
     for (unsigned i = 0; i < NAMES; i += 2)
         child_map_put(map, child_of(state, i));
     struct name_set *copy = name_set_copy(map);
-    for (unsigned i = 1; i < NAMES; i += 2) {
+    /* The odd names, in two passes. In a single one, each half of a split would just fill up. */
+    for (unsigned i = 0; i < NAMES / 2; i++) {
         struct name_set *sharer = name_set_copy(map);
-        struct child_record *child = child_of(state, i);
+        unsigned number = i < NAMES / 4 ? 4 * i + 1 : 4 * (i - NAMES / 4) + 3;
+        struct child_record *child = child_of(state, number);
         child_map_put(map, child);
         ck_assert_ptr_eq(child_map_get(map, child->name), child);
         struct walk shared = {.count = 0};
