@@ -465,8 +465,9 @@ void leader_loop_restored(struct leader_loop *loop)
     loop->rebuild = true;
 }
 
-/* The time counts from the first call. The first decision also prepares the scheduler, which with
- * thousands of nodes would leave no time for the decisions that profit from it. */
+/* The time counts from the first call, which follows the listing of work and the first decision.
+ * If that is a placement, it also prepares the scheduler, which with thousands of nodes would leave
+ * no time for the decisions that profit from it. */
 static bool is_time_up(void *data)
 {
     uint64_t *end_ns = data;
