@@ -24,6 +24,11 @@ from tests.lib.isolation import run_isolated
 from tests.system.operating import stand_ins
 from tests.system.operating.stand_ins import MACHINES, NODES, PATIENCE_S
 
+# The pages run real programs with brood's default timeouts. The clusters of test_product.py have a
+# higher priority, and several of them would leave too little processor time. They start first,
+# because their time limits are longer, so this waits until at most one of them still runs.
+pytestmark = pytest.mark.busy(group="product", most=2)
+
 
 class Machine:
     def __init__(self, name, scratch):
