@@ -51,8 +51,10 @@ def try_commands(release, user, commands, directory):
 @pytest.mark.extended
 @pytest.mark.busy
 @pytest.mark.timeout(2400)
-def test_quickstart_and_the_unit_tests_work_on_debian_13(directory):
-    try_commands("trixie", "ann", [f"{TEST} --quick", START], directory)
+def test_quickstart_works_on_debian_13(directory):
+    """Only the next test runs the tests there. Beside all others, even those in C need more than
+    40 minutes on a slow machine, for which CI has no time."""
+    try_commands("trixie", "ann", [START], directory)
 
 
 @pytest.mark.manual
