@@ -114,9 +114,10 @@ static size_t read_peers(const struct raft_node *node, struct server_peer *peers
         uint64_t last = raft_node_last_raft_index(node), now_ms = clock_boot_ms();
         if (peers[i].id != peer.id || !raft_node_is_ready(node))
             peers[i].log = (struct log_progress){.missed = last, .advanced_ms = now_ms};
-        else log_progress_update(&peers[i].log, peer.reachable, last - peer.behind, last, now_ms);
+        else log_progress_update(&peers[i].log, !peer.is_down, last - peer.behind, last, now_ms);
         peers[i].id = peer.id;
         peers[i].reachable = peer.reachable;
+        peers[i].is_down = peer.is_down;
         /* Raft's configuration does not follow a server that moves. */
         const Brood__ServerRecord *record = state_find_server(raft_node_state(node), peer.id);
         g_strlcpy(peers[i].raft, record != NULL ? record->raft : peer.address,

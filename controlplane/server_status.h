@@ -54,7 +54,7 @@ struct server_peer {
     uint64_t id;
     char raft[256];
     char role[16];
-    bool reachable;          /* known on the leader only */
+    bool reachable, is_down; /* as in struct raft_node_peer; known on the leader only */
     struct log_progress log; /* likewise */
     char refusal[256];       /* why it and this server refuse each other; "": they do not */
 };

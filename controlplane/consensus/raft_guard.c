@@ -198,6 +198,7 @@ struct peer *raft_guard_record_peer(struct raft_guard *guard, raft_id id)
         *peer = (struct peer){.id = id};
     }
     peer->heard_ms = guard->io->time(guard->io);
+    peer->has_hung_up = false;
     return peer;
 }
 
@@ -642,4 +643,17 @@ uint64_t raft_guard_peer_heard_ms(const struct raft_guard *guard, uint64_t id)
     for (unsigned i = 0; i < PEERS_MAX; i++)
         if (guard->peers[i].id == id) return guard->peers[i].heard_ms;
     return 0;
+}
+
+void raft_guard_record_hangup(struct raft_guard *guard, uint64_t id)
+{
+    struct peer *peer = raft_guard_find_peer(guard, id);
+    if (peer != NULL) peer->has_hung_up = true;
+}
+
+bool raft_guard_peer_has_hung_up(const struct raft_guard *guard, uint64_t id)
+{
+    for (unsigned i = 0; i < PEERS_MAX; i++)
+        if (guard->peers[i].id == id) return guard->peers[i].has_hung_up;
+    return false;
 }

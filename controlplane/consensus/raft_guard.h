@@ -89,5 +89,9 @@ uint64_t raft_guard_interventions(const struct raft_guard *guard, enum raft_guar
  * heard; 0: never. */
 uint64_t raft_guard_leader_heard_ms(const struct raft_guard *guard);
 uint64_t raft_guard_peer_heard_ms(const struct raft_guard *guard, uint64_t id);
+/* Records that a peer has closed or refused a connection. The record lasts until the peer is heard
+ * again. A peer that has never been heard gets none. */
+void raft_guard_record_hangup(struct raft_guard *guard, uint64_t id);
+bool raft_guard_peer_has_hung_up(const struct raft_guard *guard, uint64_t id);
 
 #endif

@@ -19,6 +19,7 @@ struct read {
 struct peer {
     raft_id id;
     raft_time heard_ms;
+    bool has_hung_up;     /* since it was last heard */
     uint64_t echoed;      /* the latest round */
     bool prompt;          /* among the first majority to respond since the last tick */
     struct read read;     /* the read that it has requested */

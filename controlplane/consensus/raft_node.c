@@ -8,6 +8,7 @@
 #include <string.h>
 
 #define DISK_PROBE_MS 1000
+#define SHORT_STALL_MS 3000 /* as long as an agent may stall before its node is silent */
 
 /* ---- callbacks from inside libraft */
 
@@ -337,11 +338,13 @@ bool raft_node_peer(const struct raft_node *node, size_t i, struct raft_node_pee
     if (node->closing || i >= node->raft.configuration.n) return false;
     const struct raft_server *server = &node->raft.configuration.servers[i];
     uint64_t heard_ms = raft_guard_peer_heard_ms(node->guard, server->id);
+    uint64_t silent_ms = heard_ms != 0 ? uv_now(node->loop) - heard_ms : UINT64_MAX;
     peer->id = server->id;
     g_strlcpy(peer->address, server->address, sizeof peer->address);
     peer->role = role_of(server->role);
-    peer->reachable = server->id == node->raft.id ||
-                      (heard_ms != 0 && uv_now(node->loop) - heard_ms <= node->election_timeout_ms);
+    peer->reachable = server->id == node->raft.id || silent_ms <= node->election_timeout_ms;
+    peer->is_down = !peer->reachable && (silent_ms > SHORT_STALL_MS ||
+                                         raft_guard_peer_has_hung_up(node->guard, server->id));
     peer->behind = entries_behind(node, i);
     return true;
 }

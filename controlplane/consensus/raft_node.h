@@ -132,12 +132,14 @@ uint64_t raft_node_snapshot_age_ms(const struct raft_node *node);
 enum raft_node_member_role { RAFT_NODE_SPARE, RAFT_NODE_STANDBY, RAFT_NODE_VOTER };
 const char *raft_node_role_name(enum raft_node_member_role role);
 /* One of the cluster's members by position; false past the last. `reachable`: it has responded
- * within the election timeout (leader only). */
+ * within the election timeout. `is_down`: it is not reachable, and a short stall of either machine
+ * does not explain that. Decisions use the former, and reports to operators the latter. Both are
+ * known only on the leader. */
 struct raft_node_peer {
     uint64_t id;
     char address[256];
     enum raft_node_member_role role;
-    bool reachable;
+    bool reachable, is_down;
     uint64_t behind; /* entries of the log that it lacks (leader only) */
 };
 bool raft_node_peer(const struct raft_node *node, size_t i, struct raft_node_peer *peer);

@@ -66,6 +66,7 @@ void raft_node_peer_hung_up(struct raft_node *node, uint64_t id)
 {
     g_assert(id != 0);
     if (!node->started || id == node->raft.id) return;
+    raft_guard_record_hangup(node->guard, id);
     struct raft_node_peer peer; /* libraft also keeps dialling removed servers */
     for (size_t i = 0; raft_node_peer(node, i, &peer); i++)
         if (peer.id == id) node->leader_timer.greetings = GREETINGS;

@@ -87,7 +87,7 @@ static void add_servers(struct problem_list *list, struct http_thread *thread,
         const struct follower_facts facts = {
             .machine = machine,
             .id = peer->id,
-            .reachable = peer->reachable,
+            .reachable = !peer->is_down,
             .catching_up = peer->log.catching_up && g_str_equal(peer->role, "voter"),
             .role = peer->role,
             .refusal = peer->refusal,

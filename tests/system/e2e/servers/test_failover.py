@@ -121,3 +121,34 @@ def test_the_leader_warns_while_the_disk_of_a_follower_is_slow(cluster):
         wait_until("the warning appears", warns_after_a_write, every=0.2)
         disk.set_flush_ms(0)
         wait_until("the warning ends without a write", lambda: not warns(), every=0.2)
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=Cluster, server_flags=("--election-ms", "1000"), agents=0)
+def test_a_follower_is_reported_at_once_if_it_has_exited_but_not_for_a_short_stall(cluster):
+    leader = cluster.server(cluster.wait_leader())
+    follower = cluster.server(1 + leader.number % 3)
+
+    def responds():
+        servers = cluster.api("GET", "/v1/cluster", server=leader.number)["servers"]
+        return next(each for each in servers if each["id"] == follower.number)["reachable"]
+
+    def is_reported():
+        problems = cluster.problems(server=leader.number)
+        return bool({"server_unreachable", "catching_up"} & problems.keys())
+
+    wait_until("the follower is well", lambda: responds() and not is_reported())
+    began = time.monotonic()
+    follower.freeze()
+    try:
+        assert leader.put("missed"), "a write failed"
+        wait_until("the stalled follower is reported", is_reported, every=0.05)
+        assert time.monotonic() - began > 2, "a short stall raised an error"
+    finally:
+        follower.thaw()
+    wait_until("the follower is well again", lambda: responds() and not is_reported())
+
+    follower.end()
+    wait_until("the leader misses the follower", lambda: not responds(), every=0.05)
+    assert is_reported(), "a follower that has exited was given the time of a stall"
+    follower.start()
