@@ -85,7 +85,14 @@ static void unset(ProtobufCMessage *message, const ProtobufCFieldDescriptor *fie
                    is_repeated ? sizeof(size_t) : sizeof(protobuf_c_boolean));
 }
 
-/* Unsets `omitted` at any depth, and adds the other fields that are set to `found`. */
+static bool is_empty_string(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field)
+{
+    return field->type == PROTOBUF_C_TYPE_STRING && field->label != PROTOBUF_C_LABEL_REPEATED &&
+           g_strcmp0(G_STRUCT_MEMBER(char *, message, field->offset), "") == 0;
+}
+
+/* Unsets `omitted` at any depth, and adds the other fields that are set to `found`, which maps each
+ * to whether it has had a value other than the empty string. */
 static void filter_message(ProtobufCMessage *message, const ProtobufCFieldDescriptor *omitted,
                            GHashTable *found)
 {
@@ -96,7 +103,9 @@ static void filter_message(ProtobufCMessage *message, const ProtobufCFieldDescri
             unset(message, field);
             continue;
         }
-        if (found != NULL) g_hash_table_add(found, (void *)field);
+        if (found != NULL && !g_hash_table_lookup(found, field))
+            g_hash_table_insert(found, (void *)field,
+                                GINT_TO_POINTER(!is_empty_string(message, field)));
         if (field->type != PROTOBUF_C_TYPE_MESSAGE) continue;
         void *member = G_STRUCT_MEMBER(void *, message, field->offset);
         if (field->label != PROTOBUF_C_LABEL_REPEATED) {
@@ -152,8 +161,11 @@ static void try_omissions(const GByteArray *bytes, const GArray *original)
     g_autoptr(GList) fields = g_hash_table_get_keys(found);
     EACH_LINKED (const ProtobufCFieldDescriptor, field, fields) {
         struct written_field *entry = g_hash_table_lookup(written_fields, field);
+        /* Most states have empty strings whose omission does not show. Trying them again in every
+         * state would take most of this program's time. */
+        bool is_worth_trying = !entry->was_written || g_hash_table_lookup(found, field) != NULL;
         entry->was_written = true;
-        if (entry->omission_was_detected) continue;
+        if (entry->omission_was_detected || !is_worth_trying) continue;
         g_autoptr(GByteArray) incomplete = filter_snapshot(bytes, field, NULL);
         g_autofree char *difference = restore_difference(incomplete, original);
         entry->omission_was_detected = difference != NULL;
