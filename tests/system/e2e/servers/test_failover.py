@@ -124,7 +124,7 @@ def test_the_leader_warns_while_the_disk_of_a_follower_is_slow(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, server_flags=("--election-ms", "1000"), agents=0)
+@pytest.mark.cluster(kind=Cluster, server_flags=STEADY_LEADER, agents=0)
 def test_a_follower_is_reported_at_once_if_it_has_exited_but_not_for_a_short_stall(cluster):
     leader = cluster.server(cluster.wait_leader())
     follower = cluster.server(1 + leader.number % 3)
