@@ -69,6 +69,9 @@ struct request_write {
     uint64_t taken_index;        /* with a key: the index at which it first arrived */
     Brood__Condition condition;  /* see request_condition */
     write_done done;
+    /* For a command that was derived from the state. It is called instead of responding if the
+     * refusal is retryable, and may write again. NULL: the refusal is the response. */
+    void (*derive_again)(struct request *request);
     uint32_t addresses_digest; /* of a LeaseRequest */
 };
 

@@ -88,7 +88,9 @@ static void finish_write(struct request *request, struct apply_result *result)
 {
     request->response.shown_index = result->index;
     request->response.original_index = result->original_index;
+    bool is_outdated = result->fault.retryable && request->write.derive_again != NULL;
     if (result->fault.code == FAULT_NONE) request->write.done(request, result);
+    else if (is_outdated) request->write.derive_again(request);
     else response_refusal(request, result);
 }
 

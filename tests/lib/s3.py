@@ -166,11 +166,11 @@ def wait_migrated(cluster):
 
 
 def change_store(cluster, settings):
-    """Returns the cluster's description. The leader may be changing the settings itself."""
+    """Returns the cluster's description. The cluster may be unavailable at first."""
 
     def accepted():
         response = cluster.request("PATCH", "/v1/cluster", {"files_store": settings}, timeout=60)
-        if response.status != 200 and not response.json["retryable"]:
+        if response.status == 409 or (response.status != 200 and not response.json["retryable"]):
             pytest.fail(f"the store is refused: {response.text}")
         return response.status == 200 and response.json
 

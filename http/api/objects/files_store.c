@@ -10,6 +10,8 @@
 #include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
 
+#define PROPOSALS_MAX 10
+
 Brood__FilesStore *files_store_describe(const struct state *state)
 {
     const Brood__ObjectStoreSettings *settings = state_object_settings(state);
@@ -31,6 +33,7 @@ struct selection_attempt {
     Brood__Bucket *bucket; /* NULL: the disks */
     Brood__PutCluster *put;
     write_done done;
+    unsigned proposals; /* so far */
 };
 
 static void attempt_clear(void *data)
@@ -63,14 +66,28 @@ static void test_bucket(void *data)
         fault_set(&attempt->transfer.fault, FAULT_CONFLICT, "/files_store", "%s", error->message);
 }
 
+/* The leader changes the settings too, as it moves and collects objects. If such a change commits
+ * first, the selection is derived again, because the client has set no condition. */
+static void propose_settings(struct request *request)
+{
+    struct selection_attempt *attempt = request->data;
+    struct fault fault;
+    if (!prepare_settings(request, &fault)) {
+        response_fault(request, &fault);
+        return;
+    }
+    attempt->proposals++;
+    request->write.derive_again = attempt->proposals < PROPOSALS_MAX ? propose_settings : NULL;
+    request_write(request, COMMAND(PUT_CLUSTER, .put_cluster = attempt->put), attempt->done);
+}
+
 static void on_tested(struct request *request, struct operation *operation)
 {
     struct selection_attempt *attempt = request->data;
     struct fault *fault = &attempt->transfer.fault;
     (void)operation;
-    if (fault->code == FAULT_NONE) prepare_settings(request, fault);
     if (fault->code != FAULT_NONE) response_fault(request, fault);
-    else request_write(request, COMMAND(PUT_CLUSTER, .put_cluster = attempt->put), attempt->done);
+    else propose_settings(request);
 }
 
 /* Without a key the secret stays plain, and may then enter the log only if no server has one. */

@@ -522,6 +522,19 @@ def test_the_only_server_that_reaches_the_bucket_becomes_the_leader(cluster):
         assert_stays("the leadership stays in place", lambda: cluster.wait_leader() == leader, 4)
 
 
+@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+def test_selecting_a_store_does_not_conflict_with_another_change_of_its_settings(cluster):
+    """The leader changes them at any time, as the other requests do here."""
+
+    def select(_):
+        cluster.api("PATCH", "/v1/cluster", {"files_store": DISKS})
+
+    change_store(cluster, DISKS)
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        for _ in range(20):
+            list(pool.map(select, range(4)))
+
+
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
 def test_a_failing_bucket_is_a_problem_and_a_stuck_move_can_be_reversed(cluster):
