@@ -33,6 +33,7 @@ static struct {
     pid_t check;          /* while CHECKING */
     int output;           /* likewise: the read end of its stdout and stderr */
     uint64_t start_ms;    /* how long a new agent may need until it has renewed the lease */
+    uint64_t reserve_ms;  /* the old agent is killed when only this much time is left */
     bool draining;        /* while REPLACING: the old agent has not ended or been killed yet */
     uint64_t began_ms, deadline_ms; /* of the stage */
 } reload = {.listener = -1, .client = -1};
@@ -123,7 +124,8 @@ static void replace_agent(void)
 {
     uint64_t now_ms = clock_boot_ms();
     uint64_t took_ms = now_ms - reload.began_ms, left_ms = time_left_ms(now_ms);
-    if (took_ms + took_ms / 2 > left_ms) {
+    uint64_t needed_ms = took_ms + took_ms / 2;
+    if (needed_ms > left_ms) {
         fail(KEPT ": a new agent might not renew the lease in time, because the machine or the "
                   "servers are too slow at the moment. A test start took %llu ms, and only %llu ms "
                   "are left",
@@ -132,6 +134,11 @@ static void replace_agent(void)
     }
     log_info("reload: replacing the agent");
     reload.start_ms = RENEW_MIN_MS + 2 * took_ms;
+    /* After a slow check, there is no time for two starts even now. Killing an agent that still
+     * renews the lease would gain none, and would break its calls. */
+    reload.reserve_ms = 2 * reload.start_ms;
+    if (reload.reserve_ms > left_ms - left_ms / 4) reload.reserve_ms = left_ms - left_ms / 4;
+    if (reload.reserve_ms < needed_ms) reload.reserve_ms = needed_ms;
     reload.draining = true;
     enter(REPLACING, DRAIN_MS);
     agent_process_restart(AGENT_PROGRAM_INSTALLED, SIGUSR1);
@@ -142,9 +149,9 @@ static void replace_agent(void)
  * while there is time to start the new program, and then the previous one. */
 static void await_old_agent(uint64_t now_ms)
 {
-    uint64_t limit_ms = time_left_ms(now_ms) / 2;
+    uint64_t left_ms = time_left_ms(now_ms), limit_ms = left_ms / 2;
     if (agent_process_is_restarting() && now_ms < reload.deadline_ms &&
-        limit_ms > reload.start_ms) {
+        left_ms > reload.reserve_ms) {
         loop_wake_at(now_ms + DRAIN_POLL_MS);
         return;
     }

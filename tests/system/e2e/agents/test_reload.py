@@ -165,6 +165,18 @@ def test_a_reload_is_refused_if_a_start_takes_longer_than_the_lease_allows(clust
     assert process_alive(agent), "a failed reload has ended the agent"
 
 
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=30000)
+def test_the_old_agent_may_finish_its_calls_although_the_check_was_slow(cluster):
+    """The lease has time for one such start, but not for two."""
+    cluster.put(cluster.witness_spec("web", partition="fence"))
+    script = f'#!/bin/sh\ncase "$*" in *--check) sleep 7;; esac\nexec {cluster.brood}.good "$@"\n'
+    with replaced(cluster.brood, script):
+        expect_success(cluster)
+    log = pathlib.Path(cluster.programs["agent-n1"].log).read_text("utf-8")
+    assert "the agent has stopped: exited with code 0" in log, "the old agent was killed"
+
+
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=["--lease-ms", "60000"])
 def test_on_a_full_disk_an_agent_is_reloaded_and_restarted_and_keeps_its_children(cluster):
