@@ -18,7 +18,6 @@ lib_LIBRARIES =
 include_HEADERS =
 pkglibexec_PROGRAMS =
 noinst_LIBRARIES =
-noinst_PROGRAMS =
 check_PROGRAMS =
 EXTRA_PROGRAMS =
 check_SCRIPTS =

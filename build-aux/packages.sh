@@ -3,9 +3,10 @@
 
 # To build and to run the examples. Check is among them so that the tests need no second run of configure.
 packages_build="libc6-dev ca-certificates check $(build-aux/needs debian | tr '\n' ' ')"
-# Additional packages for all tests, and for those that pytest runs.
-packages_test="curl jq binutils openssl xz-utils zstd iproute2 tzdata"
-packages_pytest="python3-pytest python3-pytest-timeout python3-jsonschema python3-websocket bind9-dnsutils clang flake8 man-db nftables patchelf shellcheck tcpdump wrk"
+# For ./runtests, then for the other scenarios, and for the checks of the source and the archives.
+packages_test="curl jq binutils e2fsprogs openssl xz-utils zstd iproute2 nftables tzdata python3-pytest python3-pytest-timeout python3-jsonschema python3-websocket"
+packages_scenarios="bind9-dnsutils man-db tcpdump wrk"
+packages_lint="clang flake8 patchelf shellcheck"
 # For tests that are skipped where these cannot be installed.
 packages_format="clang-format-19"
 packages_format_python="black"
@@ -113,6 +114,9 @@ check_system() {
     build-aux/needs system >&2 && { has_libraft "$(build_arguments "$1")" || build-aux/libraft --check; }
 }
 
+# These take a quarter less of the compiler's time than configure's default, which packages keep (docs/design/structure.md#tests).
+quick_cflags="-O1 -g1 -pipe"
+
 # build_in DIRECTORY [CONFIGURE-ARGUMENT...]: builds the tree (which is the current directory) out of tree.
 # Without arguments, a directory that was configured by hand keeps its arguments. make tracks changes in the tree, and
 # DIRECTORY/built-with records all other inputs. That file is written last, so that an interrupted run is repeated.
@@ -136,9 +140,10 @@ build_in() {
             find "$build_dir" -mindepth 1 -maxdepth 1 ! -name test-logs ! -name build.log -exec rm -rf {} +
         fi
         rm -f "$stamp"
-        has_libraft "$arguments" || build-aux/libraft >>"$build_log" 2>&1 || return 1
-        ./autogen.sh >>"$build_log" 2>&1 || return 1
-        (cd "$build_dir" && ../configure "$@") >>"$build_log" 2>&1 || return 1
+        has_libraft "$arguments" || build-aux/libraft >>"$build_log" 2>&1 &
+        ./autogen.sh >>"$build_log" 2>&1 || { wait $!; return 1; }
+        wait $! || return 1
+        (cd "$build_dir" && CFLAGS=${CFLAGS-$quick_cflags} ../configure "$@") >>"$build_log" 2>&1 || return 1
         built_with "$build_dir" "$arguments" >"$stamp.now"
         mv "$stamp.now" "$stamp"
     fi
@@ -146,9 +151,9 @@ build_in() {
 }
 
 # build_tests_in DIRECTORY [CONFIGURE-ARGUMENT...]: like build_in, and also builds the test programs.
-# Of those, only the simulation needs the optimizer.
+# Of those, only the helpers, such as the simulation, need the optimizer.
 build_tests_in() {
     build_in "$@" || { tail -n 100 "$1/build.log"; return 1; }
-    make -s -C "$1" -j"$(nproc)" tests/simulation/simulate >/dev/null &&
+    make -s -C "$1" -j"$(nproc)" test-helpers >/dev/null &&
         make -s -C "$1" -j"$(nproc)" check TESTS= CFLAGS='-O0 -g1' >/dev/null
 }

@@ -4,7 +4,9 @@
 
 #include <glib.h>
 #include <inttypes.h>
+#include <microhttpd.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <uv.h>

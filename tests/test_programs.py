@@ -15,24 +15,36 @@ VARIABLES = re.search(r"^AM_TESTS_ENVIRONMENT = ([^;]*);", MAKEFILES, re.M)[1]
 # Check forks for each test, and half of the sanitizers' time goes into looking for leaks when a
 # process exits. The tests of these programs can share a process.
 SELF_CONTAINED = r"/model/|/raft_fsm/|/test_(agent|decisions|verdict|cli|fixture)$"
+ONLY_COMPUTES = (
+    r"/(fuzz|simulation|model|raft_fsm|linearizability)/|/test_(decisions|fixture|tenants)$"
+)
 
 
-def sanitizer_environment(program):
-    # All seeds run without the sanitizers, and test_decoders.py gives the decoders random inputs.
-    environment = dict(os.environ, FEWER_SEEDS="1", FUZZ_ITERATIONS="0")
-    if re.search(SELF_CONTAINED, program):
-        environment["CK_FORK"] = "no"
-    if program.endswith("/test_raft_node_strangers"):
+def marks_of(program):
+    marks = [pytest.mark.basic] * program.startswith(("tests/unit/", "tests/simulation/"))
+    if re.search(ONLY_COMPUTES, program):
+        return [*marks, pytest.mark.background]
+    return marks
+
+
+def environment_of(program, has_sanitizers, suite):
+    environment = dict(os.environ)
+    if has_sanitizers or suite == "basic":
+        environment["FEWER_SEEDS"] = "1"
+        if re.search(SELF_CONTAINED, program):
+            environment["CK_FORK"] = "no"
+    if has_sanitizers and program.endswith("/test_raft_node_strangers"):
         del environment["ASAN_OPTIONS"]  # it sets its own
     return environment
 
 
+@pytest.mark.sanitized(also_plain=True)
 @pytest.mark.timeout(3000)
-@pytest.mark.parametrize("program", PROGRAMS)
-def test_the_program_passes(options, sanitizers, program):
+@pytest.mark.parametrize("program", [pytest.param(each, marks=marks_of(each)) for each in PROGRAMS])
+def test_the_program_passes(options, pytestconfig, program):
     path = ROOT / program if (ROOT / program).is_file() else f"{options.build}/{program}"
     command = ["env", *VARIABLES.split(), f"srcdir={ROOT}", path]
-    environment = sanitizer_environment(program) if sanitizers else None
+    environment = environment_of(program, options.sanitizers, pytestconfig.option.suite)
     run(*command, cwd=options.build, env=environment, stderr=subprocess.STDOUT)
 
 

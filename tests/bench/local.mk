@@ -1,21 +1,21 @@
 # tests/bench: figures, one `name value unit` a line, beside the limit and the peers of the same run.
-noinst_PROGRAMS += tests/bench/fixed tests/bench/writers
+test_helpers += tests/bench/fixed tests/bench/writers
 tests_bench_writers_SOURCES = tests/bench/writers.c
-noinst_PROGRAMS += tests/bench/records
+test_helpers += tests/bench/records
 tests_bench_records_SOURCES = tests/bench/records.c
 tests_bench_records_LDADD = $(AGENT_LIBS)
-noinst_PROGRAMS += tests/bench/spawns
+test_helpers += tests/bench/spawns
 tests_bench_spawns_SOURCES = tests/bench/spawns.c
-noinst_PROGRAMS += tests/bench/counter
+test_helpers += tests/bench/counter
 tests_bench_counter_SOURCES = tests/bench/counter.c
 tests_bench_counter_LDADD = $(LIBBROOD_LIBS)
 tests_bench_fixed_SOURCES = tests/bench/fixed.c
 tests_bench_fixed_LDADD = $(MHD_LIBS) $(UV_LIBS)
 if HAVE_CHECK
-noinst_PROGRAMS += tests/bench/sleepers
+test_helpers += tests/bench/sleepers
 tests_bench_sleepers_SOURCES = tests/bench/sleepers.c tests/unit/raft_fsm/build.c
 tests_bench_sleepers_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS)
-noinst_PROGRAMS += tests/bench/holds
+test_helpers += tests/bench/holds
 tests_bench_holds_SOURCES = tests/bench/holds.c tests/bench/holds_rig.c tests/bench/holds_rig.h \
 	tests/bench/holds_rollouts.c tests/unit/raft_fsm/build.c
 tests_bench_holds_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
@@ -24,5 +24,5 @@ EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/benc
 	tests/bench/call.lua tests/bench/keys.lua tests/bench/workerd.capnp tests/bench/workerd-counter.js
 
 .PHONY: bench
-bench: all
+bench: test-helpers
 	$(top_srcdir)/tests/bench/run --build . $(BENCH_FLAGS)

@@ -10,8 +10,7 @@ from tests.lib.harness import ROOT, run
 TARGETS = re.findall(r"^tests_fuzz_(\w+)_SOURCES", (ROOT / "tests/fuzz/local.mk").read_text(), re.M)
 
 
-@pytest.mark.extended
-@pytest.mark.sanitized_only
+@pytest.mark.search
 @pytest.mark.background
 @pytest.mark.parametrize("target", TARGETS)
 def test_the_decoder_survives_random_input(options, target):

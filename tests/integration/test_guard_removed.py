@@ -59,7 +59,6 @@ def test_only_test_programs_can_disable_the_guard(options):
     assert found == PROGRAMS, f"the programs that know {SWITCH}"
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(120)
 @pytest.mark.parametrize("hazard", HAZARDS)
 def test_each_test_of_the_hazard_passes_only_with_the_guard(options, hazard):

@@ -22,6 +22,7 @@ from tests.lib.harness import (
     process_alive,
     processes_of,
     skip_part,
+    violated,
     wait_until,
 )
 from tests.lib.programs import UNREACHABLE, Agent, Program, Server, connect, fetch, send_request
@@ -52,6 +53,7 @@ class Cluster:
 
     def __init__(self, tools, directory, port, servers=3, agents=0, server_flags=()):
         self.build, self.slow = tools.build, tools.slow
+        self.delays = getattr(tools, "delays", {})  # variables for the daemons: see delays.c
         self.brood = os.path.join(self.build, "brood")
         self.witness = os.path.join(self.build, "tests/system/e2e/witness")
         self.directory, self.port = directory, port
@@ -448,9 +450,8 @@ class Cluster:
                     faults.append(
                         f"{name}: pid {line_pid} lives although {pid} was started after it"
                     )
-        assert not faults, "; ".join(faults[:5]) + (
-            f" and {len(faults) - 5} more" if len(faults) > 5 else ""
-        )
+        if faults:
+            violated("; ".join(faults[:5]) + f" and {len(faults) - 5} more" * (len(faults) > 5))
 
     def starts(self, name):
         return [line for line in self.witness_log(name) if line[0] == "start"]
@@ -467,7 +468,7 @@ class Cluster:
                 with open(
                     os.path.join(self.directory, name), encoding="utf-8", errors="replace"
                 ) as file:
-                    raise AssertionError(f"the sanitizer reported:\n{file.read()[:6000]}")
+                    violated(f"the sanitizer reported:\n{file.read()[:6000]}")
 
 
 # For the spec of an exposed on-demand service. A secured agent without root would not start it.

@@ -7,6 +7,7 @@ import fcntl
 import http.client
 import os
 import pathlib
+import re
 import signal
 import socket
 import struct
@@ -17,6 +18,17 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]  # of the source tree
 
 # How long a test waits for something that must happen. Only a failing test waits this long.
 DEADLINE_S = 60
+CPUS = os.sched_getaffinity(0)
+# What brood, libc, GLib, Check, the sanitizers and `run` print when a program crashes.
+CRASH = re.compile(
+    r"trace of the .* on SIG(?!USR2).*|internal error: .*|Assertion .* failed|assertion failed: .*"
+    r"|Received signal \d+.*|==ERROR: \w+Sanitizer.*|: runtime error: .*"
+    r"|(?:exit code |ended with |exited with |returncode=|assert )(?:-[4-8]|-11|13[2-69])\b"
+)
+
+
+class DeadlineExpired(AssertionError):
+    """Something has not happened in time, perhaps only because the machine is busy."""
 
 
 class Unavailable(AssertionError):
@@ -37,7 +49,7 @@ def wait_until(what, condition, seconds=DEADLINE_S, every=0.02):
         except (OSError, http.client.HTTPException, AssertionError) as error:
             last = error
         if time.monotonic() > deadline:
-            raise AssertionError(f"not within {seconds:.1f} s: {what} (last: {last!r})")
+            raise DeadlineExpired(f"not within {seconds:.1f} s: {what} (last: {last!r})")
         time.sleep(every)
 
 
@@ -184,3 +196,16 @@ def remark(text):
 def skip_part(reason):
     """Reports that the test omits some of its checks on this machine. The test continues."""
     print(f"SKIPPED {reason}", flush=True)
+
+
+def found_known_fault(name):
+    """Lets the search count a fault that is expected until it is fixed."""
+    print(f"KNOWN FAULT {name}", flush=True)
+
+
+def violated(text):
+    """Fails the test for something that must never happen. Neither `wait_until` nor the gate will
+    try again."""
+    import pytest  # the benchmarks use this module without it
+
+    pytest.fail(text, pytrace=False)

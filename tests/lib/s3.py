@@ -1,5 +1,5 @@
-"""Real S3 servers that check signatures. `./runtests --all` installs them; a test is skipped if its
-server is missing."""
+"""Real S3 servers that check signatures. `./runtests --gate` installs them; a test is skipped if
+its server is missing."""
 
 import contextlib
 import fcntl

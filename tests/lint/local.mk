@@ -1,9 +1,10 @@
 # tests/lint: checks that read the source or the objects. test_lint.py runs them.
 EXTRA_DIST += $(wildcard $(srcdir)/tests/lint/check_*) tests/lint/pure_symbols
 
-# `make analyze` runs clang-tidy with .clang-tidy on each C file of the product, and `make analyze/FILE` on one.
+# `make analyze` runs clang-tidy with .clang-tidy on each C file of the product, and `make analyze ANALYZE="FILE..."` on some.
 # Releases of clang-tidy differ in what they find, so it is always the same one.
-analyzed = $(sort $(filter-out tests/% examples/%,$(filter %.c,$(DIST_SOURCES))))
+ANALYZE = %.c
+analyzed = $(sort $(filter-out tests/% examples/%,$(filter $(ANALYZE),$(DIST_SOURCES))))
 analyze/%: % $(BUILT_SOURCES)
 	@clang-tidy-19 --quiet $< -- -std=gnu11 -fno-caret-diagnostics $(DEFS) $(DEFAULT_INCLUDES) $(filter-out -MMD -MP,$(AM_CPPFLAGS)) $(CPPFLAGS)
 

@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from tests.lib.harness import ROOT, run
+from tests.runner import inputs
 
 pytestmark = pytest.mark.background
 
@@ -19,11 +20,6 @@ SHELL_SCRIPTS = """
 """.split()
 
 
-def slow(check):
-    return pytest.param(check, marks=pytest.mark.slow)
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("language", ["c", "python"])
 def test_the_source_is_formatted(language):
     status = subprocess.call([ROOT / "build-aux/format", "--check", language])
@@ -34,13 +30,13 @@ def test_the_source_is_formatted(language):
 
 @pytest.mark.parametrize(
     "check",
-    ["advice", "argument_order", "arrows", slow("python"), "rebuild", "references", "sizes"],
+    ["advice", "argument_order", "arrows", "python", "rebuild", "references", "sizes"],
 )
 def test_the_source_passes(check):
     run(f"tests/lint/check_{check}")
 
 
-@pytest.mark.parametrize("check", ["layers", slow("manual"), "purity"])
+@pytest.mark.parametrize("check", ["layers", "manual", "purity"])
 def test_the_build_passes(options, check):
     run(f"tests/lint/check_{check}", options.build)
 
@@ -49,12 +45,14 @@ def test_shellcheck_finds_nothing():
     run("shellcheck", "-x", "-e", "SC2046,SC2086,SC2317,SC2329", *SHELL_SCRIPTS)
 
 
-@pytest.mark.parametrize("path", ["bench/verdict.py", "lib/counters.py", "lib/pool.py"])
+@pytest.mark.parametrize(
+    "path", ["bench/verdict.py", "lib/counters.py", "runner/jobs.py", "runner/pool.py"]
+)
 def test_the_examples_in_the_docstrings_hold(path):
     run(sys.executable, "-B", "-m", "doctest", f"tests/{path}")
 
 
-@pytest.mark.extended
+@pytest.mark.release("analyzer")
 def test_the_analyzer_finds_a_null_dereference(directory):
     source = pathlib.Path(directory, "fault.c")
     source.write_text("int fault(int *pointer) { return pointer ? 0 : *pointer; }\n")
@@ -63,6 +61,11 @@ def test_the_analyzer_finds_a_null_dereference(directory):
     assert done.returncode != 0 and "NullDereference" in done.stdout, str(done)
 
 
-@pytest.mark.extended
-def test_the_analyzer_finds_nothing_in_the_product(options):
-    run("make", "-C", options.build, f"-j{os.cpu_count()}", "analyze")
+@pytest.mark.release("analyzer")
+def test_the_analyzer_finds_nothing_in_the_product(options, pytestconfig):
+    """In the gate, only in the C files that have changed, or whose own headers have."""
+    changes = inputs.changes(ROOT, "analyzer") if pytestconfig.option.suite == "gate" else None
+    only = []
+    if changes is not None and ".clang-tidy" not in changes:
+        only = ["ANALYZE=" + " ".join(path[:-1] + "c" for path in changes)]
+    run("make", "-C", options.build, f"-j{os.cpu_count()}", "analyze", *only)

@@ -164,7 +164,6 @@ def test_brood_and_the_json_schema_accept_the_same_forms_of_files(options, valid
 
 
 @pytest.mark.parametrize("definition", ["spec", "hook", "manifest"])
-@pytest.mark.slow
 def test_brood_enforces_the_ranges_of_the_json_schema(options, validator, definition):
     base = {"children": [SPEC]} if definition == "manifest" else SPEC
     prefix = "hooks.stop[]." if definition == "hook" else ""

@@ -12,7 +12,6 @@ from tests.lib.harness import ROOT
 pytestmark = pytest.mark.background
 
 
-@pytest.mark.extended
 @pytest.mark.needs("mkdocs")
 def test_the_site_is_built_with_a_search_index(directory):
     site = pathlib.Path(directory, "site")
@@ -26,7 +25,6 @@ def test_the_site_is_built_with_a_search_index(directory):
         assert "```" not in page.read_text("utf-8"), f"{page} has a code block that is not rendered"
 
 
-@pytest.mark.extended
 @pytest.mark.needs("mkdocs")
 def test_a_dead_link_or_an_unlisted_page_fails_the_site(directory):
     root = pathlib.Path(directory)

@@ -10,7 +10,7 @@ import pytest
 from tests.lib.harness import remark, run
 
 pytestmark = [
-    pytest.mark.extended,
+    pytest.mark.release("spin"),
     pytest.mark.background,
     pytest.mark.busy("spin"),
     pytest.mark.needs("spin", "gcc"),

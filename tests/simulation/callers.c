@@ -81,6 +81,11 @@ bool callers_use(const char *name)
     return g_str_has_prefix(name, SERVICE "/") || g_str_equal(name, CHILD);
 }
 
+const char *callers_counter(unsigned index)
+{
+    return index < COUNTERS ? callers.counters[index].name : NULL;
+}
+
 static struct attempt *attempt_of(uint64_t number)
 {
     g_assert(number < callers.attempts->len);
@@ -255,6 +260,7 @@ static void begin_operation(void *data)
     g_ptr_array_add(callers.operations, operation);
     operation->counter = draw_counter();
     operation->checked.name = operation->counter->name;
+    operation->checked.era = state_checks_era();
     operation->checked.adds = draw(2) == 0;
     if (operation->checked.adds) {
         g_autofree char *key = g_strdup_printf("%u", callers.operations->len);
@@ -339,14 +345,19 @@ static void change_parameter(void *data)
     world_in(draw(8 * SECOND), NULL, change_parameter, NULL, data);
 }
 
-void callers_begin(moment until, bool is_crowded)
+static void create_child(void)
 {
     const char *spec = "{\"command\":[\"/bin/work\"],\"channel\":true,\"shutdown_ms\":1000,"
                        "\"handoff_timeout_ms\":1000}";
+    workload_submit(workload_put(CHILD, spec, true), NULL, NULL);
+}
+
+void callers_begin(moment until, bool is_crowded)
+{
     callers.until = until;
     callers.is_crowded = is_crowded;
     synchronize_clocks();
-    workload_submit(workload_put(CHILD, spec, true), NULL, NULL);
+    create_child();
     release_good(NULL);
     for (unsigned i = 0; i < CALLERS; i++)
         world_in(3 * SECOND, NULL, begin_operation, NULL, NULL);
@@ -369,10 +380,19 @@ static bool needs_repair(const struct state *state)
     return false;
 }
 
+/* The copy may be older than the counters. */
+static void deploy_after_recovery(const struct state *state)
+{
+    if (callers.until == 0 || state_checks_era() == 0 || !workload_is_idle()) return;
+    if (state_child(state, CHILD) == NULL) create_child();
+    if (state_service(state, SERVICE) == NULL) release_good(NULL);
+}
+
 /* A program may decline to sleep for ever, and one that is silent is not asked again for ten
  * minutes: docs/reference/workers.md#sleep. Nothing is done while another worker could give way. */
 void callers_assist(const struct state *state)
 {
+    deploy_after_recovery(state);
     if (needs_repair(state)) release_good(NULL);
     if (!callers.is_crowded || state_service(state, SERVICE) == NULL ||
         service_place_shortage(state, SERVICE) == 0)

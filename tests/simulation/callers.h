@@ -21,12 +21,14 @@ void callers_begin(moment until, bool is_crowded);
 
 /* Whether the child of this name is one of the counters. */
 bool callers_use(const char *name);
+/* The name of a counter, from 0 on; NULL after the last. Borrowed until the world ends. */
+const char *callers_counter(unsigned index);
 /* The attempt whose number is the body of a call. Borrowed until the world ends. */
 struct counter_attempt *callers_attempt(uint64_t number);
 /* The node's agent has sent the result of a call. */
 void callers_take_result(const struct agent_node *node, const struct link_frame *result);
-/* After the last fault: repairs a broken release, and restarts workers whose failed hand-offs keep
- * others from a place. */
+/* After the last fault: deploys what a recovery has lost, repairs a broken release, and restarts
+ * workers whose failed hand-offs keep others from a place. */
 void callers_assist(const struct state *state);
 /* After the last fault: describes a call or an alarm that is outstanding (for g_free), or NULL. */
 char *callers_unsettled(void);

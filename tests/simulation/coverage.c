@@ -60,6 +60,8 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_WRITE_WITHOUT_QUORUM] = "state dropped without a quorum",
     [COVERED_WRITE_UNKNOWN] = "state's outcome unknown",
     [COVERED_STATE_DISCARDED] = "state of a trial discarded",
+    [COVERED_CALL_AFTER_RECOVERY] = "call stored after a recovery",
+    [COVERED_ALARM_AFTER_RECOVERY] = "alarm fired after a recovery",
     [COVERED_ALARM] = "alarm fired",
     [COVERED_REQUEST_QUEUED] = "request waited for a place",
     [COVERED_ALARM_QUEUED] = "alarm waited for a place",
@@ -142,13 +144,9 @@ const char *coverage_name(enum covered what)
     return names[what];
 }
 
-unsigned coverage_print(FILE *file, const uint64_t counts[static COVERED_COUNT])
+void coverage_print(FILE *file, const uint64_t counts[static COVERED_COUNT])
 {
-    unsigned zero = 0;
-    for (unsigned i = 0; i < COVERED_COUNT; i++) {
+    for (unsigned i = 0; i < COVERED_COUNT; i++)
         fprintf(file, "  %-30s %10" PRIu64 "%s\n", names[i], counts[i],
                 counts[i] == 0 ? "   NEVER" : "");
-        zero += counts[i] == 0;
-    }
-    return zero;
 }

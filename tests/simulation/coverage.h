@@ -140,6 +140,9 @@ enum covered {
     COVERED_BACK_AT_UNSAVED_FILES,
     COVERED_OBJECT_COLLECTED,
     COVERED_LOST_VERSION_SAVED,
+    /* These need a seed with recoveries. */
+    COVERED_CALL_AFTER_RECOVERY,
+    COVERED_ALARM_AFTER_RECOVERY,
     COVERED_COUNT
 };
 
@@ -149,7 +152,7 @@ static inline void coverage_count(enum covered what)
     coverage[what]++;
 }
 const char *coverage_name(enum covered what);
-/* Prints the counters and returns how many are zero. */
-unsigned coverage_print(FILE *file, const uint64_t counts[static COVERED_COUNT]);
+/* Prints the counters as lines of a name and a number. */
+void coverage_print(FILE *file, const uint64_t counts[static COVERED_COUNT]);
 
 #endif

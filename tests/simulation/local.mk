@@ -1,10 +1,6 @@
 # tests/simulation: the whole of brood in one process, on a simulated kernel, network and clocks.
-# Built for `make check`, or by name: who only wants to run brood does not wait for it.
 # warden_core.so is a copy of the warden for each node: it keeps its children in static memory.
-SIMULATION = tests/simulation/simulate tests/simulation/warden_core.so
-EXTRA_PROGRAMS += tests/simulation/simulate tests/simulation/warden_core.so
-check_DATA = $(SIMULATION)
-CLEANFILES += $(SIMULATION)
+test_helpers += tests/simulation/simulate tests/simulation/warden_core.so
 tests_simulation_warden_core_so_SOURCES = tests/simulation/warden_core.c tests/simulation/warden_kernel.h \
 	tests/simulation/warden_syscalls.h \
 	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/request_check.c \

@@ -202,6 +202,7 @@ static bool handle_line(const char *text, size_t size, void *data)
         handle_call(program, &line);
     } else if (strcmp(line.type, "alarm") == 0) {
         coverage_count(COVERED_ALARM);
+        if (state_checks_era() > 0) coverage_count(COVERED_ALARM_AFTER_RECOVERY);
         change_state(program, NULL, 0);
         respond_with_state(program, &line, "reply");
     } else if (line.id != 0) {

@@ -270,9 +270,11 @@ struct run_result run_seed(const struct run_options *options)
     workload_begin();
     file_checks_begin_replacements(setting.faults.until);
     if (!setting.faults.gentle) copy_jobs_begin_failures(setting.faults.until);
-    bool is_crowded = options->seed % 15 == 0 || options->seed % 15 == 9;
-    /* A recovery loses states, and in a gentle world no crash of an agent may restart a process. */
-    if (options->seed % 3 == 0 && !setting.faults.recoveries && !setting.faults.gentle)
+    /* key_checks.c expects that no change of a parameter is lost. */
+    bool is_crowded =
+        (options->seed % 15 == 0 || options->seed % 15 == 9) && !setting.faults.recoveries;
+    /* In a gentle world, no crash of an agent may restart a process. */
+    if (options->seed % 3 == 0 && !setting.faults.gentle)
         callers_begin(setting.faults.until, is_crowded);
     run_until(setting.faults.until);
     while (world_failure() == NULL && faults_active() > 0)

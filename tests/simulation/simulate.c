@@ -1,7 +1,7 @@
 /* simulate — runs brood in one process with simulated time, and injects faults.
  *
  *     simulate --seed N [--trace]         runs one world and prints its digest
- *     simulate --seeds N [--from M] [--jobs J] [--first] [--all-covered]
+ *     simulate --seeds N [--from M] [--jobs J] [--first]
  *                                         many worlds, in J processes; --first: up to a failure
  *     simulate [--trace] SCENARIO.txt...  hand-written scenarios: see scenario.h
  *     simulate --shrink N                 the fewest faults with which seed N still fails */
@@ -143,7 +143,7 @@ static void run_jobs(struct report *reports, unsigned jobs, uint64_t end)
     }
 }
 
-static int run_many(uint64_t from, uint64_t count, unsigned jobs, bool all_covered)
+static int run_many(uint64_t from, uint64_t count, unsigned jobs)
 {
     struct report sum = {.failed = 0};
     size_t size = (jobs + 1) * sizeof(struct report);
@@ -157,13 +157,12 @@ static int run_many(uint64_t from, uint64_t count, unsigned jobs, bool all_cover
     for (unsigned i = 0; i < jobs; i++)
         add_report(&sum, &reports[i]);
     munmap(reports, size);
-    unsigned zero = coverage_print(stdout, sum.coverage);
+    coverage_print(stdout, sum.coverage);
     double hours = (double)sum.simulated / 3600e6;
     printf("%" PRIu64 " seeds, %" PRIu64 " failed; %.1f simulated hours, %" PRIu64
            " faults, %" PRIu64 " events; %.0f simulated hours per minute and core\n",
            count, sum.failed, hours, sum.faults, sum.events, hours / (sum.took / 60));
-    if (all_covered && zero > 0) printf("FAILED: %u kinds of events never happened\n", zero);
-    return sum.failed > 0 || (all_covered && zero > 0);
+    return sum.failed > 0;
 }
 
 /* ---- fewer faults */
@@ -223,7 +222,7 @@ static void open_socket(void)
 static int usage(void)
 {
     fprintf(stderr, "usage: simulate --seed N [--trace] | --seeds N [--from M] [--jobs J] "
-                    "[--all-covered] [--first] | --shrink N "
+                    "[--first] | --shrink N "
                     "| [--trace] SCENARIO.txt...\n");
     return 2;
 }
@@ -232,7 +231,7 @@ static int run_arguments(int argc, char **argv)
 {
     uint64_t seed = 0, seeds = 0, from = 1, failing = 0;
     unsigned jobs = 1, scenarios = 0, wrong = 0;
-    bool shown = false, all_covered = false;
+    bool shown = false;
     for (int i = 1; i < argc; i++) {
         const char *value = i + 1 < argc ? argv[i + 1] : "";
         uint64_t number = g_ascii_strtoull(value, NULL, 10);
@@ -240,8 +239,6 @@ static int run_arguments(int argc, char **argv)
             shown = true;
         } else if (strcmp(argv[i], "--first") == 0) {
             first_only = true;
-        } else if (strcmp(argv[i], "--all-covered") == 0) {
-            all_covered = true;
         } else if (argv[i][0] != '-') {
             scenarios++;
             wrong += !scenario_run(argv[i], scratch, shown);
@@ -266,7 +263,7 @@ static int run_arguments(int argc, char **argv)
         return wrong > 0;
     }
     if (failing > 0) return shrink(failing);
-    if (seeds > 0) return run_many(from, seeds, jobs, all_covered);
+    if (seeds > 0) return run_many(from, seeds, jobs);
     return seed > 0 ? run_one(seed, shown) : usage();
 }
 

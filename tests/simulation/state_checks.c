@@ -12,6 +12,7 @@ struct kept {
     uint64_t create_index;
     unsigned version;
     bool is_of_service;
+    bool is_from_copy;   /* nothing has been committed since a recovery */
     uint64_t removed_ms; /* steady time */
 };
 
@@ -21,7 +22,7 @@ static struct {
     GArray *removed;    /* struct kept: what must return with its name */
     GHashTable *trials; /* name → struct trial_start, of its latest assignment */
     GHashTable *alive;  /* name → steady time at which it was last seen before its removal */
-    bool has_recovered;
+    unsigned era;
 } checks;
 
 void state_checks_open(void)
@@ -31,7 +32,7 @@ void state_checks_open(void)
     checks.removed = g_array_new(FALSE, FALSE, sizeof(struct kept));
     checks.trials = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.alive = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    checks.has_recovered = false;
+    checks.era = 0;
     version_add((struct version){.is_committed = true});
 }
 
@@ -136,13 +137,22 @@ static void check_refusal(const struct counter_attempt *attempt)
         world_fail("a call to %s was refused, but has taken effect", attempt->operation->name);
 }
 
+static bool descends_from(unsigned number, unsigned ancestor)
+{
+    while (number > ancestor)
+        number = version_get(number)->parent;
+    return number == ancestor;
+}
+
 static void commit_version(unsigned number)
 {
     struct version *version = version_get(number);
+    if (version->is_committed && checks.era > 0) return;
     version->is_committed = true;
     if (version->attempt == NULL) return;
     struct counter_operation *operation = version->attempt->operation;
-    if (operation->committed_as != 0)
+    bool is_lost = operation->era != checks.era && !descends_from(number, operation->committed_as);
+    if (operation->committed_as != 0 && !is_lost)
         world_fail("an addition to %s has counted twice, in versions %u and %u", operation->name,
                    operation->committed_as, number);
     operation->committed_as = number;
@@ -163,7 +173,9 @@ static void commit(const struct child_record *child, unsigned version)
     for (; ancestor > kept->version; ancestor = version_get(ancestor)->parent)
         commit_version(ancestor);
     /* After a recovery, a process that is adopted may have missed a version in the copy. */
-    if (ancestor != kept->version && !checks.has_recovered)
+    bool may_differ = callers_use(child->name) ? kept->is_from_copy : checks.era > 0;
+    kept->is_from_copy = false;
+    if (ancestor != kept->version && !may_differ)
         world_fail("version %u of %s is replaced by %u, which does not descend from it",
                    kept->version, child->name, version);
     if (version_get(version)->parent > kept->version) coverage_count(COVERED_COMMIT_SHARED);
@@ -214,7 +226,7 @@ static bool check_kept(const struct state *state, struct kept *kept)
 static void expect_return(const struct state *state, struct kept kept)
 {
     g_autofree char *service = worker_name_service(kept.name);
-    if (!kept.is_of_service || checks.has_recovered) return;
+    if (!kept.is_of_service || checks.era > 0) return;
     if (service != NULL && state_service(state, service) != NULL) return;
     /* The hand-off of a removed child is committed after its retention time has begun. */
     const struct child_record *child = state_child(state, kept.name);
@@ -240,9 +252,24 @@ static bool check_removed(const struct state *state, struct kept *kept)
     return false;
 }
 
+/* From now on, the counters must keep what the copy has. */
+static void follow_recovery(const struct state *state)
+{
+    for (unsigned i = 0; callers_counter(i) != NULL; i++) {
+        g_autoptr(child_scope) child = state_child_or_sleeper(state, callers_counter(i));
+        if (child == NULL || find_kept(child->name) != NULL) continue;
+        struct kept kept = {.create_index = child->create_index,
+                            .version = parse_version(stored_state_text(child->stored)),
+                            .is_from_copy = true};
+        g_strlcpy(kept.name, child->name, sizeof kept.name);
+        g_array_append_val(checks.kept, kept);
+    }
+}
+
 void state_checks_applied(const struct state *state, const Brood__Command *command,
                           const struct apply_result *result)
 {
+    if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) follow_recovery(state);
     for (guint i = 0; result->states != NULL && i < result->states->len; i++)
         follow_write(state, command->report->report->states[i], result->states->pdata[i]);
     for (guint i = checks.kept->len; i > 0; i--) {
@@ -258,13 +285,24 @@ void state_checks_applied(const struct state *state, const Brood__Command *comma
 
 void state_checks_recovered(void)
 {
-    checks.has_recovered = true;
+    checks.era++;
     g_array_set_size(checks.kept, 0);
     g_array_set_size(checks.removed, 0);
     g_hash_table_remove_all(checks.trials);
 }
 
+unsigned state_checks_era(void)
+{
+    return checks.era;
+}
+
 /* ---- what callers are told */
+
+static bool is_result_of(unsigned version, const struct counter_operation *operation)
+{
+    const struct counter_attempt *attempt = version_get(version)->attempt;
+    return attempt != NULL && attempt->operation == operation;
+}
 
 void state_checks_replied(const struct counter_attempt *attempt, unsigned version,
                           bool may_be_stale)
@@ -276,14 +314,15 @@ void state_checks_replied(const struct counter_attempt *attempt, unsigned versio
     if (!version_get(version)->is_committed || version_get(version)->is_discarded)
         world_fail("a reply reveals version %u of %s, which is not committed", version,
                    operation->name);
-    else if (operation->adds && version != operation->committed_as)
+    else if (operation->adds && !is_result_of(version, operation))
         world_fail("an addition to %s returns version %u, but has resulted in %u", operation->name,
                    version, operation->committed_as);
     else if (!operation->adds && version < last_undiscarded(attempt->oldest_allowed) &&
-             !may_be_stale)
+             !may_be_stale && operation->era == checks.era)
         world_fail("a read of %s returns version %u, after %u was committed", operation->name,
                    version, attempt->oldest_allowed);
     if (operation->adds) coverage_count(is_replayed ? COVERED_CALL_REPLAYED : COVERED_CALL_STORED);
+    if (operation->adds && checks.era > 0) coverage_count(COVERED_CALL_AFTER_RECOVERY);
 }
 
 void state_checks_refused(struct counter_attempt *attempt)

@@ -9,7 +9,10 @@
  *     exactly what the trial has found.
  *   - Only the current epoch of a name commits.
  *   - No addition is committed twice, and no call that was reported as having no effect.
- *   - A reply shows a committed version, which is at least as new as the call. */
+ *   - A reply shows a committed version, which is at least as new as the call.
+ *
+ * A recovery returns each name to the version of the copy, or to that of a process that it adopts.
+ * An addition that is lost in this way may be committed again, but never on top of itself. */
 #ifndef BROOD_SIMULATION_STATE_CHECKS_H
 #define BROOD_SIMULATION_STATE_CHECKS_H
 
@@ -21,6 +24,7 @@ struct counter_operation {
     bool adds;             /* otherwise it reads */
     uint64_t alarm_at_ms;  /* for an addition to set, unless an alarm is pending; or 0 */
     unsigned committed_as; /* the version that an addition has resulted in, or 0 */
+    unsigned era;          /* state_checks_era when it began */
 };
 struct counter_attempt {
     struct counter_operation *operation;
@@ -66,6 +70,8 @@ const struct trial_start *state_checks_discarded(const struct state *state,
                                                  const struct child_record *child);
 /* The servers continue from an older copy, so only later commits must be kept. */
 void state_checks_recovered(void);
+/* The number of recoveries so far. */
+unsigned state_checks_era(void);
 /* An agent has released this reply. `may_be_stale`: its node may have outlived its lease. */
 void state_checks_replied(const struct counter_attempt *attempt, unsigned version,
                           bool may_be_stale);

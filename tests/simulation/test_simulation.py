@@ -1,43 +1,41 @@
-"""Runs the simulation for more seeds than `make check` does, and the mutants. The seeds are fixed,
-so a failure is a regression."""
+"""Runs the simulation for more seeds than `make check` does."""
 
-import os
+import re
+import subprocess
 
 import pytest
 
-from tests.lib.harness import run
+from tests.lib.harness import CPUS
 
-pytestmark = [pytest.mark.background, pytest.mark.parameters(seeds=500, first=1)]
+pytestmark = pytest.mark.background
 
-MUTANTS = ["tests/simulation/mutants", "tests/unit/controlplane/scope_mutants"]
-FIRST_RECOVERY_SEED = 1000000
-
-
-def simulate(build, first, count, *flags):
-    seeds = ["--from", str(first), "--seeds", str(count)]
-    run(f"{build}/tests/simulation/simulate", *seeds, "--jobs", str(os.cpu_count()), *flags)
+FIRST_RECOVERY_SEED = 1000000  # see run.h
 
 
-def test_random_faults_break_no_guarantee(options):
-    simulate(options.build, options.first, options.seeds // 5 + 1)
+def simulate(options, first, count, jobs=1):
+    """Returns the situations that no seed has provoked."""
+    program = f"{options.build}/tests/simulation/simulate"
+    command = [program, "--from", str(first), "--seeds", str(count), "--jobs", str(jobs)]
+    done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
+    failures = [
+        f"{program} --seed {seed} --trace  # {reason}"
+        for seed, reason in re.findall(r"^seed (\d+) FAILED: (.*)", done.stdout, re.M)
+    ]
+    assert done.returncode == 0, "\n".join(failures) or done.stdout
+    counts = re.findall(r"^  (.*?) +(\d+)(?: +NEVER)?$", done.stdout, re.M)
+    assert counts, done.stdout
+    return {situation for situation, count in counts if count == "0"}
 
 
-@pytest.mark.slow
-def test_random_faults_break_no_guarantee_and_provoke_every_situation(options):
-    simulate(options.build, options.first, options.seeds, "--all-covered")
+@pytest.mark.parameters(seeds=500, first=1)
+def test_the_first_seeds_break_no_guarantee_and_provoke_every_situation(options):
+    missing = simulate(options, options.first, options.seeds, len(CPUS))
+    first = FIRST_RECOVERY_SEED - 1 + options.first
+    assert missing & simulate(options, first, options.seeds // 10, len(CPUS)) == set()
 
 
-def test_recoveries_from_older_copies_break_no_guarantee(options):
-    simulate(options.build, FIRST_RECOVERY_SEED - 1 + options.first, options.seeds // 10 + 1)
-
-
-@pytest.mark.parametrize("script", MUTANTS, ids=os.path.basename)
-def test_every_mutant_applies_to_the_source(script):
-    run(script, "--check")
-
-
-@pytest.mark.manual
-@pytest.mark.timeout(4 * 3600)
-@pytest.mark.parametrize("script", MUTANTS, ids=os.path.basename)
-def test_every_mutant_is_caught(script):
-    run(script)
+@pytest.mark.search
+def test_new_seeds_break_no_guarantee(options):
+    """Only a few in each run, because the gate repeats all of them if one fails."""
+    simulate(options, 1 + options.seed % FIRST_RECOVERY_SEED, 15)
+    simulate(options, FIRST_RECOVERY_SEED + options.seed, 6)

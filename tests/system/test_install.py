@@ -8,10 +8,9 @@ import subprocess
 import pytest
 
 from tests.lib.cluster import DevCluster
-from tests.lib.harness import ROOT, call, free_port, run, skip_part
+from tests.lib.harness import ROOT, call, free_port, run
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("setting", ["--with-libraft={prefix}", "PKG_CONFIG_PATH={lib}/pkgconfig"])
 def test_configure_finds_libraft_or_says_why_it_is_unsuitable(directory, setting):
     # A source directory without build-libraft, which would take precedence over pkg-config.
@@ -76,9 +75,10 @@ def test_the_installed_programs_pages_and_examples_work(options, directory, netw
         assert cluster.programs["dev"].stop() == 0, "exit code of brood dev"
 
 
-@pytest.mark.extended
+@pytest.mark.release("distcheck")
 @pytest.mark.background
-def test_the_tarball_is_complete_and_passes_distcheck(options):
+@pytest.mark.busy
+def test_the_tarball_passes_distcheck(options):
     """It is built with clang, whose warnings differ from gcc's. Of the unit tests, only those that
     read files from the tree are run."""
     tests = "tests/fuzz/fuzz_json tests/unit/lib/model/test_model tests/unit/http/test_http"
@@ -88,28 +88,19 @@ def test_the_tarball_is_complete_and_passes_distcheck(options):
         "DISTCHECK_CONFIGURE_FLAGS=--enable-werror CC=clang CFLAGS=-O0",
         *(f"check_PROGRAMS={tests}", f"TESTS={tests}", "check_DATA=", "VERBOSE=1"),
     )
-    if (ROOT / ".git").exists():
-        tarball = max(pathlib.Path(options.build).glob("brood-*.tar.xz"), key=os.path.getmtime)
-        packed = {name.partition("/")[2] for name in call("tar", "-tf", tarball).splitlines()}
-        tracked = call("git", "ls-files", ":!:*.gitignore", ":!:*.gitkeep", cwd=ROOT).splitlines()
-        assert sorted(set(tracked) - packed) == [], "the files that the tarball lacks"
 
 
-@pytest.mark.extended
 @pytest.mark.background
-def test_the_source_builds_with_the_sanitizers(pytestconfig):
-    """Makes the build with which --sanitizers repeats other tests."""
-    build = pytestconfig.option.sanitizers or pytest.skip("--sanitizers is not given")
-    arguments = ["--enable-sanitizers=address,undefined", "--enable-werror", "CFLAGS=-Og -g1"]
-    if libraft := os.environ.get("CHECKED_LIBRAFT"):
-        arguments.append(f"--with-libraft={os.path.realpath(libraft)}")
-    else:
-        skip_part("assertions and sanitizers inside libraft need CHECKED_LIBRAFT")
-    script = '. build-aux/packages.sh && build_tests_in "$@"'
-    run("sh", "-c", script, "sh", os.path.relpath(build, ROOT), *arguments)
+@pytest.mark.busy
+def test_the_tarball_has_every_tracked_file(options, directory):
+    if not (ROOT / ".git").exists():
+        pytest.skip("the source is not a git checkout")
+    call("make", "-C", options.build, "distdir", f"distdir={directory}/brood")
+    tracked = call("git", "ls-files", ":!:*.gitignore", ":!:*.gitkeep", cwd=ROOT).splitlines()
+    assert [name for name in tracked if not os.path.exists(f"{directory}/brood/{name}")] == []
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(1200)
 def test_the_source_builds_with_the_oldest_supported_glibc(directory):
     """SYSROOT has glibc 2.34 and the headers of Linux 5.14, as RHEL 9 does. The other libraries are

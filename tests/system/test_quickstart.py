@@ -13,6 +13,7 @@ def try_suggested_commands(output):
         run("sh", "-c", command)
 
 
+@pytest.mark.basic
 @pytest.mark.timeout(600)
 @pytest.mark.busy
 def test_quickstart_starts_the_examples_once_and_stops_them(directory, network):

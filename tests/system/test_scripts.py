@@ -4,7 +4,7 @@ import pytest
 
 from tests.lib.harness import run
 
-pytestmark = [pytest.mark.manual, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 
 
 @pytest.mark.root

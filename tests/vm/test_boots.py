@@ -7,7 +7,7 @@ from tests.lib.harness import assert_stays, remark
 from tests.lib.writer import Writer
 from tests.vm.guest_cluster import AS_ROOT, HOST_NAME, SLEEP, NewMachine, TwoMachines
 
-pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 UNITS = ("brood-server", "brood-agent")
 # Appends a line to a file in its state directory at each start.

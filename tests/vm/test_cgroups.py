@@ -5,7 +5,7 @@ import pytest
 from tests.lib.harness import remark
 from tests.vm.guest_cluster import AS_ROOT, SLEEP
 
-pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 ONCE = ["--restart", "temporary"]
 # Waits for SIGCONT, so that it does not slow down the start of the others.

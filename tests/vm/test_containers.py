@@ -8,7 +8,7 @@ import pytest
 from tests.lib import podman
 from tests.vm.guest_cluster import AS_ROOT, HOST_NAME, PORT, TwoMachines
 
-pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 
 @pytest.mark.timeout(900)

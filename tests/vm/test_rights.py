@@ -9,7 +9,7 @@ from tests.lib.harness import remark
 from tests.vm.guest_cluster import NewMachine
 from tests.vm.image import GUEST_ADDRESS
 
-pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 SECRET = "only-an-example"
 # Root makes this list, because a child could guess names in a directory that it cannot list.

@@ -5,7 +5,7 @@ import pytest
 from tests.lib.harness import assert_stays, remark
 from tests.vm.image import GUEST_ADDRESS, GUEST_NAME
 
-pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 MOUNT = f"mount -t nfs4 {GUEST_ADDRESS}:/srv/export /var/lib/shared"
 # Keeps a file open, appends a record each second, and flushes every fifth. It lists the flushed

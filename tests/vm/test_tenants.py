@@ -9,7 +9,7 @@ import pytest
 from tests.lib import tenants
 from tests.vm.image import GUEST_ADDRESS
 
-pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 PROXY_PORT = 4780
 NODE_SERVICES = f"""

@@ -8,7 +8,7 @@ import pytest
 from tests.lib.harness import assert_stays, remark, wait_until
 from tests.vm.guest_cluster import AS_ROOT, HOST_NAME, SLEEP, TwoMachines
 
-pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 # The modification time of /mnt/started tells when it was started on that machine.
 WRITER = [*AS_ROOT, "--shutdown", "1s", "--", "sh", "-c"] + [

@@ -4,7 +4,7 @@ import pytest
 
 from tests.lib import known_load
 
-pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 
 @pytest.mark.timeout(400)

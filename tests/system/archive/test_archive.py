@@ -60,7 +60,6 @@ def make_archive(build, *variables):
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.slow
 @pytest.mark.busy
 def test_a_cluster_runs_from_the_archive_on_this_machine(options, network):
     # Built for this machine's glibc, so that the test also passes on systems after Debian 12.
@@ -71,7 +70,7 @@ def test_a_cluster_runs_from_the_archive_on_this_machine(options, network):
     run(f"{HERE}/check", archive, str(free_port()))
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_cluster_runs_from_the_archive_on_a_minimal_debian(options, release):

@@ -45,7 +45,7 @@ def attempt(build, kind, name):
     return row
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(7200)
 @pytest.mark.parameters(names="", jobs=4)
 @pytest.mark.parametrize("kind", SUITES)

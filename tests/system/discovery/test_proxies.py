@@ -83,7 +83,7 @@ def start_proxies(cluster, place):
         program.start()
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.root
 @pytest.mark.needs("traefik", "caddy")
 @pytest.mark.timeout(240)
@@ -146,7 +146,7 @@ def test_a_rollout_loses_no_request_behind_traefik_and_caddy(options, cluster):
     wait_until("Traefik answers 503 without a member", lambda: request("Traefik") == "GET: 503")
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.root
 @pytest.mark.needs("haproxy")
 @pytest.mark.timeout(240)

@@ -120,7 +120,7 @@ def start_redis(cluster):
     cluster.environment["REDIS_URL"] = f"unix://{socket}"
 
 
-@pytest.mark.extended
+@pytest.mark.release("recipes")
 @pytest.mark.needs("/usr/bin/puma", "/usr/bin/uvicorn", "/usr/bin/sidekiq", "redis-server")
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2, lease_ms=15000)

@@ -48,7 +48,7 @@ def try_commands(release, user, commands, directory):
         assert machine.processes() == [], "the processes that are left"
 
 
-@pytest.mark.extended
+@pytest.mark.release("fresh")
 @pytest.mark.busy
 @pytest.mark.timeout(2400)
 def test_quickstart_works_on_debian_13(directory):
@@ -57,7 +57,7 @@ def test_quickstart_works_on_debian_13(directory):
     try_commands("trixie", "ann", [START], directory)
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("user", COMMANDS)
 @pytest.mark.parametrize("release", ["bookworm", "trixie", "forky"])

@@ -276,7 +276,7 @@ def move_services(machine):
     )
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.root
 @pytest.mark.timeout(3600)
 def test_services_move_from_systemd_while_they_are_used(options):

@@ -5,7 +5,7 @@ HISTORY_FILES = tests/system/linearizability/history.c tests/system/linearizabil
 	tests/system/linearizability/search.c tests/system/linearizability/search.h \
 	tests/system/linearizability/window.c tests/system/linearizability/window.h
 
-noinst_PROGRAMS += tests/system/linearizability/check_history
+test_helpers += tests/system/linearizability/check_history
 tests_system_linearizability_check_history_SOURCES = tests/system/linearizability/check_history.c $(HISTORY_FILES)
 tests_system_linearizability_check_history_LDADD = $(GLIB_LIBS)
 

@@ -133,7 +133,7 @@ def check_spoiled(options, path):
 
 @pytest.mark.timeout(300)
 @pytest.mark.parameters(seconds=25, clients=24, rate=350)
-@pytest.mark.cluster(kind=PartitionableServers)
+@pytest.mark.cluster(kind=PartitionableServers, servers=3)
 @pytest.mark.busy
 def test_operations_during_faults_are_linearizable(options, cluster):
     path = os.path.join(cluster.directory, "history")

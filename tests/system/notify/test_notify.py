@@ -32,9 +32,9 @@ def pause_a_rollout(cluster):
     return wait(release("/bin/false"), "paused")
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(300)
-@pytest.mark.cluster(kind=ManagedCluster, agents=4, lease_ms=3000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=4, lease_ms=3000)
 def test_one_message_for_each_problem_and_one_for_its_end(cluster):
     receiver = Receiver(cluster)
     start_example(cluster, "chat", "--report-after 5s --resolve-after 5s", WEBHOOK_URL=receiver.url)

@@ -79,7 +79,6 @@ def typescript_client(options):
 
 @pytest.mark.timeout(900)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=10000)
-@pytest.mark.extended
 def test_a_generated_typescript_client_deploys(typescript_client, cluster):
     with open(DESCRIPTION, encoding="utf-8") as file:
         assert yaml.safe_load(file) == cluster.api(
@@ -118,8 +117,7 @@ def ajv(options):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.cluster(kind=Cluster, agents=1, server_flags=STEADY_LEADER)
-@pytest.mark.extended
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=1, server_flags=STEADY_LEADER)
 def test_ajv_accepts_every_response(ajv, cluster):
     api = exercise_everything(cluster)
     with open("responses.json", "w", encoding="ascii") as file:
@@ -159,7 +157,7 @@ def java_client(options):
     )
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.needs("javac")
 @pytest.mark.timeout(900)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1, server_flags=["--lease-ms", "5000"])

@@ -8,8 +8,8 @@ import http.server
 import itertools
 import json
 import os
+import pwd
 import re
-import shlex
 import shutil
 import ssl
 import subprocess
@@ -19,7 +19,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import ROOT, remark, run, wait_until
+from tests.lib.harness import ROOT, free_port, remark, run, wait_until
 from tests.lib.isolation import run_isolated
 from tests.system.operating import stand_ins
 from tests.system.operating.stand_ins import MACHINES, NODES, PATIENCE_S
@@ -144,7 +144,7 @@ done"""
 
 # The cluster that ./quickstart starts. test_quickstart.py tests that script itself.
 DEV = f"""
-brood dev --servers 3 --agents 3 --data-dir "$PWD/.brood" >/var/log/dev.log 2>&1 &
+brood dev --servers 3 --agents 3 --data-dir "$PWD/.brood" --http-port 4700 >dev.log 2>&1 &
 until [ "$(brood node ls 2>/dev/null | grep -c ' ready ')" = 3 ]; do kill -0 $!; sleep 0.1; done
 trap "kill -CONT \\$(cat .brood/*-*.pid) || true; kill $!; wait" EXIT
 brood apply -f examples/examples.json --wait
@@ -226,23 +226,6 @@ def try_after_quickstart(page, machines, environment, start=QUICKSTART):
     begun = time.monotonic()
     machines["desk"].shell(start + script_of(page), environment)
     return f"{len(blocks(page, 'sh'))} blocks of commands, {time.monotonic() - begun:.1f} s"
-
-
-# The source and the build may be private, so the user gets copies.
-AS_AN_ORDINARY_USER = f"""
-mkdir build
-cp "$BROOD_BUILD"/brood{{,-warden,-runner,-unpack}} build
-cp -r {ROOT}/examples .
-chown -R nobody . /var/log
-chmod a+x .. ../..
-export PATH="$PWD/build:$PATH"
-setpriv --reuid nobody --regid "$(id -g nobody)" --clear-groups bash -euc """
-
-
-def try_as_an_ordinary_user(page, machines, environment):
-    """Such a user has no cgroups."""
-    machines["desk"].shell(AS_AN_ORDINARY_USER + shlex.quote(DEV + script_of(page)), environment)
-    return f"{len(blocks(page, 'sh'))} blocks of commands"
 
 
 def expect_cluster(machine, environment, voters, nodes):
@@ -359,7 +342,6 @@ AFTER_INIT = [
 PAGES = {
     **dict.fromkeys(AFTER_INIT, try_after_init),
     "examples/examples.json#after-init": try_other_examples,
-    "README.md": try_as_an_ordinary_user,
     "docs/tutorials/getting-started.md": try_after_quickstart,
     "docs/tutorials/workers.md": try_after_quickstart,
     "docs/tutorials/web-workers.md": try_after_quickstart,
@@ -369,17 +351,12 @@ PAGES = {
     "docs/guides/packages.md": try_growing,
 }
 MARKS = {
-    **dict.fromkeys(AFTER_INIT, pytest.mark.manual),
-    "examples/examples.json#after-init": [pytest.mark.manual, pytest.mark.needs("node")],
-    "README.md#after-init": pytest.mark.extended,
-    "docs/tutorials/web-workers.md": [pytest.mark.extended, pytest.mark.needs("fossil")],
-    "docs/tutorials/getting-started.md": pytest.mark.manual,  # takes half a minute
-    "docs/tutorials/production.md": [
-        pytest.mark.extended,
-        pytest.mark.needs("caddy", "gunicorn", "pg_virtualenv"),
-    ],
-    "docs/guides/operating.md": pytest.mark.slow,
-    "docs/guides/packages.md": pytest.mark.extended,
+    **dict.fromkeys(AFTER_INIT, pytest.mark.release),
+    "examples/examples.json#after-init": [pytest.mark.release, pytest.mark.needs("node")],
+    "README.md#after-init": (),
+    "README.md#a-cluster-of-three-machines": pytest.mark.basic,
+    "docs/tutorials/web-workers.md": pytest.mark.needs("fossil"),
+    "docs/tutorials/production.md": pytest.mark.needs("caddy", "gunicorn", "pg_virtualenv"),
 }
 
 
@@ -440,3 +417,23 @@ def try_page(build, name, scratch):
 def test_the_commands_of_the_page_work(options, directory, page):
     passed = run_isolated(lambda: try_page(options.build, page, directory), seconds=None)
     assert passed, f"the commands of {page} failed; see the captured output"
+
+
+@pytest.mark.basic
+@pytest.mark.timeout(300)
+def test_the_examples_of_the_readme_work_for_an_ordinary_user(options, directory, network):
+    """The ports differ, because the cluster of ./quickstart may be running. The source and the
+    build may be private, so the user gets copies."""
+    port, script = free_port(), DEV + script_of((ROOT / "README.md").read_text("utf-8"))
+    script = script.replace("4700", str(port)).replace("4703", str(port + 3))
+    os.mkdir(f"{directory}/build")
+    for program in ("", "-warden", "-runner", "-unpack"):
+        shutil.copy(f"{options.build}/brood{program}", f"{directory}/build")
+    shutil.copytree(ROOT / "examples", f"{directory}/examples")
+    environment = dict(os.environ, BROOD_ADDR=f"http://127.0.0.1:{port}", HOME=directory)
+    environment["PATH"] = f"{directory}/build:{environment['PATH']}"
+    user = {}
+    if os.geteuid() == 0:
+        run("chown", "-R", "nobody", directory)
+        user = {"user": "nobody", "group": pwd.getpwnam("nobody").pw_gid, "extra_groups": []}
+    run("bash", "-euc", script, cwd=directory, env=environment, **user)

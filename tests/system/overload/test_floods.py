@@ -14,7 +14,7 @@ from tests.system.e2e.deploy.test_keys import SPEC as REPLIES
 from tests.system.e2e.security.test_authorization import SPEC, example, holder, new_token
 from tests.system.overload.flood import Flood
 
-pytestmark = [pytest.mark.extended, pytest.mark.alone]
+pytestmark = [pytest.mark.release("floods"), pytest.mark.alone]
 
 GROWTH_MAX_KIB = 256 * 1024
 SIMULATED_NODES = 20
@@ -114,7 +114,7 @@ def serve_other_token(cluster, servers):
 
 @pytest.mark.timeout(1500)
 @pytest.mark.parameters(replicas=5000, connections=100, flood_ms=300, routes="")
-@pytest.mark.cluster(kind=LabelledCluster, lease_ms=15000)
+@pytest.mark.cluster(kind=LabelledCluster, servers=3, lease_ms=15000)
 def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
     cluster.disable_witnesses()  # they would hide late renewals
     for node in ("n1", "n2"):

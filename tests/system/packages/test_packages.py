@@ -1,7 +1,7 @@
 """The Debian packages on machines of their own: systemd boots in namespaces, from a minimal Debian
 that debootstrap has made.
 
-    pytest-3 -m manual tests/system/packages [--package=FILE]
+    pytest-3 -m release tests/system/packages [--package=FILE]
 
 Three machines form a cluster with the commands of README.md. Where a child must
 survive, it must keep its pid. Packages are for the release that they were built on, but those of
@@ -437,7 +437,7 @@ def booted(release, package, count, also=()):
         shutil.rmtree(folder)
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.root
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("release", RELEASES)

@@ -19,7 +19,7 @@ files: local
 placement: {require: [node == m4]}
 """
 
-pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(1800)]
 
 
 def do(machine, command, status=0, stdin=""):

@@ -201,7 +201,7 @@ def report(what, clients):
     remark(f"{len(durations)} {what}, of which the slowest took {max(durations):.2f} s")
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.root
 @pytest.mark.timeout(3600)
 @pytest.mark.parameters(old="HEAD~1", new="HEAD")

@@ -212,7 +212,7 @@ def cut_off_follower(cluster):
     agree(cluster, "follower is back")
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.needs("prometheus", "promtool")
 @pytest.mark.timeout(600)
 @pytest.mark.parameters(lease=5.0)

@@ -17,7 +17,7 @@ from tests.system.partitions.joined import JoinedMachines
 from tests.system.partitions.recipes import RECIPES, apply, brood
 
 pytestmark = [
-    pytest.mark.extended,
+    pytest.mark.release("recipes"),
     pytest.mark.root,
     pytest.mark.needs("podman", "runc", "busybox"),
     pytest.mark.timeout(300),

@@ -187,7 +187,7 @@ def move_with_data(nodes, home, other):
     nodes.has_its_rows("copied and moved", other)
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.needs(PROGRAMS / "initdb")
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=Nodes)
@@ -203,7 +203,7 @@ def test_postgresql_never_starts_without_its_data(cluster):
     move_with_data(cluster, home, other)
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.needs(PROGRAMS / "initdb")
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(kind=Nodes)

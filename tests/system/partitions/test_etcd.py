@@ -110,7 +110,7 @@ def power_cut(cluster, client):
     ready_pids(cluster)
 
 
-@pytest.mark.extended
+@pytest.mark.release("recipes")
 @pytest.mark.needs("/usr/bin/etcd")
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=Nodes, servers=1, lease_ms=None, census_every=0.5)

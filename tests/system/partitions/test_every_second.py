@@ -103,7 +103,7 @@ def stepped_clocks(directory):
     return {name: [f"BROOD_CLOCK_STEP={step_file(directory, name)}"] for name in SERVERS}
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(420)
 @pytest.mark.parameters(seconds=300)
 @pytest.mark.cluster(preload=stepped_clocks)

@@ -152,7 +152,7 @@ def longest_gap(samples):
     return max(later - earlier for earlier, later in zip(answered, answered[1:]))
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.needs("arping")
 @pytest.mark.timeout(1400)
 @pytest.mark.parameters(faults=50, lease=2.0, naive=False)

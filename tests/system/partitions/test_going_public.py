@@ -36,7 +36,7 @@ http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler)
 """
 
 pytestmark = [
-    pytest.mark.manual,
+    pytest.mark.release,
     pytest.mark.root,
     pytest.mark.timeout(300),
     pytest.mark.cluster(kind=JoinedMachines, servers=1, agents=3, lease_ms=None),

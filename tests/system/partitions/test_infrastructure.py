@@ -48,7 +48,6 @@ def set_round_trip(cluster, milliseconds):
         cluster.wires.slow_down(machine, f"delay={milliseconds // 4}")
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(300)
 @machines(DEFAULT_LEASE, servers=1, agents=1)
 def test_an_agent_behind_a_firewall_is_reported_until_its_port_is_open(cluster):
@@ -62,7 +61,6 @@ def test_an_agent_behind_a_firewall_is_reported_until_its_port_is_open(cluster):
 # ------------------------------------------------------------ slow and lossy links
 
 
-@pytest.mark.extended
 @pytest.mark.parameters(seconds=8)  # 10 s are tolerated, but a busy machine may stall for two more
 @machines(DEFAULT_LEASE)
 def test_a_pause_of_the_whole_network_stops_no_child(cluster, options):
@@ -73,7 +71,6 @@ def test_a_pause_of_the_whole_network_stops_no_child(cluster, options):
     expect_no_stop(cluster, children, cluster.lease_ms / 1000 - options.seconds)
 
 
-@pytest.mark.extended
 @machines(DEFAULT_LEASE, servers=1, agents=1)
 def test_a_call_outlasts_a_pause_of_the_network(cluster):
     counters = Counters(cluster, 1, idle_ms=0)
@@ -110,7 +107,6 @@ def test_status_and_metrics_warn_while_a_node_renews_slowly(cluster):
     assert seconds > cluster.lease_ms / 20 / 1000, f"the slowest renewal takes {seconds} s"
 
 
-@pytest.mark.extended
 @pytest.mark.parameters(seconds=20)
 @machines(DEFAULT_LEASE)
 def test_packet_loss_on_distant_links_stops_no_child(cluster, options):
@@ -121,7 +117,6 @@ def test_packet_loss_on_distant_links_stops_no_child(cluster, options):
     expect_no_stop(cluster, children, options.seconds)
 
 
-@pytest.mark.extended
 @machines(servers=1)
 def test_children_start_elsewhere_if_only_small_packets_reach_their_node(cluster):
     """The node's renewals and grants fit into such packets, but its assignments do not."""
@@ -147,7 +142,6 @@ def expect_leader_loss_stops_no_other_child(cluster, children):
     wait_until(f"{lost} runs elsewhere", lambda: cluster.starts(lost)[1:], every=0.25)
 
 
-@pytest.mark.extended
 @machines(DEFAULT_LEASE)
 def test_distant_servers_replace_their_leader_in_time(cluster):
     children = start_replicas(cluster)
@@ -157,7 +151,6 @@ def test_distant_servers_replace_their_leader_in_time(cluster):
 
 
 @machines(DEFAULT_LEASE, slow_disks=True)
-@pytest.mark.slow
 def test_servers_with_slow_disks_replace_their_leader_in_time(cluster):
     children = start_replicas(cluster)
     cluster.set_flush_ms(500)
@@ -206,7 +199,6 @@ def test_a_drained_reboot_of_the_only_servers_machine_stops_no_child(cluster):
     expect_no_stop(cluster, children, 1)
 
 
-@pytest.mark.extended
 @machines(servers=1)
 def test_an_outage_that_ends_node_by_node_stops_no_child(cluster):
     children = start_replicas(cluster)
@@ -242,7 +234,6 @@ def test_a_partition_does_not_stop_a_child_that_is_bound_to_its_data(cluster):
     expect_no_stop(cluster, [child], 1)
 
 
-@pytest.mark.extended
 @machines(servers=1, agents=5)
 def test_nodes_that_return_run_their_children_while_another_is_still_missing(cluster):
     missing, *returning = children = start_replicas(cluster)

@@ -151,7 +151,7 @@ def test_nodes_that_reach_only_the_followers_keep_their_children(cluster):
     }, "where new ones run"
 
 
-@pytest.mark.manual
+@pytest.mark.release
 def test_a_one_way_partition_replaces_the_leader_and_restarts_no_child(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
@@ -193,7 +193,7 @@ def test_a_partition_within_the_guaranteed_length_restarts_no_child(cluster):
     )
 
 
-@pytest.mark.manual
+@pytest.mark.release
 def test_ten_percent_packet_loss_restarts_no_child(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
@@ -224,7 +224,7 @@ def test_delayed_duplicated_and_reordered_packets_restart_no_child(cluster):
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
-@pytest.mark.manual
+@pytest.mark.release
 def test_a_total_partition_fences_all_children_until_it_heals(cluster):
     """No node reaches a leader or a witness, so each fences its own; nothing is lost."""
     cluster.witnesses(6)
@@ -459,7 +459,7 @@ def test_a_firewall_that_drops_udp_is_reported_before_an_outage(cluster):
     assert pids(cluster) == before, "pids and epochs"
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(150)
 @pytest.mark.cluster(servers=1)
 def test_children_fail_over_if_only_the_reports_of_their_node_are_lost(cluster):

@@ -19,7 +19,7 @@ from tests.lib.programs import Program
 from tests.system.partitions.joined import JoinedMachines
 from tests.system.partitions.machines import NET
 
-pytestmark = pytest.mark.manual
+pytestmark = pytest.mark.release
 
 NODES, NAMES = 5, 10
 PRIORITY = -12  # nice value of the simulated nodes

@@ -67,7 +67,7 @@ async def under_load(cluster, operation, count, rate):
     return requests
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(250)
 @pytest.mark.parameters(lease=7.5, rate=100, delay=3.0)
 def test_planned_stops_lose_no_request(options, proxies, cluster):

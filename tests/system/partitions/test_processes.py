@@ -208,7 +208,7 @@ def rates(rate):
     return lambda directory: {server: [f"BROOD_CLOCK_RATE={rate}"] for server in ("s1", "s2", "s3")}
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.cluster(preload=rates(1.02))
 def test_clock_drift_of_2_percent_causes_no_overlap(cluster):
     """1 % too fast there and 1 % too slow here: as far apart as is promised."""
@@ -220,7 +220,7 @@ def test_clock_drift_of_2_percent_causes_no_overlap(cluster):
     cluster.census.check()
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.cluster(preload=rates(3))
 def test_excessive_clock_drift_causes_an_overlap_that_the_tests_detect(cluster):
     """Far outside of what is promised: this shows that the census and the witness logs would see

@@ -49,7 +49,7 @@ def report(cluster, lost, requests):
     assert not faults, f"these did not follow the move: {faults}"
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(250)
 @pytest.mark.parameters(lease=7.5, rate=100)
 def test_proxies_follow_the_loss_of_a_node(options, proxies, cluster):

@@ -9,7 +9,7 @@ import pytest
 from tests.lib.harness import wait_until
 from tests.lib.writer import Writer
 
-pytestmark = pytest.mark.manual
+pytestmark = pytest.mark.release
 
 NAMES = 6
 LONGEST_FAULT = 1.8  # leases

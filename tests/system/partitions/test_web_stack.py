@@ -19,7 +19,7 @@ def release(cluster, addition, exits=0):
     apply(cluster, "web-stack.yaml", exits, build=brood(cluster, "push", program), version=version)
 
 
-@pytest.mark.extended
+@pytest.mark.release("recipes")
 @pytest.mark.needs("/usr/bin/pg_ctlcluster", "/usr/bin/gunicorn", "/usr/sbin/haproxy")
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=Nodes, servers=1, agents=2, lease_ms=None, census_every=0.5)

@@ -263,15 +263,8 @@ class FaultDriver(FilesDriver):
     # ------------------------------------------------------------ membership
 
     def create(self):
-        first, *others = self.model.servers
-        self.admin.set_up("init", "--cluster", "shop", "--recovery-key", "recovery.key")
-
-        def has_node():
-            return self.admin.inspect("node", "show", first).returncode == 0
-
-        self.wait("the first node has registered", has_node)
-        self.fleet.token = self.admin.brood("token", "create", "test", "--admin", "all").strip()
-        for name in others:
+        self.fleet.init(self.admin)
+        for name in self.model.servers[1:]:
             self.join(name, is_server=True)
         self.await_machines()
         # Otherwise the check of removed machines could not fail.

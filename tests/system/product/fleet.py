@@ -11,6 +11,7 @@ import http.client
 import itertools
 import os
 import pathlib
+import re
 import select
 import shlex
 import shutil
@@ -21,6 +22,8 @@ import subprocess
 import time
 import uuid
 
+import pytest
+
 from tests.lib import harness
 from tests.lib.harness import call, wait_until
 from tests.lib.programs import send_request
@@ -29,8 +32,11 @@ from tests.system.partitions import machines
 COMMAND_S = 240
 KEEP_ALIVE_S = 5  # far less than a server allows
 PROGRAMS = "brood", "brood-warden", "brood-runner", "brood-gateway", "brood-unpack"
-DISK_SIZE = "400M"
+DISK_BYTES = 400 << 20
+MAX_DELAY_MS = 32  # with --delays; the default election timeout is only ten times as long
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, struct.pack("I", 2)
+# Exit code 137 comes from the test's own SIGKILL.
+CRASH = re.compile(r"unit: exit code 1(?!37)\d\d|trace of .* on SIG|internal error: .*")
 # $0 is the file with the boot id, and $1 the unit's cgroup.
 UNIT = """mount --bind "$0" /proc/sys/kernel/random/boot_id && echo $$ >"$1/cgroup.procs" || exit
     shift
@@ -60,11 +66,11 @@ def set_timeout(connection, seconds):
 class Disk:
     """An ext4 file system whose device is a file in memory, so other tests cannot slow it down."""
 
-    def __init__(self, image, mount_point):
+    def __init__(self, image, mount_point, size):
         self.image, self.mount_point = image, mount_point
         self.filler = mount_point / "filler"
         mount_point.mkdir()
-        call("mkfs.ext4", "-q", "-m0", "-b4096", "-N20000", image, DISK_SIZE)
+        call("mkfs.ext4", "-q", "-m0", "-b4096", "-N20000", image, f"{size >> 20}M")
 
     def mount(self):
         call("mount", "-o", "loop,errors=remount-ro", self.image, self.mount_point)
@@ -94,7 +100,7 @@ class Machine:
         self.home = pathlib.Path("/run", name)
         self.hardware = pathlib.Path("/run/hardware", name)  # what is not on its disk
         self.hardware.mkdir(parents=True)
-        self.disk = Disk(self.hardware / "disk", self.home)
+        self.disk = Disk(self.hardware / "disk", self.home, fleet.disk_bytes)
         self.cgroup = os.path.join(fleet.cgroup, name)
         self.enabled = []  # the units that start at boot
         self.units = {}
@@ -119,7 +125,7 @@ class Machine:
             f"--net=/run/netns/{self.name}",
             "env",
             f"XDG_CONFIG_HOME={self.home}/user",
-            f"LD_PRELOAD={self.fleet.clock}",
+            *(f"{name}={value}" for name, value in self.fleet.variables.items()),
             f"BROOD_CLOCK_STEP={self.hardware}/clock",
             self.fleet.brood,
             *map(str, arguments),
@@ -324,7 +330,8 @@ class Fleet:
     Programs and disks are in a private /run, in which isolated keys see only what they are given.
     Logs and the children's `records` are in `directory`, which is kept after a failure."""
 
-    def __init__(self, tools, directory):
+    def __init__(self, tools, directory, disk_bytes):
+        self.disk_bytes = disk_bytes
         self.build, self.slow, self.directory = tools.build, tools.slow, directory
         assert harness.isolate() and harness.isolate_mounts(), "namespaces cannot be made"
         call("mount", "-t", "tmpfs", "none", "/run")
@@ -333,7 +340,12 @@ class Fleet:
         os.mkdir(self.records)
         os.chmod(self.records, 0o777)
         self.brood, *_ = [self.install(name) for name in PROGRAMS]
-        self.clock = self.install("tests/system/partitions/clock.so")
+        preloads = ["tests/lib/delays.so"] * bool(tools.delays)
+        preloads.append("tests/system/partitions/clock.so")
+        self.variables = tools.delays | {
+            "LD_PRELOAD": ":".join(map(self.install, preloads)),
+            "DELAYS_MAX_MS": MAX_DELAY_MS,
+        }
         self.workspace = pathlib.Path(directory, "workspace")  # the operator's files
         self.workspace.mkdir()
         self.cgroup = os.path.join(machines.cgroup_root(), os.path.basename(directory))
@@ -372,5 +384,39 @@ class Fleet:
         (self.workspace / name).parent.mkdir(exist_ok=True)
         (self.workspace / name).write_text(text)
 
-    def close(self):
-        machines.destroy(self.cgroup)
+    def init(self, machine):
+        """Creates the cluster on its first machine."""
+        machine.set_up("init", "--cluster", "shop", "--recovery-key", "recovery.key")
+
+        def has_node():
+            return machine.inspect("node", "show", machine).returncode == 0
+
+        wait_until("the first node has registered", has_node, every=0.25)
+        self.token = machine.brood("token", "create", "test", "--admin", "all").strip()
+
+    def crashes(self):
+        """The lines in the daemons' logs that show one."""
+        logs = pathlib.Path(self.directory).glob("m*.log")
+        return [f"{log}: {line}" for log in logs for line in CRASH.findall(log.read_text())]
+
+
+def raise_priority():
+    """The daemons have their default timeouts, which assume a machine that is not overloaded."""
+    os.nice(-5)
+    with contextlib.suppress(OSError):
+        pathlib.Path("/proc/self/autogroup").write_text("-5")
+
+
+@contextlib.contextmanager
+def new_fleet(options, directory, disk_bytes=DISK_BYTES):
+    """Skips the test if there can be none, and fails it if a daemon has crashed."""
+    if reason := why_not():
+        pytest.skip(reason)
+    raise_priority()
+    fleet = Fleet(options, directory, disk_bytes)
+    try:
+        yield fleet
+        if crashes := fleet.crashes():
+            harness.violated("\n".join(crashes))
+    finally:
+        machines.destroy(fleet.cgroup)

@@ -4,8 +4,6 @@ their duration."""
 
 import contextlib
 import dataclasses
-import pathlib
-import re
 import time
 import typing
 
@@ -548,15 +546,12 @@ def an_ordinary_operation_raises_no_problem(seen):
 
 
 def no_daemon_has_crashed(seen):
-    """Exit code 137 comes from the test's own SIGKILL."""
-    crash = r"unit: exit code 1(?!37)\d\d|trace of .* on SIG|internal error: .*"
-    for log in pathlib.Path(seen.driver.fleet.directory).glob("m*.log"):
-        assert re.findall(crash, log.read_text()) == [], log
+    assert seen.driver.fleet.crashes() == []
 
 
 def the_cluster_is_healthy(seen):
     """This also shows that root on every server can use the command line."""
-    harmless = OF_THE_HOST | OF_THE_PAST | seen.memory.get("lingering", set())
+    harmless = OF_THE_HOST | OF_THE_PAST
     problems = seen.driver.problems()
     assert [each for each in problems if each["code"] not in harmless] == []
     expected = int(any(each["severity"] == "error" for each in problems))

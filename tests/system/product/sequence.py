@@ -1,6 +1,5 @@
 """Performs operations on a new cluster, and judges every step."""
 
-import collections
 import concurrent.futures
 import contextlib
 import copy
@@ -8,10 +7,8 @@ import dataclasses
 import threading
 import time
 
-import pytest
-
-from tests.lib.harness import wait_until
-from tests.system.product import known_faults, properties
+from tests.lib.harness import violated, wait_until
+from tests.system.product import properties
 from tests.system.product.driver import PATIENCE_S, Reply, Style
 from tests.system.product.faults import FaultDriver
 from tests.system.product.journal import Journal
@@ -49,7 +46,6 @@ class Sequence:
         self.last = None  # the Observation of the previous step
         self.steps = 0
         self.stray_elections = 0  # steps without a fault in which the leader has changed
-        self.found = collections.Counter()  # the steps in which each known fault has occurred
 
     def set_up(self, is_restless):
         for steps in machines.first_machines, workloads.first_release, keys.first_release:
@@ -65,7 +61,7 @@ class Sequence:
         self.follow(perform(self.model, self.dice, names[0]))
         assert not self.dice.script, f"{self.dice.script[0]} cannot be performed there"
         check_commands(self.dice.performed[first_operation:], self.fleet.commands[first_command:])
-        self.require(self.eventually(properties.AT_REST, self.last), self.last)
+        self.require(self.eventually(properties.AT_REST, self.last))
 
     def follow(self, steps):
         result = None
@@ -114,7 +110,7 @@ class Sequence:
             result = self.act(step.action, fault)
             seen.reply = result if isinstance(result, Reply) else None
             found = violations([properties.the_response_has_the_expected_outcome], seen)
-            self.require(found, seen)
+            self.require(found)
             self.choose_admin(after)
             found = self.reach_goals(seen)
         self.users.discard(step.discards)
@@ -126,7 +122,7 @@ class Sequence:
         seen.has_fault = is_fault or has_election
         self.stray_elections += has_election and not is_fault
         found += self.inspect(seen)
-        self.require(found + violations(properties.INVARIANTS, seen), seen)
+        self.require(found + violations(properties.INVARIANTS, seen))
         self.last = seen
 
     def allow_losses(self, names, saved):
@@ -223,19 +219,9 @@ class Sequence:
         seen.requests += users.requests[first:]
         return found
 
-    def require(self, found, seen):
-        """Fails unless known faults explain all of these violations."""
-        names = [known_faults.explanation(violation, seen) for violation in found]
-        for name in set(filter(None, names)):
-            self.fleet.note(f"# a known fault: {name}")
-            self.found[name] += 1
-            lingering = self.memory.setdefault("lingering", set())
-            lingering.update(known_faults.KNOWN_FAULTS[name].lingering)
-        unexplained = [
-            f"{each.property}: {each.target or ''}: {each.text}"
-            for each, name in zip(found, names)
-            if name is None
-        ]
-        if unexplained:
+    def require(self, found):
+        """Fails if there are any violations."""
+        if found:
+            lines = [f"{each.property}: {each.target or ''}: {each.text}" for each in found]
             status = self.driver.admin.inspect("status")
-            pytest.fail("\n".join([*unexplained, "", status.stdout + status.stderr]), pytrace=False)
+            violated("\n".join([*lines, "", status.stdout + status.stderr]))

@@ -211,7 +211,7 @@ def compare_packages(options, totals):
                     compare_file(f"{options.build}/brood", path, totals)
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.needs("systemd-analyze")
 @pytest.mark.timeout(3600)
 @pytest.mark.parameters(count=1000)

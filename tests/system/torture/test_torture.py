@@ -223,8 +223,8 @@ def with_rounds(count):
     "kind",
     [
         pytest.param("kill", marks=with_rounds(4)),
-        pytest.param("disk", marks=[with_rounds(2), pytest.mark.slow]),
-        pytest.param("eio", marks=[with_rounds(3), pytest.mark.slow]),
+        pytest.param("disk", marks=with_rounds(2)),
+        pytest.param("eio", marks=with_rounds(3)),
     ],
 )
 def test_no_acknowledged_write_is_lost_or_doubled(options, directory, kind):
@@ -234,7 +234,6 @@ def test_no_acknowledged_write_is_lost_or_doubled(options, directory, kind):
 
 @pytest.mark.timeout(600)
 @pytest.mark.parameters(minutes=0.1, rate=2000, hold=False)
-@pytest.mark.slow
 def test_a_frozen_peer_costs_no_memory_and_catches_up(options, directory):
     with torture(options, directory, "frozen-peer") as run:
         frozen_peer(run, options.minutes)

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from tests.lib.pool import CPUS
+from tests.lib.harness import CPUS
 
 
 def pytest_itemcollected(item):

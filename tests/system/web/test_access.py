@@ -12,7 +12,7 @@ from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.web.webdriver import Browser
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver")]
+pytestmark = pytest.mark.needs("chromedriver")
 
 # Each way in which a page can cause a request.
 FORM = """const frame = document.createElement('iframe'), form = document.createElement('form');

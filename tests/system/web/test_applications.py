@@ -33,7 +33,6 @@ def manifest(stage, commit, directory, canary=0):
     }
 
 
-@pytest.mark.extended
 @pytest.mark.needs("chromedriver")
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)

@@ -18,7 +18,6 @@ from tests.system.e2e.files.test_versions import archive
 from tests.system.web.webdriver import Browser
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.needs("chromedriver"),
     pytest.mark.shared_process("dashboard"),
 ]

@@ -60,7 +60,6 @@ def create_sleepers(cluster, count):
         list(pool.map(create, range(32)))
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(600)
 @pytest.mark.parameters(keys=700, load_s=0)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)

@@ -70,7 +70,6 @@ class Page(View):
         self.click("[data-action=review]")
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, screenshots):

@@ -7,7 +7,6 @@ from tests.system.web.test_dashboard import View
 from tests.system.web.webdriver import Browser
 
 
-@pytest.mark.extended
 @pytest.mark.needs("chromedriver")
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)

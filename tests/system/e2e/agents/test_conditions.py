@@ -119,7 +119,7 @@ def test_old_artifacts_make_room_for_a_download(cluster):
         assert not old.exists(), "the old artifacts are still there"
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=2)
 def test_a_release_moves_a_replica_from_a_full_node(cluster):
@@ -146,7 +146,7 @@ def test_a_release_moves_a_replica_from_a_full_node(cluster):
         assert release(2 << 20) == "n2", "the node of the second release"
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_a_node_that_cannot_record_an_exit_fails_over_and_keeps_its_held_child(cluster):

@@ -153,7 +153,6 @@ def test_an_unplaceable_child_is_pending_with_a_reason_until_a_node_fits(cluster
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.slow
 def test_one_apply_starts_and_spreads_a_thousand_children(cluster):
     began = time.monotonic()
     plan = cluster.apply(

@@ -77,6 +77,7 @@ def wait_rebalanced(cluster):
 
 
 @pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=3)
 def test_a_rebalance_makes_exactly_the_moves_of_its_dry_run(cluster):
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
     cluster.apply(
@@ -123,7 +124,7 @@ def test_a_rebalance_makes_exactly_the_moves_of_its_dry_run(cluster):
 
 # With these timers the leader stays although its followers are frozen for a moment.
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, server_flags=SLOW_TIMERS, agents=2)
+@pytest.mark.cluster(kind=Cluster, servers=3, server_flags=SLOW_TIMERS, agents=2)
 def test_a_rebalance_names_its_moves_although_they_begin_before_it_answers(cluster):
     cluster.api("PATCH", "/v1/nodes/n2", {"eligible": False})
     cluster.apply([cluster.witness_spec("w", count=2)])
@@ -156,6 +157,7 @@ def test_a_rebalance_names_its_moves_although_they_begin_before_it_answers(clust
 
 
 @pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=3)
 def test_an_automatic_rebalance_survives_a_leader_change(cluster):
     cluster.run("rebalance", "--policy", "on_join")
     assert cluster.get("/v1/cluster").json["rebalance"] == "on_join", "the setting"
@@ -296,7 +298,7 @@ def whereis(cluster, name, server=1):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_an_external_name_expires_unless_it_is_refreshed(cluster):
     body = {"address": "10.0.0.9", "ports": {"sql": 5432}, "meta": {"team": "a"}, "ttl_ms": 600000}
     cluster.api("PUT", "/v1/names/db", body, status=201, server=2)

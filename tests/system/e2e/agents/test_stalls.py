@@ -216,7 +216,6 @@ def while_ready(cluster, condition):
     return check
 
 
-@pytest.mark.extended
 @pytest.mark.alone
 @pytest.mark.timeout(240)
 @pytest.mark.cluster(servers=1, agents=1)

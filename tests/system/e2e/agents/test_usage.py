@@ -132,7 +132,6 @@ def check_stalled_agent(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=MixedCluster, servers=1, agents=2, lease_ms=30000)
-@pytest.mark.slow
 def test_usage_is_measured_with_and_without_cgroups(cluster):
     def on(node):
         return {"placement": {"require": [f"node == {node}"]}, "user": str(os.getuid())}

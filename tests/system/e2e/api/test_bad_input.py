@@ -8,6 +8,8 @@ import pytest
 
 from tests.lib.harness import DEADLINE_S, wait_until
 
+pytestmark = pytest.mark.sanitized
+
 GOOD = {"name": "x", "command": ["/bin/true"]}
 
 
@@ -649,6 +651,7 @@ def snapshot(cluster):
 
 
 @pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=3)
 def test_invalid_input_returns_an_error_with_the_field_and_changes_nothing(cluster):
     cluster.put({"name": "there", "command": ["/bin/sleep", "100000"]})
     before = snapshot(cluster)
@@ -713,7 +716,7 @@ def send_raw(port, data, wait):
         pass
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_malformed_http_does_not_crash_a_server(cluster):
     pids = [cluster.pid(f"server-{server}") for server in (1, 2, 3)]
     body = json.dumps(GOOD).encode()

@@ -9,6 +9,8 @@ import pytest
 
 from tests.lib.harness import DEADLINE_S, wait_until
 
+pytestmark = pytest.mark.sanitized
+
 SLEEP = ["/bin/sleep", "100000"]
 HEADERS = ("X-Brood-Index", "X-Brood-Leader", "X-Brood-Last-Contact-Ms", "X-Request-Id")
 
@@ -18,7 +20,7 @@ def both(cluster):
     return (leader, 1 + leader % 3)
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_responses_have_the_standard_headers_and_obey_preconditions(cluster):
     cluster.put({"name": "c", "command": SLEEP})
     for server in both(cluster):
@@ -72,7 +74,7 @@ def test_responses_have_the_standard_headers_and_obey_preconditions(cluster):
                 assert answer.status == 200, f"{write} {path} with {condition}: {answer}"
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_action_routes_name_unknown_and_invalid_fields(cluster):
     fence = cluster.put({"name": "c", "command": SLEEP})["fence"]
     for server in both(cluster):
@@ -127,7 +129,7 @@ def test_action_routes_name_unknown_and_invalid_fields(cluster):
             ), f"topic={topic}"
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_a_head_response_has_no_body(cluster):
     """So that the next answer on the connection is not taken for the body that was not to come."""
     cluster.put({"name": "c", "command": ["/bin/sh", "-c", "echo hello; exec sleep 100000"]})
@@ -162,7 +164,7 @@ def test_a_head_response_has_no_body(cluster):
                 connection.close()
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
     manifest = {"application": "shop", "children": [{"name": "web", "count": 2, "command": SLEEP}]}
     for server in both(cluster):
@@ -203,7 +205,7 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
     assert problem["field"] == "/application", "a child alone makes no application"
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_wait_stopped_awaits_a_job_and_rejects_a_permanent_child(cluster):
     job = {"name": "job", "restart": "transient", "command": ["/bin/sh", "-c", "sleep 0.5"]}
     for server in both(cluster):
@@ -280,7 +282,7 @@ def test_the_start_command_waits_for_children_in_parallel(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(agents=1, restart=False)
+@pytest.mark.cluster(servers=3, agents=1, restart=False)
 def test_a_server_without_a_leader_returns_503_but_serves_stale_reads(cluster):
     cluster.put({"name": "c", "command": SLEEP})
     leader = cluster.leader()

@@ -610,7 +610,7 @@ def outages(api, cluster, own):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, agents=1, server_flags=STEADY_LEADER)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=1, server_flags=STEADY_LEADER)
 def test_every_operation_parameter_example_and_error_of_openapi_is_as_described(cluster):
     exercise_everything(cluster)
 
@@ -678,7 +678,6 @@ def test_the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
 
 @pytest.mark.timeout(400)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
-@pytest.mark.slow
 @pytest.mark.sanitized
 def test_malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluster):
     """The first round fills the allocator's pools. A leak shows in each later round, whereas a

@@ -154,7 +154,7 @@ def test_a_rebalance_is_waited_for_until_the_moved_child_is_ready(cluster):
     assert cluster.run("rebalance", "--wait").returncode == 0
 
 
-@pytest.mark.cluster(agents=1, restart=False)
+@pytest.mark.cluster(servers=3, agents=1, restart=False)
 def test_a_command_keeps_waiting_when_the_leader_is_killed(cluster):
     gate = pathlib.Path(cluster.directory, "gate")
     ready = {"type": "command", "command": ["/usr/bin/test", "-e", str(gate)], "timeout_ms": 600000}

@@ -4,6 +4,8 @@ import pytest
 
 from tests.lib.managed import ManagedCluster
 
+pytestmark = pytest.mark.sanitized
+
 EMPTY = {"object": {}, "array": [], "string": "", "boolean": False, "integer": 0}
 # For each route: an object, and a patch that fills its fields.
 TARGETS = {

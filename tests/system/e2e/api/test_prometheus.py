@@ -7,7 +7,7 @@ import pytest
 SLEEP = {"command": ["/bin/sleep", "1000"]}
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_targets_are_ready_children_and_only_the_leader_has_their_metrics(cluster):
     ports = {"http": 0, "metrics": 0}
     web = cluster.put(

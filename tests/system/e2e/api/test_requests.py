@@ -37,6 +37,7 @@ def in_thread(function):
     return join
 
 
+@pytest.mark.cluster(servers=3)
 def test_any_server_takes_writes_and_answers_reads(cluster):
     for server in (1, 2, 3):
         answer = cluster.request(
@@ -91,7 +92,7 @@ def test_any_server_takes_writes_and_answers_reads(cluster):
         json.loads(cluster.get("/openapi.json", server=server).text)
 
 
-@pytest.mark.cluster(agents=0)
+@pytest.mark.cluster(servers=3, agents=0)
 def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
     """There are no agents at first, because their polls would count as waiting requests."""
 
@@ -140,6 +141,7 @@ def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
     assert place["state"] == "running", "name show with ?wait"
 
 
+@pytest.mark.cluster(servers=3)
 def test_events_are_the_same_on_every_server_and_resume(cluster):
     for i in range(5):
         cluster.put({"name": f"e-{i}", "command": SLEEP})
@@ -252,6 +254,7 @@ def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
     assert (one.status, two.status) == (201, 201), "the same POST twice under one Idempotency-Key"
 
 
+@pytest.mark.cluster(servers=3)
 def test_logs_can_be_read_and_followed_through_any_server(cluster):
     cluster.put(
         {
@@ -303,6 +306,7 @@ def test_logs_can_be_read_and_followed_through_any_server(cluster):
     )
 
 
+@pytest.mark.cluster(servers=3)
 def test_a_name_lookup_returns_the_location_and_fencing_token(cluster):
     child = cluster.put(cluster.witness_spec("name", "beat=100", ports={"http": 0}))
     for server in (1, 2, 3):
@@ -315,6 +319,7 @@ def test_a_name_lookup_returns_the_location_and_fencing_token(cluster):
     assert problem["code"] == "not_found"
 
 
+@pytest.mark.cluster(servers=3)
 def test_a_read_that_waits_for_a_revision_never_shows_an_older_one(cluster):
     """A server that has just been started again tells those who wait that they have missed
     something; this does not end their wait."""

@@ -546,7 +546,6 @@ def test_a_script_that_uses_systemd_notify_works_unchanged(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=2)
-@pytest.mark.slow
 def test_passing_health_checks_cause_no_raft_writes(cluster):
     """The index stands still; and one whose checks hang delays no other."""
     children = []

@@ -45,7 +45,7 @@ def stop_in_every_planned_way(cluster, counters, version):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=ManagedCluster, lease_ms=60_000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, lease_ms=60_000)
 @pytest.mark.parameters(counters=8, callers=6, pause_ms=20, idle_ms=1000, rounds=1)
 def test_planned_stops_lose_no_call_and_no_count(cluster, options):
     counters = Counters(cluster, options.counters, options.idle_ms)
@@ -64,6 +64,7 @@ def test_planned_stops_lose_no_call_and_no_count(cluster, options):
     assert last_replies == collections.Counter(call.key for call in counters.calls)
 
 
+@pytest.mark.cluster(servers=3)
 def test_concurrent_first_calls_start_one_process(cluster):
     counters, barrier = Counters(cluster, 1, idle_ms=0), threading.Barrier(100)
     counters.release("v0")

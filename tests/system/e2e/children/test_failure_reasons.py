@@ -35,7 +35,7 @@ def memory_is_limited_by_cgroups(child):
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(servers=3, agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     """They are shown as a table."""
     sleeper = ["/bin/sleep", "100000"]

@@ -5,6 +5,8 @@ import json
 import os
 import signal
 
+import pytest
+
 from tests.lib.harness import wait_until
 
 
@@ -13,6 +15,7 @@ def members(cluster, group, query="", server=1):
     return [member["name"] for member in answer.json["members"]] if answer.status == 200 else []
 
 
+@pytest.mark.cluster(servers=3)
 def test_a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
     cluster.apply(
         [

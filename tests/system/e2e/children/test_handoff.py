@@ -417,6 +417,7 @@ def test_a_handoff_survives_a_crash_of_either_agent(cluster):
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.cluster(servers=3)
 def test_a_leader_that_dies_at_any_step_does_not_lose_the_state(cluster):
     steps = {
         "answer": lambda c, to: c["handoff"] == "asked",

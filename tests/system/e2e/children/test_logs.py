@@ -74,7 +74,7 @@ def check_whole(lines, fences, what):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(agents=2)
+@pytest.mark.cluster(servers=3, agents=2)
 def test_following_logs_continues_across_moves_until_the_child_is_removed(cluster):
     first = cluster.put(talker("talker"))
     fences = [first["fence"]]
@@ -150,7 +150,7 @@ def test_following_logs_continues_across_moves_until_the_child_is_removed(cluste
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(servers=3, agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_followed_output_goes_on_after_its_node_is_lost(cluster):
     """Once the node falls silent, once it dies. An agent that comes back cuts the answer: what its
     child wrote meanwhile is not in it."""
@@ -244,7 +244,7 @@ def test_the_commands_that_follow_outlive_a_restart_of_their_only_server(cluster
             follower.wait()
 
 
-@pytest.mark.cluster(agents=2)
+@pytest.mark.cluster(servers=3, agents=2)
 def test_the_output_of_an_epoch_is_found_on_the_node_that_ran_it(cluster):
     old = cluster.put(talker("talker"))
     wait_until(

@@ -58,6 +58,7 @@ def answers_again(cluster, name, seconds=10):
     )
 
 
+@pytest.mark.cluster(servers=3)
 def test_a_call_reaches_a_child_through_every_server_and_after_every_restart(cluster):
     cluster.put(speaker("web", groups=["team"]))
     cluster.api("PUT", "/v1/groups/night/members/web", status=(201,))
@@ -118,7 +119,7 @@ def test_a_call_reaches_a_child_through_every_server_and_after_every_restart(clu
     ), "the pid that answers after the move"
 
 
-@pytest.mark.cluster(agents=1, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(servers=3, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_an_undeliverable_message_fails_immediately_with_a_reason(cluster):
     cluster.put(speaker("web"))
     cluster.put(speaker("off"))
@@ -208,7 +209,7 @@ def test_a_child_that_ignores_its_channel_does_not_block_other_calls(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(lease_ms=10000)
+@pytest.mark.cluster(servers=3, lease_ms=10000)
 def test_a_group_call_returns_a_status_for_each_member(cluster):
     cluster.apply(
         [
@@ -268,7 +269,7 @@ def test_a_group_call_returns_a_status_for_each_member(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(lease_ms=10000)
+@pytest.mark.cluster(servers=3, lease_ms=10000)
 def test_messages_are_delivered_at_most_once_across_agent_crashes(cluster):
     child = cluster.put(speaker("web"))
     answers_again(cluster, "web")
@@ -356,7 +357,7 @@ sys.exit(1)
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=ManagedCluster, agents=1, lease_ms=60000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1, lease_ms=60000)
 def test_calls_outlast_an_agents_reload_a_servers_stop_and_the_quorum(cluster):
     cluster.put(speaker("web", user=str(os.geteuid())))
     agent = cluster.pid("agent-n1")
@@ -413,6 +414,7 @@ def test_ten_stuck_children_with_full_backlogs_do_not_delay_another(cluster):
     )
 
 
+@pytest.mark.cluster(servers=3)
 def test_the_command_line_calls_and_sends(cluster):
     cluster.put(speaker("web", groups=["team"]))
     cluster.put({"name": "plain", "command": ["/bin/sleep", "100000"], "groups": ["team"]})
@@ -464,6 +466,7 @@ def test_the_command_line_calls_and_sends(cluster):
 
 
 @pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=3)
 def test_the_examples_greet_answer_and_crash_when_told_to(cluster):
     examples = os.path.join(os.path.dirname(os.path.abspath(cluster.brood)), "examples")
     names = EXAMPLES + (

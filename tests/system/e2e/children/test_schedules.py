@@ -13,7 +13,7 @@ def brood(cluster, *arguments, exits=0):
     return done.stdout + done.stderr
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_a_schedule_repeats_no_due_time_when_the_leader_dies(cluster):
     record = pathlib.Path(cluster.directory, "due")
     record.touch()

@@ -102,7 +102,7 @@ def without_quorum(cluster):
             os.kill(pid, signal.SIGCONT)
 
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=2)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=2)
 @pytest.mark.timeout(120)
 def test_a_state_and_its_receipts_reach_every_new_process(cluster):
     cluster.put(spec(cluster, handoff_timeout_ms=100))
@@ -152,7 +152,7 @@ def test_a_late_reply_is_stored_once(cluster):
     assert call(cluster) == 1
 
 
-@pytest.mark.cluster(agents=1, lease_ms=60000)
+@pytest.mark.cluster(servers=3, agents=1, lease_ms=60000)
 @pytest.mark.timeout(120)
 def test_nothing_reveals_a_save_before_its_commit(cluster):
     pid = cluster.put(spec(cluster, may_call=["other"]))["pid"]
@@ -173,7 +173,7 @@ def test_nothing_reveals_a_save_before_its_commit(cluster):
     assert call(cluster) == 5
 
 
-@pytest.mark.cluster(agents=1, lease_ms=60000, restart=False)
+@pytest.mark.cluster(servers=3, agents=1, lease_ms=60000, restart=False)
 @pytest.mark.timeout(120)
 def test_without_a_quorum_a_write_fails_and_reads_continue(cluster):
     cluster.put(spec(cluster))
@@ -185,7 +185,7 @@ def test_without_a_quorum_a_write_fails_and_reads_continue(cluster):
     assert call(cluster) == 7
 
 
-@pytest.mark.cluster(agents=1, lease_ms=60000)
+@pytest.mark.cluster(servers=3, agents=1, lease_ms=60000)
 @pytest.mark.timeout(120)
 def test_a_crash_of_the_agent_restarts_only_a_process_with_an_uncommitted_state(cluster):
     pid = cluster.put(spec(cluster))["pid"]
@@ -345,7 +345,7 @@ http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_fo
 """
 
 
-@pytest.mark.cluster(agents=1, lease_ms=60000, proxy=True)
+@pytest.mark.cluster(servers=3, agents=1, lease_ms=60000, proxy=True)
 @pytest.mark.timeout(120)
 def test_a_response_through_the_proxy_waits_for_the_commit(cluster):
     def visit(number):

@@ -140,7 +140,6 @@ def test_a_program_that_daemonizes_is_killed_with_an_explanation(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1)
-@pytest.mark.slow
 def test_default_wait_timeouts_include_the_stop_and_readiness_timeouts(cluster):
     """Longer than the 30 s that commands and ?wait have of their own; and not for ever."""
     script, note = worker(cluster, "old", 33)

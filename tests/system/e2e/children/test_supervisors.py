@@ -84,7 +84,7 @@ def fences_of(cluster, names):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(agents=3, lease_ms=10000)
+@pytest.mark.cluster(servers=3, agents=3, lease_ms=10000)
 def test_one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the_middle(cluster):
     names = put_three(cluster, "one_for_all", web_stop_ms=2000)  # long enough to be seen stopping
     fences, since = fences_of(cluster, names), time.monotonic_ns()

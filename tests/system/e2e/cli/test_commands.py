@@ -33,6 +33,7 @@ def write_json(cluster, name, value):
 
 
 @pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=3)
 def test_the_basic_commands_manage_children_and_nodes(cluster):
     check(cluster, DONE, "run", "web", "--", "/bin/sleep", "100000")
     cluster.wait_state("web", "running")

@@ -246,7 +246,7 @@ def trace_on(cluster, unit, number, log):
     return wait_until(title, written).group(1)
 
 
-@pytest.mark.cluster(agents=1, restart=False, lease_ms=30000)
+@pytest.mark.cluster(servers=3, agents=1, restart=False, lease_ms=30000)
 def test_each_process_shows_its_trace_when_asked_and_when_it_crashes(cluster):
     pid = cluster.put(
         {"name": "web", "command": ["/bin/sleep", "100000"], "env": {"KEY": "hunter2"}}

@@ -110,7 +110,7 @@ def check_transport(resolver):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=ManagedCluster, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1, lease_ms=30000)
 def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(cluster):
     cluster.apply(
         [
@@ -206,7 +206,6 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 @pytest.mark.sanitized
-@pytest.mark.slow
 def test_the_dns_cache_expires_by_max_stale_and_survives_a_query_flood(cluster):
     cluster.apply([replicas("front", 1, groups=["web"])])
     cluster.wait_all_running(1)

@@ -24,7 +24,10 @@ from tests.lib.harness import DEADLINE_S, assert_stays, process_alive, wait_unti
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.security.test_authorization import USER, new_token
 
-pytestmark = [pytest.mark.cluster(kind=ManagedCluster, agents=1), pytest.mark.timeout(120)]
+pytestmark = [
+    pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1),
+    pytest.mark.timeout(120),
+]
 
 FAILED, USAGE, NOT_FOUND, NO_SERVER, DENIED = 1, 2, 3, 8, 9
 MIB = 1 << 20
@@ -244,7 +247,6 @@ def test_exec_is_a_standard_websocket_that_is_authorized_and_audited(cluster):
     session.shutdown()
 
 
-@pytest.mark.extended
 def test_exec_carries_100_mib_each_way_and_buffers_little_of_it(cluster):
     console = Console(cluster)
     check_binary_data(console, 100 * MIB)
@@ -259,7 +261,6 @@ def test_exec_carries_100_mib_each_way_and_buffers_little_of_it(cluster):
                 client.kill()
 
 
-@pytest.mark.extended
 @pytest.mark.root
 @pytest.mark.needs("/usr/bin/pg_ctlcluster")
 def test_exec_pipes_sql_into_psql(cluster):
@@ -285,7 +286,6 @@ def drop_incoming_packets(connection):
     connection.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, program)
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(180)
 def test_exec_ends_for_an_unreachable_client_but_waits_for_a_slow_one(cluster):
     console = Console(cluster)

@@ -125,7 +125,6 @@ def test_the_death_of_the_only_witness_raises_an_alarm_until_it_is_confirmed(clu
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=3, lease_ms=7500)
-@pytest.mark.slow
 def test_a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     """n4 joins after the copy, so the recovered state knows it only from n1's lease parameters."""
     server, copy = cluster.server(1), os.path.join(cluster.directory, "copy")

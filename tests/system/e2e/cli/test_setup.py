@@ -188,7 +188,6 @@ def test_a_node_that_starts_together_with_a_new_cluster_owns_its_name(blank):
     assert "already joined" in blank.join(1)
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_the_first_machine_loses_its_servers_data_and_joins_again(cluster):
     cluster.server(1).stop()
@@ -358,7 +357,6 @@ def test_a_snapshot_and_the_secrets_key_rebuild_a_lost_machine(cluster):
     wait_until("the node has registered", lambda: cluster.node("new")["state"] == "ready")
 
 
-@pytest.mark.extended
 @pytest.mark.needs("openssl")
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
 def test_machines_that_were_off_beyond_their_expiry_return_with_their_data(cluster):

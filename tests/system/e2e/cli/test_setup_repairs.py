@@ -115,7 +115,6 @@ def test_a_restore_checks_its_input_and_is_done_only_once(cluster):
     assert "restored here before" in refused(cluster, 1, "init", *restore)
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=ManagedCluster, servers=2, agents=2, lease_ms=60000)
 def test_a_machine_from_after_a_rotation_joins_a_restored_cluster_with_its_child(cluster):

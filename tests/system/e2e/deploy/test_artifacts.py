@@ -395,7 +395,7 @@ def wait_copy(cluster, number, content):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=ManagedCluster, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_blobs_reach_every_server_and_node_of_a_secured_cluster(cluster):
     leader = cluster.wait_leader()
     follower, third = 1 + leader % 3, 1 + (leader + 1) % 3
@@ -493,7 +493,7 @@ def test_blobs_reach_every_server_and_node_of_a_secured_cluster(cluster):
         wait_copy(cluster, number, one)  # its damaged file is found after the start
 
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
     for through_leader in (False, True):
         leader, content = cluster.wait_leader(), program(1, MIB)

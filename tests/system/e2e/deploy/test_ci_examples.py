@@ -138,7 +138,6 @@ versions  # prints 1.0 1.0 1.0
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1)
-@pytest.mark.slow
 def test_the_rollout_tutorial_works_with_curl_instead_of_brood(cluster):
     create_program = tutorial_blocks()[0]
     shell(cluster, cluster.directory, create_program + checked(TUTORIAL_WITH_CURL))
@@ -146,7 +145,6 @@ def test_the_rollout_tutorial_works_with_curl_instead_of_brood(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1)
-@pytest.mark.slow
 def test_the_commands_of_the_rollout_tutorial_work(cluster):
     said = shell(cluster, cluster.directory, hurried(checked("".join(tutorial_blocks()))))
     assert (
@@ -156,7 +154,6 @@ def test_the_commands_of_the_rollout_tutorial_work(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
-@pytest.mark.slow
 def test_the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
     import yaml  # only this scenario needs it
 

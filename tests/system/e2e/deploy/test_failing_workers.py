@@ -15,7 +15,7 @@ from tests.system.e2e.deploy.test_on_demand import COUNTER, call, deploy, path, 
 pytestmark = pytest.mark.cluster(servers=1, agents=1)
 
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_a_failed_worker_sleeps_and_the_next_request_tries_again(cluster):
     follower, top = cluster.wait_leader() % 3 + 1, cluster.public_directory()
     deploy(cluster, cwd=f"{top}/${{BROOD_KEY}}", on_demand={"idle_ms": 200, "max_running": 1})

@@ -54,7 +54,7 @@ def wait_asleep(cluster, count):
     )
 
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_a_worker_sleeps_and_wakes_with_its_state_in_the_current_release(cluster):
     key = "Zoë/ann@example.com?"
     caller = {

@@ -49,6 +49,7 @@ def pids(cluster, query=""):
 
 
 @pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=3)
 def test_applying_a_manifest_again_or_from_20_pipelines_restarts_only_what_differs(cluster):
     children = [cluster.witness_spec(f"c{number:02}", "beat=0") for number in range(50)]
 
@@ -289,7 +290,7 @@ def read_until(process, pattern):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(agents=1, restart=False, lease_ms=20000)
+@pytest.mark.cluster(servers=3, agents=1, restart=False, lease_ms=20000)
 def test_apply_wait_handles_supersession_sigint_and_server_loss(cluster):
     """A version is ready once the file of its name exists."""
     path = write_json(

@@ -89,7 +89,7 @@ def fewest_ready(cluster, since):
     return min(counts)
 
 
-@pytest.mark.cluster(agents=2)
+@pytest.mark.cluster(servers=3, agents=2)
 def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(cluster):
     outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "1"))), "succeeded")
     wait_starts(cluster, 1)
@@ -243,7 +243,7 @@ def test_a_rollout_survives_node_loss(cluster):
 
 
 @pytest.mark.timeout(30 + 15 * REPLICAS)
-@pytest.mark.cluster(agents=2, lease_ms=30000)
+@pytest.mark.cluster(servers=3, agents=2, lease_ms=30000)
 def test_a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
     count = REPLICAS
     outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "1", count=count))), "succeeded")

@@ -70,7 +70,7 @@ def session(worker):
         thread.join()
 
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_leases_and_data_keep_a_worker_awake_but_checks_and_unused_connections_do_not(cluster):
     follower = cluster.wait_leader() % 3 + 1
     deploy(cluster, health={"type": "http", "port": "tcp", "path": "/", "interval_ms": 200})

@@ -131,7 +131,7 @@ def test_a_burst_of_short_calls_beyond_the_limit_waits_and_succeeds(cluster):
     assert len(counters.records("start")) == len(counters.keys), "starts without a call"
 
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=1, lease_ms=10_000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1, lease_ms=10_000)
 def test_requests_are_refused_and_alarms_overdue_only_while_every_worker_is_in_use(cluster):
     release = deploy_workers(cluster, on_demand={"max_running": 1})
     follower = cluster.wait_leader() % 3 + 1
@@ -253,7 +253,7 @@ def test_more_users_and_alarms_than_max_running_cause_no_error(cluster):
     visit_while_alarms_fire(cluster, users=150, seconds=5, alarms=150)
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(1200)
 @pytest.mark.cluster(servers=3, agents=2, lease_ms=10_000)
 @pytest.mark.parameters(users=5000, seconds=60, alarms=10_000)

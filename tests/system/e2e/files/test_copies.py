@@ -363,7 +363,6 @@ def test_a_node_saves_before_it_leaves(cluster):
 
 
 @pytest.mark.root
-@pytest.mark.slow
 @pytest.mark.needs("nft", "ss")
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1, server_flags=["--lease-ms", "60000"])

@@ -249,7 +249,6 @@ def failed_saves(cluster):
     return int(re.search(r"^brood_node_save_failures_total (\d+)", text, re.M)[1])
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(150)
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_no_save_fails_because_the_servers_have_closed_idle_connections(cluster):

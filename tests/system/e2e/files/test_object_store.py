@@ -76,7 +76,7 @@ def wait_no_problem(cluster, code):
     wait_until(f"{code} has ended", lambda: code not in cluster.problems(), 60 * cluster.slow)
 
 
-@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_a_save_is_encrypted_on_a_majority_and_only_its_node_reads_it(cluster):
     saver = new_saver(cluster, keep=2)
     slow, other = followers(cluster)
@@ -108,7 +108,7 @@ def map_names(saver, ids):
     return [saver.object_name(each) for each in ids]
 
 
-@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_a_save_fails_unless_a_majority_can_store_it(cluster):
     saver = new_saver(cluster)
     obstacles = [os.path.join(server.directory, "objects") for server in followers(cluster)]
@@ -126,7 +126,7 @@ def test_a_save_fails_unless_a_majority_can_store_it(cluster):
     assert all(name in objects_on(server) for server in cluster.running())
 
 
-@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_a_save_that_one_server_refuses_does_not_wait_for_a_silent_one(cluster):
     saver, leader = new_saver(cluster), cluster.wait_leader()
     silent, other = followers(cluster)
@@ -143,7 +143,7 @@ def test_a_save_that_one_server_refuses_does_not_wait_for_a_silent_one(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_servers_repair_their_copies_and_a_lost_object_is_a_problem(cluster):
     saver = new_saver(cluster)
     away = followers(cluster)[0]
@@ -199,7 +199,7 @@ def test_a_server_is_not_removed_before_its_successor_has_the_objects(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_a_dead_server_is_not_removed_while_it_has_the_only_copy(cluster):
     saver = new_saver(cluster)
     name = saver.object_name(saver.commit(b"content")["base_id"])
@@ -291,8 +291,8 @@ def test_orphans_are_collected_but_not_uploads_in_progress_or_objects_of_the_fut
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=EAGER)
-@pytest.mark.parametrize("kind", [Rclone, pytest.param(SeaweedFs, marks=pytest.mark.extended)])
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=EAGER)
+@pytest.mark.parametrize("kind", [Rclone, SeaweedFs])
 def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluster, kind):
     saver, contents = new_saver(cluster, keep=32), {}
 
@@ -331,7 +331,7 @@ def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluste
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
-@pytest.mark.parametrize("kind", [Rclone, pytest.param(SeaweedFs, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("kind", [Rclone, SeaweedFs])
 def test_a_bucket_is_collected_beyond_its_first_page(cluster, kind):
     saver = new_saver(cluster, keep=1)
     with kind(cluster) as s3:
@@ -436,7 +436,7 @@ def test_a_replacement_waits_for_the_save_in_progress_and_admits_no_other(cluste
     ]
 
 
-@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_a_leader_that_lacks_an_object_does_not_wait_for_a_silent_server(cluster):
     saver, leader = new_saver(cluster), cluster.server(cluster.wait_leader())
     base_id = saver.commit(b"notes")["base_id"]
@@ -474,7 +474,7 @@ class OnSmallDisks(Cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=OnSmallDisks, agents=0, server_flags=FLAGS)
+@pytest.mark.cluster(kind=OnSmallDisks, servers=3, agents=0, server_flags=FLAGS)
 def test_a_leader_without_room_for_one_large_save_hands_over(cluster):
     saver = new_saver(cluster)
     first = cluster.wait_leader()
@@ -490,7 +490,7 @@ def test_a_leader_without_room_for_one_large_save_hands_over(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_the_only_server_that_reaches_the_bucket_becomes_the_leader(cluster):
     def count_failing():
         problems = cluster.api("GET", "/v1/problems")["items"]
@@ -522,7 +522,7 @@ def test_the_only_server_that_reaches_the_bucket_becomes_the_leader(cluster):
         assert_stays("the leadership stays in place", lambda: cluster.wait_leader() == leader, 4)
 
 
-@pytest.mark.cluster(kind=Cluster, agents=0, server_flags=FLAGS)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_selecting_a_store_does_not_conflict_with_another_change_of_its_settings(cluster):
     """The leader changes them at any time, as the other requests do here."""
 

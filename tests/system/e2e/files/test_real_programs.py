@@ -333,10 +333,9 @@ def store(request, cluster):
             cluster.run("stop", application)
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(400)
 @pytest.mark.needs("fossil", "redis-server", "redis-check-aof", "redis-cli", "git", "zstd")
-@pytest.mark.cluster(kind=ManagedCluster)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3)
 @pytest.mark.parameters(versions=8)
 def test_real_programs_keep_their_files_through_drains_and_lost_nodes(options, cluster, store):
     scenario = Scenario(cluster)

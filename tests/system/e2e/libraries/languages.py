@@ -19,9 +19,7 @@ RUNTIMES = {
     "bun": ["@oven/bun-linux-x64/bin/bun"],
     "deno": ["@deno/linux-x64-glibc/deno", "run", "--allow-all", "--no-lock"],
 }
-OTHER_RUNTIMES = [
-    pytest.param(name, marks=[pytest.mark.extended, pytest.mark.needs("npm")]) for name in RUNTIMES
-]
+OTHER_RUNTIMES = [pytest.param(name, marks=pytest.mark.needs("npm")) for name in RUNTIMES]
 
 
 def install_runtimes(build):

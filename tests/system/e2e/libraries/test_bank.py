@@ -116,8 +116,7 @@ class Bank:
 
 
 @pytest.mark.parametrize("language", LIBRARIES)
-@pytest.mark.cluster(kind=ManagedCluster, lease_ms=30_000)
-@pytest.mark.slow
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, lease_ms=30_000)
 @pytest.mark.busy
 @pytest.mark.timeout(600)
 def test_no_money_appears_or_vanishes(cluster, language):

@@ -71,7 +71,6 @@ def test_the_examples_of_the_guide_work(cluster, runtime, extension):
     wait_until("the notes are back", lambda: visit("GET") == "milk\ntea")
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(300)
 def test_pip_installs_the_python_library_and_its_types_are_sound(directory):
     for module in ("pip", "flit_core", "mypy"):
@@ -89,7 +88,6 @@ def modules(options):
     return install_runtimes(options.build)
 
 
-@pytest.mark.extended
 @pytest.mark.needs("node", "npm")
 @pytest.mark.timeout(420)
 def test_npm_installs_the_javascript_library_and_its_types_fit_the_examples(modules, directory):
@@ -182,7 +180,6 @@ def test_a_rollback_keeps_the_objects_that_a_waiting_handler_refers_to(cluster, 
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-@pytest.mark.slow
 @pytest.mark.timeout(240)
 def test_a_job_succeeds_only_if_its_messages_are_delivered(cluster):
     bank = program(cluster, "python", ROOT / "examples/bank")

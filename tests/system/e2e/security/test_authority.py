@@ -50,7 +50,7 @@ def test_a_rotation_waits_for_absent_servers_and_survives_its_leader(cluster):
 
 
 @pytest.mark.timeout(150)
-@pytest.mark.parametrize("rotated", [False, pytest.param(True, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("rotated", [False, True])
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_backup_and_the_secrets_key_restore_the_ca(cluster, rotated):
     """After a rotation, an earlier backup also needs the server's copy of the CA."""
@@ -107,7 +107,6 @@ def test_the_ca_survives_a_change_of_the_secrets_key(cluster):
     run(cluster, "cluster", "rotate-ca")
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(150)
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=3)
 def test_machines_and_contexts_follow_repeated_rotations(cluster):
@@ -120,7 +119,6 @@ def test_machines_and_contexts_follow_repeated_rotations(cluster):
         cluster.start()
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_a_server_with_damaged_files_issues_a_certificate_for_its_new_id(cluster):
     def members():

@@ -169,9 +169,8 @@ def example(route, operation, names):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=ManagedCluster, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 @pytest.mark.sanitized
-@pytest.mark.slow
 def test_every_route_requires_its_documented_right(cluster):
     """With BROOD_SHOW_RIGHTS set, it prints the table of statuses."""
     entries = [dict(SPEC, name="web", groups=["front"]), dict(SPEC, name="api", count=1)]

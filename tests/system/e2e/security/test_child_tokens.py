@@ -78,7 +78,6 @@ def test_the_dns_recipe_outlasts_its_agent_and_two_ca_rotations(cluster):
     cluster.api("GET", "/v1/names", headers=bearer(token))
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(150)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_child_learns_of_new_servers_and_each_accepts_its_token(cluster):

@@ -16,6 +16,8 @@ from tests.system.e2e.security.test_authorization import holder, new_token
 from tests.system.e2e.security.test_tls import https
 from tests.system.e2e.security.test_tokens import output, unauthorized
 
+pytestmark = pytest.mark.sanitized
+
 
 class Machine:
     """Its certificate request asks to be a server and a CA, which must have no effect."""

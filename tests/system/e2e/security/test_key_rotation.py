@@ -116,7 +116,6 @@ def test_a_rotation_changes_the_key_of_the_tickets_and_fails_no_visit(cluster):
     assert after["pid"] == before["pid"]
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_a_rotation_survives_a_power_cut_and_waits_for_a_server_that_is_off(cluster):
@@ -139,7 +138,6 @@ def test_a_rotation_survives_a_power_cut_and_waits_for_a_server_that_is_off(clus
     assert files[3] in files[:3]
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(kind=ManagedCluster, servers=2, agents=2)
 def test_nothing_from_the_previous_ca_is_accepted_afterwards(cluster):
@@ -164,7 +162,6 @@ def test_a_rotation_is_refused_if_a_server_cannot_write_its_key_file(cluster):
     assert cluster.api("GET", "/v1/cluster")["key_rotation"] is None
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_the_new_key_file_restores_an_earlier_backup(cluster):

@@ -13,6 +13,8 @@ from tests.system.e2e.security.test_secrets import all_answers
 from tests.system.e2e.security.test_tls import https
 from tests.system.e2e.security.test_tokens import output
 
+pytestmark = pytest.mark.sanitized
+
 # The least that an agent must say to get secrets.
 BARE = {
     "id": "x",

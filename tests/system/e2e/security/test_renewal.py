@@ -159,9 +159,9 @@ def test_a_metrics_token_obtains_a_certificate_for_only_the_agents_metrics(clust
     assert response.status in (403, 409), response
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(900)
-@pytest.mark.cluster(kind=ManagedCluster, lease_ms=10_000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, lease_ms=10_000)
 def test_ten_minutes_with_certificates_of_two_minutes_restart_no_child(cluster):
     """Witnesses are disabled, so that they cannot hide an interruption of the renewals."""
     cluster.disable_witnesses()
@@ -187,9 +187,9 @@ def test_ten_minutes_with_certificates_of_two_minutes_restart_no_child(cluster):
     remark(f"{len(seen)} certificates")
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(900)
-@pytest.mark.cluster(kind=ManagedCluster, lease_ms=10_000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, lease_ms=10_000)
 def test_random_rotations_and_crashes_restart_no_child(cluster, options):
     rng = random.Random(options.seed)
     steps = {

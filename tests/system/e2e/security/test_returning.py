@@ -108,7 +108,7 @@ def test_an_expired_certificate_can_only_be_renewed_and_only_by_a_member(cluster
 
 
 @pytest.mark.timeout(150)
-@pytest.mark.parametrize("rotations", [pytest.param(1, marks=pytest.mark.extended), 3])
+@pytest.mark.parametrize("rotations", [1, 3])
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_node_returns_after_missing_rotations(cluster, rotations):
     retired = copy_credentials(cluster, 1)
@@ -124,7 +124,6 @@ def test_a_node_returns_after_missing_rotations(cluster, rotations):
     wait(cluster, "it trusts only the newest CA", lambda: trusted.read_text() == newest)
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(240)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=LONG_LEASE_MS)
 def test_wrong_clocks_on_a_node_and_its_only_server_stop_no_child(cluster):
@@ -137,7 +136,6 @@ def test_wrong_clocks_on_a_node_and_its_only_server_stop_no_child(cluster):
             assert cluster.get("/v1/children/on-n1/logs").status == 200
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(240)
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1, lease_ms=LONG_LEASE_MS)
 def test_one_servers_wrong_clock_affects_no_token_and_no_certificate(cluster):
@@ -161,7 +159,6 @@ def test_one_servers_wrong_clock_affects_no_token_and_no_certificate(cluster):
         wait(cluster, "the token expires", lambda: "expired" in cluster.run("node", "ls").stderr)
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(240)
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_a_cluster_that_was_off_for_a_year_returns(cluster):
@@ -174,7 +171,6 @@ def test_a_cluster_that_was_off_for_a_year_returns(cluster):
     wait_issued(cluster, 1, 365)
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_an_agent_that_first_starts_after_a_rotation_registers(cluster):
     cluster.join(2)

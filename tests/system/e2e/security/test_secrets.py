@@ -156,7 +156,7 @@ def careless_children(value):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=SealedCluster, agents=2)
+@pytest.mark.cluster(kind=SealedCluster, servers=3, agents=2)
 def test_a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
     value, visible = secrets.token_hex(12), secrets.token_hex(12)
     children = [dict(child, env={"VISIBLE": visible}) for child in careless_children(value)]

@@ -86,8 +86,8 @@ def reseal(cluster, code, *options):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=KeyedCluster, agents=1)
-@pytest.mark.parametrize("by_hand", [False, pytest.param(True, marks=pytest.mark.extended)])
+@pytest.mark.cluster(kind=KeyedCluster, servers=3, agents=1)
+@pytest.mark.parametrize("by_hand", [False, True])
 def test_the_secrets_key_is_replaced_and_no_child_restarts(cluster, by_hand):
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "first-value"}})
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "second-value"}})
@@ -132,7 +132,7 @@ def test_the_secrets_key_is_replaced_and_no_child_restarts(cluster, by_hand):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=KeyedCluster, agents=1)
+@pytest.mark.cluster(kind=KeyedCluster, servers=3, agents=1)
 def test_a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(cluster):
     odd = cluster.wait_leader() % 3 + 1
     wait_key_alarms(cluster.server(odd), [])

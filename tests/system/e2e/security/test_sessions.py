@@ -10,8 +10,10 @@ from tests.system.e2e.security.test_authorization import bearer, new_token
 from tests.system.e2e.servers.test_clocks import restart_with_own_clock, set_clock
 from tests.system.e2e.servers.test_overload import begin
 
+pytestmark = pytest.mark.sanitized
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=0)
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_a_session_needs_both_halves_and_has_the_rights_of_its_token(cluster):
     leader = cluster.wait_leader()
     follower = min(set(cluster.numbers()) - {leader})

@@ -496,6 +496,7 @@ def test_a_client_with_cacert_does_not_trust_the_system_cas(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.sanitized
 def test_every_route_refuses_a_foreign_host_or_origin(cluster):
     paths = [re.sub(r"{\w+}", "x", path) for path in cluster.get("/openapi.json").json["paths"]] + [
         "/",
@@ -692,10 +693,9 @@ def replace_all_certificates(cluster, new):
     change(cluster.programs.values(), lambda: trust(new))
 
 
-@pytest.mark.slow
 @pytest.mark.alone
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=OwnPkiCluster, lease_ms=10000)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=3, lease_ms=10000)
 def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
     new = Authority(cluster.brood, os.path.join(cluster.directory, "new"))
     cluster.context.load_verify_locations(new.ca)

@@ -30,6 +30,8 @@ from tests.system.e2e.security.test_authorization import (
 from tests.system.e2e.security.test_tls import https, shifted
 from tests.system.e2e.servers.test_disk_failures import lose_vote
 
+pytestmark = pytest.mark.sanitized
+
 YEAR_S = 365 * 86400
 
 
@@ -233,7 +235,7 @@ def check_lost_leader(cluster, leader):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=ManagedCluster, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_invalid_tokens_are_rejected_and_writes_are_audited(cluster):
     cluster.api("GET", "/v1/tokens/self")
     leader = cluster.wait_leader()
@@ -365,7 +367,7 @@ def check_stolen(cluster, stolen):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=ManagedCluster, agents=1, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_node_credentials_are_scoped_and_revocable(cluster):
     def wait_node(node, state):
         wait_until(f"{node} is {state}", lambda: cluster.node(node)["state"] == state)
@@ -407,7 +409,7 @@ def test_a_revoked_node_cannot_return_with_a_new_certificate_from_the_operator(c
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=OwnPkiCluster, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=3, agents=0)
 def test_servers_join_return_and_leave_where_tokens_are_required(cluster):
     def wait_voters(*numbers):
         wait_until(

@@ -65,7 +65,6 @@ def test_a_majority_moves_and_a_new_server_takes_a_former_address(cluster):
     cluster.wait_agreed()
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(**SERVERS)
 def test_all_servers_move_and_find_each_other_after_a_restart(cluster):

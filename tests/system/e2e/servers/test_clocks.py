@@ -75,7 +75,7 @@ def test_a_start_is_dated_by_the_servers_clock(cluster):
     assert days_ahead(cluster.child("web")["started_at"]) == 0, "the date of the start"
 
 
-@pytest.mark.cluster(kind=Cluster, agents=1)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=1)
 def test_clock_skew_is_reported_until_it_is_corrected(cluster):
     def skews():
         return {code for code in cluster.problems() if code.endswith("clock_skew")}

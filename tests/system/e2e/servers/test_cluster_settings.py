@@ -99,7 +99,6 @@ def test_neither_invalid_nor_initial_values_replace_a_setting(cluster):
     assert "ignoring 'snapshot-keep'" not in log()
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(kind=ConfiguredCluster, servers=1, agents=0)
 def test_a_backup_is_overdue_until_one_is_complete(cluster):

@@ -33,7 +33,7 @@ def created_events(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(restart=False, lease_ms=10000)
+@pytest.mark.cluster(servers=3, restart=False, lease_ms=10000)
 def test_writes_continue_exactly_once_when_the_leader_is_killed(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=6)])
     before = {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(6)}
@@ -86,7 +86,7 @@ def is_halted(pid):
     return True
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_a_resumed_server_drops_writes_of_disconnected_clients(cluster):
     """Its client may have repeated the write elsewhere, and undone it again, before the halted
     server reads it."""
@@ -160,7 +160,7 @@ def create_late(cluster, server, timeout=30, **headers):
     )
 
 
-@pytest.mark.cluster(agents=0)
+@pytest.mark.cluster(servers=3, agents=0)
 def test_a_forwarded_request_older_than_the_idempotency_keys_is_rejected(cluster):
     """A halt or a cut wire may hold a request up between two servers, while its client repeats it
     elsewhere and undoes it."""
@@ -184,7 +184,7 @@ def test_a_forwarded_request_older_than_the_idempotency_keys_is_rejected(cluster
     assert create_late(cluster, leader).status == 201, "a new request"
 
 
-@pytest.mark.cluster(agents=0)
+@pytest.mark.cluster(servers=3, agents=0)
 def test_a_request_that_is_forwarded_again_keeps_its_original_age(cluster):
     """The leader is halted with a request in hand that its client repeats elsewhere and undoes; it
     wakes, and does not lead."""
@@ -215,7 +215,7 @@ def test_a_request_that_is_forwarded_again_keeps_its_original_age(cluster):
     assert cluster.get("/v1/children/late").status == 404, "the child that has been removed"
 
 
-@pytest.mark.cluster(agents=0)
+@pytest.mark.cluster(servers=3, agents=0)
 def test_blocking_queries_follow_a_leader_change(cluster):
     """The leader is halted, so that its connections stay open. The follower serves the query for
     the name itself, and forwards the one for the nodes."""
@@ -252,7 +252,7 @@ def test_blocking_queries_follow_a_leader_change(cluster):
     assert [item["name"] for item in heard["nodes"]["items"]] == ["n1"]
 
 
-@pytest.mark.cluster(restart=False, lease_ms=10000)
+@pytest.mark.cluster(servers=3, restart=False, lease_ms=10000)
 def test_a_request_during_an_election_waits_for_the_new_leader(cluster):
     leader = cluster.leader()
     survivor = next(server for server in (1, 2, 3) if server != leader)
@@ -279,7 +279,7 @@ def test_a_request_during_an_election_waits_for_the_new_leader(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(lease_ms=10000)
+@pytest.mark.cluster(servers=3, lease_ms=10000)
 def test_killing_any_one_server_loses_no_write_and_restarts_no_child(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=6)])
     before = {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(6)}
@@ -308,8 +308,7 @@ def test_killing_any_one_server_loses_no_write_and_restarts_no_child(cluster):
 # On a busy machine they have taken 6 s to serve again; and children are asked to stop well before
 # their lease ends.
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(lease_ms=20000)
-@pytest.mark.slow
+@pytest.mark.cluster(servers=3, lease_ms=20000)
 def test_killing_all_servers_briefly_loses_no_write_and_restarts_no_child(cluster):
     """Nothing is restarted, and all state is there."""
     cluster.apply([cluster.witness_spec("w", "beat=100", count=9)])
@@ -363,6 +362,7 @@ def test_killing_all_servers_briefly_loses_no_write_and_restarts_no_child(cluste
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.cluster(servers=3)
 def test_killing_any_process_under_load_loses_no_write_or_child(cluster):
     """kill -9 of servers, agents and wardens in turn: no acknowledged write and no name is lost."""
     cluster.apply(
@@ -416,7 +416,7 @@ def test_killing_any_process_under_load_loses_no_write_or_child(cluster):
     )
 
 
-@pytest.mark.cluster(restart=False)
+@pytest.mark.cluster(servers=3, restart=False)
 def test_without_a_quorum_writes_are_refused_and_nothing_is_acknowledged(cluster):
     cluster.put({"name": "before", "command": ["/bin/sleep", "1000"]})
     leader = cluster.leader()
@@ -447,6 +447,7 @@ def test_without_a_quorum_writes_are_refused_and_nothing_is_acknowledged(cluster
     assert consistent.status in (503, 504), f"a linearizable read without a quorum: {consistent}"
 
 
+@pytest.mark.cluster(servers=3)
 def test_state_survives_a_restart_of_the_whole_cluster(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=4)])
     cluster.wait_all_running(4)
@@ -464,7 +465,7 @@ def test_state_survives_a_restart_of_the_whole_cluster(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.slow
+@pytest.mark.cluster(servers=3)
 def test_concurrent_creates_of_a_name_start_one_process(cluster):
     """200 equal names, started by five clients at once through all servers: one 201 a name, all
     others 409, 200 processes."""
@@ -550,7 +551,7 @@ def witnesses(cluster):
     return found
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_a_write_response_shows_that_write_despite_concurrent_changes(cluster):
     """Whatever others do to the name at the same time: the answer, its ETag and its index belong to
     the write."""

@@ -453,7 +453,7 @@ def test_an_unhealthy_leader_hands_over_to_the_only_healthy_server(cluster, faul
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, agents=0)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0)
 def test_a_leader_without_file_descriptors_hands_over(cluster):
     def leader_known_to(server):
         return (server.api("GET", "/v1/cluster?stale")[1]["leader"] or {}).get("id")
@@ -513,7 +513,6 @@ def test_a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died
 
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
-@pytest.mark.slow
 def test_a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
     """The others go on; it stops acknowledging, says why, and catches up once there is room. Then
     the leader's."""

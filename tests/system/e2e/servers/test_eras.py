@@ -50,7 +50,7 @@ def rotate_ca(cluster):
 
 @pytest.mark.parametrize(
     "history",
-    ["old leader", pytest.param("new CA", marks=pytest.mark.extended)],
+    ["old leader", "new CA"],
 )
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_a_majority_of_old_servers_exits_and_never_starts_again(cluster, history):
@@ -120,7 +120,6 @@ def test_agents_and_contexts_do_not_go_back_and_cannot_stop_a_server(cluster):
     assert cluster.get("/v1/children/lost").status == 404
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=1)
 def test_a_restore_elsewhere_stops_the_old_servers_only_once_a_node_has_moved(cluster):
     old = [cluster.server(number) for number in (1, 2, 3)]
@@ -149,7 +148,6 @@ def test_a_restore_elsewhere_stops_the_old_servers_only_once_a_node_has_moved(cl
     agent.stop()
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_a_rehearsal_on_a_removed_server_does_not_stop_a_server_that_restarts(cluster):
     # The last snapshot of server 1 lists server 3.
@@ -179,7 +177,6 @@ def test_a_rehearsal_on_a_removed_server_does_not_stop_a_server_that_restarts(cl
         server.expect_alive()
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_removing_a_lost_server_without_a_node_revokes_its_token(cluster):
     def knows_token():
@@ -199,7 +196,6 @@ def test_removing_a_lost_server_without_a_node_revokes_its_token(cluster):
     assert not knows_token()
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_old_servers_exit_after_seven_rotations_of_the_ca(cluster):
     wait_identity_stored(cluster, 3)

@@ -56,7 +56,7 @@ def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fi
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, server_flags=SLOW_TIMERS, agents=0)
+@pytest.mark.cluster(kind=Cluster, servers=3, server_flags=SLOW_TIMERS, agents=0)
 def test_consistent_reads_wait_for_a_majority_without_keeping_their_server_awake(cluster):
     leader = cluster.server(cluster.wait_leader())
     followers = [server for server in cluster.running() if server is not leader]
@@ -124,7 +124,7 @@ def test_the_leader_warns_while_the_disk_of_a_follower_is_slow(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, server_flags=STEADY_LEADER, agents=0)
+@pytest.mark.cluster(kind=Cluster, servers=3, server_flags=STEADY_LEADER, agents=0)
 def test_a_follower_is_reported_at_once_if_it_has_exited_but_not_for_a_short_stall(cluster):
     leader = cluster.server(cluster.wait_leader())
     follower = cluster.server(1 + leader.number % 3)

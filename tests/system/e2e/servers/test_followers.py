@@ -26,7 +26,7 @@ def reads_served(cluster, server):
     return int(found[1]) if found else 0
 
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_a_follower_serves_consistent_reads_with_current_permissions(cluster):
     leader = cluster.wait_leader()
     follower, path = 1 + leader % 3, "/v1/children/web"
@@ -52,7 +52,7 @@ def test_a_follower_serves_consistent_reads_with_current_permissions(cluster):
     assert view["answered_by"] == view["leader"]["id"], "who tells what only the leader knows"
 
 
-@pytest.mark.cluster(kind=Cluster, agents=0)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0)
 def test_waiting_reads_fail_at_a_follower_that_is_cut_off(cluster):
     follower = 1 + cluster.wait_leader() % 3
     cluster.api("PUT", "/v1/children/web", {"command": ["/bin/true"], **NOWHERE}, 201)
@@ -72,7 +72,7 @@ def test_waiting_reads_fail_at_a_follower_that_is_cut_off(cluster):
     assert cluster.get(query + "1&stale", server=follower).status == 200
 
 
-@pytest.mark.cluster(kind=Cluster, agents=0)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0)
 def test_a_forwarded_read_fails_once_its_silent_leader_is_given_up(cluster):
     """Only the leader lists the nodes. A suspended one never closes its connections."""
     follower = 1 + cluster.wait_leader() % 3
@@ -90,7 +90,7 @@ def test_a_forwarded_read_fails_once_its_silent_leader_is_given_up(cluster):
         other.thaw()
 
 
-@pytest.mark.cluster(kind=ManagedCluster, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_concurrent_forwarded_writes_keep_their_callers_and_responses(cluster):
     follower = 1 + cluster.wait_leader() % 3
     tokens = {team: new_token(cluster, team, f"deploy prefix:{team}-")["secret"] for team in "ab"}
@@ -156,7 +156,7 @@ def connections_to(address):
         )
 
 
-@pytest.mark.cluster(agents=0)
+@pytest.mark.cluster(servers=3, agents=0)
 def test_followers_connect_to_each_other_before_an_election_needs_it(cluster):
     name = f"server-{1 + cluster.leader() % 3}"
     addresses = [server["raft"] for server in cluster.api("GET", "/v1/cluster")["servers"]]

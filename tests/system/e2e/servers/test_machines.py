@@ -44,7 +44,6 @@ def test_a_machine_that_never_registered_is_listed_until_it_is_removed(cluster):
     assert cluster.api("GET", "/v1/tokens/node-n2")["revoked_index"]
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=2, agents=0)
 def test_root_removes_its_own_machine_only_without_waiting(cluster):
     cluster.api("GET", "/v1/outcome?server=2&wait=joined")
@@ -61,7 +60,6 @@ def test_root_removes_its_own_machine_only_without_waiting(cluster):
     )
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=3)
 def test_three_commands_replace_a_dead_server(cluster):
     """The commands are those of "Replace" in docs/guides/operating.md."""
@@ -84,7 +82,6 @@ def test_three_commands_replace_a_dead_server(cluster):
     assert not keys(cluster, 1) & before
 
 
-@pytest.mark.extended
 @pytest.mark.cluster(kind=ManagedCluster, servers=2, agents=2)
 def test_a_running_leader_hands_over_its_children_and_is_locked_out(cluster):
     cluster.api("GET", "/v1/outcome?server=n2&wait=joined")

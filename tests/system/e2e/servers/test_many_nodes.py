@@ -28,10 +28,9 @@ def loop_turn_ms(cluster, server):
     return -1
 
 
-@pytest.mark.slow
 @pytest.mark.alone
 @pytest.mark.timeout(160 + CHILDREN / 500)
-@pytest.mark.cluster(agents=0, lease_ms=30000)
+@pytest.mark.cluster(servers=3, agents=0, lease_ms=30000)
 def test_a_thousand_nodes_keep_their_leases_during_mass_placement_and_failover(cluster):
     """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full
     size: BROOD_CHILDREN=100000."""

@@ -109,7 +109,6 @@ def test_only_a_sole_server_with_its_original_directory_moves(cluster):
     wait_until("both form a quorum", lambda: second.api("GET", "/v1/children/kept")[0] == 200, 30)
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(agents=1, server_flags=("--lease-ms", "24000"), **ALONE)
 def test_a_restarted_node_finds_the_successor_of_the_only_server_that_it_was_given(cluster):

@@ -127,7 +127,6 @@ def test_a_backup_and_its_key_are_verified_without_a_cluster(cluster):
     assert "opens all" not in on(cluster, 9, *verify, cluster.recovery_key, "--allow-missing-blobs")
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=3)
 def test_the_first_key_restores_a_cluster_whose_servers_were_all_replaced(cluster):
@@ -155,7 +154,6 @@ def test_the_first_key_restores_a_cluster_whose_servers_were_all_replaced(cluste
     assert add(cluster, 7, "bob", 1) == [6, 6, PASSWORD]
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
 def test_a_copy_runs_beside_the_original_and_touches_nothing_of_it(cluster):

@@ -87,7 +87,7 @@ def test_the_events_of_a_child_outlast_those_of_others(cluster):
     assert cluster.run("events", "--name", "quiet").stdout.count("created") == 1, "in the CLI"
 
 
-@pytest.mark.manual
+@pytest.mark.release
 @pytest.mark.timeout(1800)
 @pytest.mark.parameters(names=10000, previews=1500, nodes=500)
 @pytest.mark.cluster(kind=ShortLogRetention, servers=1, agents=1)

@@ -60,7 +60,7 @@ class Pairs(threading.Thread):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_a_snapshot_is_consistent_and_contains_all_acknowledged_writes(cluster):
     """Whichever server is asked, under writes."""
     pairs = Pairs(cluster)

@@ -97,7 +97,7 @@ def expect_one_state(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=Cluster)
+@pytest.mark.cluster(kind=Cluster, servers=3)
 def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     leader = cluster.wait_leader()
     back = cluster.server(leader % 3 + 1)
@@ -143,9 +143,8 @@ def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
 
 
 # A warden refuses a reload if the machine is too slow to start an agent within the lease.
-@pytest.mark.extended
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(installed=True, lease_ms=30000)
+@pytest.mark.cluster(servers=3, installed=True, lease_ms=30000)
 def test_a_rolling_upgrade_and_downgrade_lose_no_write_and_restart_no_child(cluster):
     """BROOD_FORMER names a build of the former release; without it both are this one."""
     for number in range(CHILDREN):

@@ -19,7 +19,7 @@ import time
 import pytest
 from _pytest.runner import runtestprotocol
 
-from tests.lib.harness import kill_all, processes_of, wait_until
+from tests.lib.harness import CRASH, kill_all, processes_of, wait_until
 from tests.lib.isolation import LIBC, PR_SET_PDEATHSIG
 
 FIXTURES_S = 900  # what setup and teardown may add to the time limits of a process's tests
@@ -28,22 +28,28 @@ LOG_LINES = 20
 PROCESSOR_SECONDS = "processor_seconds"  # the name of a property in the last report of each test
 
 
+def time_limit(item, variant):
+    """In seconds; 0 means none."""
+    return item.get_closest_marker("timeout").args[0] * variant.slowness
+
+
 class TestProcess:
     """A process that runs `items`, a list of tests, one after another. It starts at once."""
 
     __test__ = False
 
-    def __init__(self, items, has_low_priority):
+    def __init__(self, items, variant, has_low_priority):
         self.items = items
         # The name is short, because socket paths are limited to 107 bytes.
         parent = "/var/tmp" if items[0].get_closest_marker("real_disk") else None
         self.scratch = tempfile.mkdtemp(prefix="brood.", dir=parent)
         os.chmod(self.scratch, 0o755)  # some children run as other users
-        limits = [item.get_closest_marker("timeout").args[0] for item in items]
+        limits = [time_limit(item, variant) for item in items]
         self.deadline = time.monotonic() + sum(limits) + FIXTURES_S if all(limits) else math.inf
         self.results = tempfile.TemporaryFile()
         self.process = multiprocessing.get_context("fork").Process(
-            target=run_in_child, args=(list(items), self.scratch, self.results, has_low_priority)
+            target=run_in_child,
+            args=(list(items), variant, self.scratch, self.results, has_low_priority),
         )
         self.process.start()
 
@@ -105,7 +111,7 @@ def processor_seconds():
     return sum(os.times()[:4])
 
 
-def run_in_child(items, scratch, results, has_low_priority):
+def run_in_child(items, variant, scratch, results, has_low_priority):
     """Runs the tests, and writes the reports of each to the file `results`."""
 
     def interrupt(*_):
@@ -118,11 +124,13 @@ def run_in_child(items, scratch, results, has_low_priority):
     signal.signal(signal.SIGTERM, interrupt)
     LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
     capture_separately(items[0].config)
+    vars(items[0].config.option).update(variant._asdict())
     os.environ["TMPDIR"] = tempfile.tempdir = scratch
     if has_low_priority:
         lower_priority()
     while items:
         item = items.pop(0)
+        item.add_marker(pytest.mark.timeout(time_limit(item, variant), func_only=True), False)
         before = processor_seconds()
         reports = runtestprotocol(item, log=False, nextitem=items[0] if items else None)
         reports[-1].user_properties.append((PROCESSOR_SECONDS, processor_seconds() - before))
@@ -136,10 +144,13 @@ def run_in_child(items, scratch, results, has_low_priority):
 
 
 def log_tails(scratch):
-    """A section of a report: its title and its text."""
+    """A section of a report: its title and its text. It includes any sign of a crash."""
     lines = []
     for pattern in ("*/*.log", "*/*/*.log", "*/*/log/*.log"):
         for log in sorted(filter(os.path.isfile, pathlib.Path(scratch).glob(pattern))):
             with contextlib.suppress(OSError):
-                lines += [f"==> {log}", *log.read_text(errors="replace").splitlines()[-LOG_LINES:]]
+                text = log.read_text(errors="replace")
+                lines += [f"==> {log}", *CRASH.findall(text), *text.splitlines()[-LOG_LINES:]]
+    for report in pathlib.Path(scratch).glob("*/sanitizer.*"):
+        lines += [f"==> {report}", *report.read_text(errors="replace").splitlines()[:LOG_LINES]]
     return f"logs and data are in {scratch}", "\n".join(line[:500] for line in lines)

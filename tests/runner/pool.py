@@ -1,4 +1,4 @@
-"""A pytest plugin that runs all tests in one pool of forked processes.
+"""Runs all tests in one pool of forked processes.
 
 Most tests spend most of their time waiting, so the pool has no fixed size: another test starts
 whenever the processors have time to spare. Markers describe the exceptions:
@@ -6,39 +6,23 @@ whenever the processors have time to spare. Markers describe the exceptions:
     background  runs at the lowest priority, and so uses only the time that other tests leave
     busy        runs beside no other busy test, or beside only a few others of its group
     alone       runs beside background tests only
-    after       starts when another test has passed
 
 docs/design/structure.md#tests explains why this is not pytest-xdist."""
 
 import collections
-import dataclasses
-import os
 import time
 
-import pytest
+from tests.lib.harness import CPUS
+from tests.runner.forked import TestProcess
+from tests.runner.jobs import KINDS, Run, Variant
 
-from tests.lib.forked import PROCESSOR_SECONDS, TestProcess
-
-CPUS = os.sched_getaffinity(0)
 TICK_S = 0.05  # at most one test starts in this time, so that its load is seen before the next
 WINDOW_TICKS = 4  # over which the load is measured
-# The fraction of processor time for tests of normal priority, with and without background tests.
-MAX_LOAD, MAX_LOAD_WITHOUT_BACKGROUND = 0.85, 0.95
-MIN_TESTS = 2 * len(CPUS)  # these run at any load, which may come from other programs
+# No test starts above this load. The rest of the time is for the bursts of those that are running.
+MAX_LOAD = 0.7
+MIN_TESTS = len(CPUS)  # these run at any load, which may come from other programs
 MAX_TESTS = 16 * len(CPUS)  # the default of --jobs
-MAX_BACKGROUND = 2  # most of them use all processors
-KINDS = "background", "alone", "ordinary"
-
-
-@dataclasses.dataclass(eq=False)
-class Job:
-    """The tests of one process."""
-
-    kind: str  # one of KINDS
-    after: str | None  # the name of a test
-    group: str | None  # if it is busy
-    group_limit: int  # how many of its group may run at a time
-    items: list = dataclasses.field(default_factory=list)
+MAX_BACKGROUND = max(2, len(CPUS))
 
 
 def may_start(kind, running, load, max_tests):
@@ -65,8 +49,7 @@ def may_start(kind, running, load, max_tests):
     foreground = running.total() - running["background"]
     if running["alone"] or (kind == "alone" and foreground):
         return False
-    max_load = MAX_LOAD if running["background"] else MAX_LOAD_WITHOUT_BACKGROUND
-    return foreground < MIN_TESTS or load < max_load
+    return foreground < MIN_TESTS or load < MAX_LOAD
 
 
 class LoadMeter:
@@ -94,30 +77,19 @@ class LoadMeter:
         return 1 - spare / total if total > 0 else 1
 
 
-def jobs_of(items):
-    """Keeps the order of the tests."""
-    jobs = {}
-    names = {item.name for item in items}
-    for item in items:
-        marks = {mark.name: mark for mark in item.iter_markers()}
-        kind = next((kind for kind in KINDS if kind in marks), "ordinary")
-        after = marks["after"].args[0] if "after" in marks else None
-        key = marks["shared_process"].args if "shared_process" in marks else item
-        busy = {"group": "", "most": 1, **marks["busy"].kwargs} if "busy" in marks else {}
-        job = Job(kind, after if after in names else None, busy.get("group"), busy.get("most", 0))
-        jobs.setdefault(key, job).items.append(item)
-    return list(jobs.values())
-
-
 class Pool:
-    def __init__(self, session):
-        self.session = session
+    """`source` is a Plan or a Search. The pool ends when that offers nothing, and nothing runs.
+
+    source.offers(running)            the jobs that may start now, the most urgent first
+    source.take(job)                  that job starts
+    source.judge(job, run, reports)   a test has ended; returns whether its result is final"""
+
+    def __init__(self, session, source):
+        self.session, self.source = session, source
         option = session.config.option
         # Output that is not captured would be interleaved.
         self.max_tests = option.jobs or (1 if option.capture == "no" else MAX_TESTS)
-        self.waiting = jobs_of(session.items)
         self.running = {}  # the TestProcess of each Job
-        self.has_passed = {}  # by the name of each test that has ended
         self.meter = LoadMeter()
 
     def next_job(self):
@@ -125,9 +97,7 @@ class Pool:
         groups = collections.Counter(job.group for job in self.running)
         load = self.meter.read()
         allowed = {kind for kind in KINDS if may_start(kind, running, load, self.max_tests)}
-        for job in self.waiting if allowed else ():
-            if job.after and not self.has_passed.get(job.after):
-                continue
+        for job in self.source.offers(list(self.running)) if allowed else ():
             if job.group is not None and groups[job.group] >= job.group_limit:
                 continue
             if job.kind in allowed:
@@ -137,17 +107,22 @@ class Pool:
         return None
 
     def start(self, job):
-        self.waiting.remove(job)
+        self.source.take(job)
         has_low_priority = job.kind == "background" and self.max_tests > 1
-        self.running[job] = TestProcess(job.items, has_low_priority)
+        self.running[job] = TestProcess(job.items, job.variant, has_low_priority)
 
     def finish(self, job):
         for item, reports in zip(job.items, self.running.pop(job).finish()):
-            item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
+            if not self.source.judge(job, Run(item, job.variant), reports):
+                continue
+            # Reports are counted by this name, and a test can run in several variants.
+            is_as_given = job.variant == Variant.of(item.config)
+            name = " ".join([item.nodeid, *job.variant.flags * (not is_as_given)])
+            item.ihook.pytest_runtest_logstart(nodeid=name, location=item.location)
             for report in reports:
+                report.nodeid = name
                 item.ihook.pytest_runtest_logreport(report=report)
-            item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
-            self.has_passed[item.name] = all(report.passed for report in reports)
+            item.ihook.pytest_runtest_logfinish(nodeid=name, location=item.location)
 
     def run(self):
         while not self.session.shouldfail:
@@ -160,40 +135,9 @@ class Pool:
             time.sleep(TICK_S)
         if self.session.shouldfail:
             raise self.session.Failed(self.session.shouldfail)
-        if self.waiting:
-            needed = self.waiting[0].after
-            raise self.session.Failed(f"{len(self.waiting)} tests did not run: they need {needed}")
 
     def abandon(self):
         for process in self.running.values():
             process.interrupt()
         for process in self.running.values():
             process.finish()
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtestloop(session):
-    if session.testsfailed or session.config.option.collectonly:
-        return None  # pytest's own loop reports the errors of the collection, and runs nothing
-    pool = Pool(session)
-    try:
-        pool.run()
-    finally:
-        pool.abandon()
-    return True
-
-
-def pytest_terminal_summary(terminalreporter, config):
-    """With --durations=N, also shows the N test functions that have used the most processor time.
-    That time limits the whole run, whereas a test's duration depends on what runs beside it."""
-    if not config.option.durations:
-        return
-    seconds = collections.Counter()
-    for reports in terminalreporter.stats.values():
-        for report in reports:
-            properties = dict(getattr(report, "user_properties", ()))
-            if PROCESSOR_SECONDS in properties:
-                seconds[report.nodeid.partition("[")[0]] += properties[PROCESSOR_SECONDS]
-    terminalreporter.write_sep("=", f"processor time, of {seconds.total():.0f}s in all")
-    for name, used in seconds.most_common(config.option.durations):
-        terminalreporter.write_line(f"{used:.0f}s {name}")

@@ -1,0 +1,209 @@
+"""Faults of brood that this test finds, and that are not fixed yet.
+
+Each function says whether a step is one in which its fault can occur. A violation in such a step is
+put down to the fault only if its property and its evidence fit too. The search then reports the
+fault's name instead of failing. The gate runs each example as a strict expected failure, so whoever
+fixes a fault must delete its function, and should move its example to EXAMPLES in
+test_pressure.py."""
+
+import re
+import typing
+
+from tests.system.pressure.commands import Command
+from tests.system.pressure.loads import Load
+from tests.system.pressure.operations import (
+    BrowseVersions,
+    Launch,
+    Prune,
+    Release,
+    RemoveKey,
+    Rollback,
+    SetSecret,
+)
+from tests.system.pressure.properties import Property
+from tests.system.pressure.setting import MIB, ROOM, SITE, Setting
+
+ISOLATION, RECOVERY, RETENTION, REFUSAL, ONCE, TRUTH, SLEEP = Property
+KNOWN_FAULTS = {}  # by name
+
+
+class KnownFault(typing.NamedTuple):
+    can_occur: typing.Callable  # is called with the Setting, and a step of the example's type
+    broken: set  # of Property
+    evidence: str  # a regular expression
+    example: tuple  # a Setting and a step
+
+
+def known_fault(broken, evidence, *example):
+    def register(function):
+        KNOWN_FAULTS[function.__name__] = KnownFault(function, broken, evidence, example)
+        return function
+
+    return register
+
+
+def explanation(violation, setting, step):
+    """The name of the known fault that has caused the violation, or None."""
+    for name, fault in KNOWN_FAULTS.items():
+        fits = violation.broken in fault.broken and re.search(fault.evidence, violation.evidence)
+        if fits and isinstance(step, type(fault.example[1])) and fault.can_occur(setting, step):
+            return name
+    return None
+
+
+# ---------------------------------------------------------------- messages
+
+
+@known_fault(
+    {RECOVERY, ISOLATION}, "gets 429", Setting(ROOM, max_running=3), Load("visit", "call", keys=3)
+)
+def awaited_calls_deadlock_the_service(setting, load):
+    """Workers that await sleeping keys keep all places, so that those never wake."""
+    return load.way == "call" and load.keys >= setting.places
+
+
+@known_fault({REFUSAL, RECOVERY, ONCE}, "gets 50|lacks", Setting(ROOM), Load("very_slow"))
+def slow_handler_never_finishes(setting, load):
+    """A minute after its caller's timeout, a handler's result is discarded."""
+    return load.action == "very_slow" and load.way != "alarm"
+
+
+@known_fault({ISOLATION}, "gets 429", Setting(ROOM, max_running=3), Load("fail", "alarm", keys=3))
+def failing_alarms_lock_out_all_users(setting, load):
+    """A worker that only waits to repeat its alarm does not give way."""
+    return (load.action, load.way) == ("fail", "alarm") and load.fills_the_service(setting)
+
+
+@known_fault({ISOLATION}, r"friend\d+ gets 50", Setting(ROOM), Load("exit", "message"))
+def one_message_takes_its_recipient_down(setting, load):
+    """A message that ends its recipient's process is repeated for ever."""
+    return load.action == "exit" and load.has_friends
+
+
+@known_fault(
+    {REFUSAL},
+    "gets 50[23]",
+    Setting(ROOM, start_s=1),
+    Load("visit", "message", clients=12, messages=15, are_asleep=True),
+)
+def burst_restarts_the_sender(setting, load):
+    """Calls that were already queued overflow the outbox, and their worker is killed."""
+    return load.way == "message" and load.clients > 1 and load.messages > 1
+
+
+@known_fault({ONCE}, "lacks", Setting(ROOM), Release("typo", messages=40))
+def bad_release_drops_messages(setting, release):
+    """Messages whose handler fails are dropped once the outbox is half full."""
+    return release.messages > 30
+
+
+# ---------------------------------------------------------------- limits
+
+
+@known_fault({REFUSAL}, r"site/user\d+ gets 503", Setting(SITE, disk=4 * MIB), Load("upload"))
+def disk_limit_locks_the_user_out(setting, load):
+    """Above its limit, a key is restarted without the right to write even a temporary file."""
+    return load.action == "fill_disk" or (load.action in ("upload", "map") and (setting.disk or setting.max_size))
+
+
+@known_fault(
+    {REFUSAL},
+    r"site/user\d+ gets 502",
+    Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),
+    Load("upload"),
+)
+def one_upload_locks_a_visitor_out(setting, load):
+    """Above saves.max_size, every durable response fails."""
+    return load.action == "upload" and setting.max_size and setting.durable_responses
+
+
+@known_fault(
+    {REFUSAL},
+    r"site/user\d+ gets 502",
+    Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),
+    Load("map"),
+)
+def sparse_file_is_never_saved(setting, load):
+    """Holes count towards saves.max_size."""
+    return load.action == "map" and setting.max_size and setting.durable_responses
+
+
+@known_fault({ISOLATION}, "gets (422|50)", Setting(SITE), Load("fill_disk"))
+def tenant_fills_the_disk_between_measurements(setting, load):
+    """Without quotas, one key can take the space of all others."""
+    return load.action == "fill_disk"
+
+
+@known_fault(
+    {ISOLATION}, "gets 429", Setting(SITE, max_running=2, idle_s=3), Load("open_tab", keys=2)
+)
+def forgotten_tabs_lock_new_users_out(setting, load):
+    """A worker with a silent WebSocket does not give way."""
+    return load.action == "open_tab" and load.fills_the_service(setting)
+
+
+@known_fault({ONCE}, "lacks", Setting(SITE, idle_s=3), Load("compute"))
+def computation_is_ended_as_idle(setting, load):
+    """Only requests count as use."""
+    return load.action == "compute" and setting.idle_s
+
+
+# ---------------------------------------------------------------- data and releases
+
+
+@known_fault({RETENTION}, "has lost", Setting(SITE), Release("damage"))
+def rolled_back_release_leaves_users_damaged(setting, release):
+    """A key that was ready counts as having served, so its files are not put back."""
+    return setting.kind == SITE and release.defect == "damage"
+
+
+@known_fault({RETENTION}, "has lost", Setting(SITE, retention_s=10), Prune(20))
+def pruned_data_is_deleted_without_notice(setting, prune):
+    """The plan says that the data is kept, but not for how long."""
+    return setting.retention_s and prune.seconds > setting.retention_s
+
+
+@known_fault({RETENTION}, r"user\d+ has lost", Setting(SITE), RemoveKey())
+def removed_key_is_erased_without_purge(setting, removal):
+    """The command prints only that the key was removed."""
+    return True
+
+
+@known_fault({RETENTION}, "newest files are gone", Setting(SITE, keep=2), BrowseVersions(6))
+def trying_earlier_versions_deletes_the_newest(setting, browsing):
+    """Only the last three versions that a restore has replaced are kept."""
+    return browsing.restores > 3
+
+
+@known_fault({RETENTION}, "rollback exits with 4", Setting(SITE), Rollback(25))
+def commits_without_changes_erase_the_way_back(setting, rollback):
+    """Each is a release, and displaces an earlier one."""
+    return rollback.commits > 0
+
+
+@known_fault({TRUTH}, "gets 503", Setting(SITE), SetSecret(is_mistyped=True, are_asleep=True))
+def wrong_secret_breaks_all_sleeping_keys(setting, change):
+    """A new value is not tried on a sleeping key."""
+    return change.is_mistyped and change.are_asleep
+
+
+@known_fault({TRUTH}, "gets 503", Setting(SITE), Launch("crash"))
+def broken_first_release_succeeds(setting, launch):
+    """A service without keys is not tried."""
+    return launch.defect == "crash"
+
+
+# ---------------------------------------------------------------- sleeping keys
+
+
+def differs_in_sleep(name, line, description):
+    def can_occur(setting, command):
+        return command.line == line
+
+    can_occur.__name__, can_occur.__doc__ = name, description
+    known_fault({SLEEP}, "", Setting(SITE), Command(line))(can_occur)
+
+
+differs_in_sleep("exec_refuses_a_sleeping_key", "exec {name} -- printenv BROOD_KEY", "")
+differs_in_sleep("service_log_omits_sleeping_keys", "logs {service} --since=1h", "")
+differs_in_sleep("prefix_omits_sleeping_keys", "ps --prefix={name}", "")

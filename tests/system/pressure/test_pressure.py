@@ -1,0 +1,103 @@
+"""Ordinary use at its limits, on a cluster from `brood init` in which nothing is broken: crowds,
+slow starts, handlers that run long or fail, full disks and outboxes, bad releases, and keys that
+sleep. properties.py says what must hold. tests/README.md says how to extend it."""
+
+import random
+
+import pytest
+
+from tests.lib.harness import found_known_fault, violated
+from tests.system.pressure import operations
+from tests.system.pressure.cluster import Cluster
+from tests.system.pressure.commands import Command
+from tests.system.pressure.known_faults import KNOWN_FAULTS, explanation
+from tests.system.pressure.loads import Load
+from tests.system.pressure.properties import Property, Violation
+from tests.system.pressure.setting import MIB, ROOM, SITE, Setting, draw_setting
+from tests.system.product.fleet import new_fleet
+
+pytestmark = pytest.mark.timeout(900)
+
+STEPS = 8
+WEIGHTS = {
+    Load: 24,
+    Command: 12,
+    operations.Launch: 6,
+    operations.Release: 5,
+    operations.BrowseVersions: 2,
+    operations.Drain: 2,
+    operations.Prune: 2,
+    operations.Rollback: 1,
+    operations.SetSecret: 2,
+    operations.RemoveKey: 0.5,
+}
+# What the gate tries, besides the seeds that have failed: a Setting and its steps.
+EXAMPLES = {
+    "crowd_of_slow_sites": (Setting(SITE, max_running=3, start_s=0.5), Load("visit", keys=12)),
+    "messages_to_sleepers": (Setting(ROOM, max_running=3), Load("slow", "message", keys=2)),
+    "greedy_site": (Setting(SITE, memory=64 * MIB, pids=24), Load("allocate"), Load("fork")),
+    "commands_for_sites": (Setting(SITE), *Command.all(SITE)),
+    "commands_for_rooms": (Setting(ROOM), *Command.all(ROOM)),
+}
+
+
+class KnownFaultOccurs(Exception):
+    pass
+
+
+def take_step(cluster, step):
+    """Returns the Violation, if there is one."""
+    cluster.fleet.note(f"\n# {step}")
+    try:
+        step.perform(cluster)
+        cluster.service.audit(cluster.residents)
+        cluster.neighbour.audit(cluster.neighbours)
+    except Violation as violation:
+        cluster.fleet.note(f"# {violation}")
+        return violation
+    return None
+
+
+def take_steps(options, directory, setting, *steps):
+    """Returns the names of the known faults that have occurred, and fails at any other violation.
+    Most faults leave the service unusable, and so end the sequence."""
+    print(f"# {setting}")
+    found = []
+    with new_fleet(options, directory, setting.machine_disk) as fleet:
+        cluster = Cluster(fleet, setting)
+        cluster.set_up()
+        for step in steps:
+            if (violation := take_step(cluster, step)) is None:
+                continue
+            if (name := explanation(violation, setting, step)) is None:
+                status = cluster.admin.inspect("status")
+                violated(f"{violation}\n{step}\n{setting}\n{status.stdout}{status.stderr}")
+            found.append(name)
+            if violation.broken != Property.SLEEP:
+                break
+    return found
+
+
+@pytest.mark.search
+def test_random_pressure_breaks_no_property(options, directory):
+    dice = random.Random(options.seed)
+    setting = draw_setting(dice)
+    kinds = dice.choices(list(WEIGHTS), WEIGHTS.values(), k=STEPS)
+    steps = [step for kind in kinds if (step := kind.draw(dice, setting))]
+    for name in take_steps(options, directory, setting, *steps):
+        found_known_fault(name)
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_the_example_breaks_no_property(options, directory, name):
+    for fault in take_steps(options, directory, *EXAMPLES[name]):
+        assert KNOWN_FAULTS[fault].broken == {Property.SLEEP}, f"{fault} has ended the example"
+
+
+@pytest.mark.xfail(strict=True, raises=KnownFaultOccurs, reason="a known fault")
+@pytest.mark.parametrize("name", KNOWN_FAULTS)
+def test_the_fault_is_fixed(options, directory, name):
+    found = take_steps(options, directory, *KNOWN_FAULTS[name].example)
+    assert found in ([], [name]), "the example shows another fault"
+    if found:
+        raise KnownFaultOccurs
