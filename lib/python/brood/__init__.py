@@ -648,6 +648,8 @@ def run(
         if serving.done():
             serving.result()
         await connection._finish()
+        serving.cancel()  # or Python would report at every stop that it is still pending
+        await asyncio.wait([serving])
 
     # asyncio.run would cancel the waiting handlers, and they would reply with that error.
     asyncio.new_event_loop().run_until_complete(serve_until_stopped())

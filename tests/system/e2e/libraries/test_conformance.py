@@ -223,3 +223,10 @@ def test_a_process_that_misses_its_state_exits(cluster, language):
                 channel.sendall(text.encode() + b"\n")
                 assert process.wait(DEADLINE_S) == 1
                 assert channel.recv(100) == b""
+
+
+def test_a_worker_that_falls_asleep_prints_nothing(cluster, language):
+    Workers(cluster, language).call("a", add=1)
+    assert cluster.run("stop", "w/a").returncode == 0
+    logs = cluster.run("logs", "w/a")
+    assert (logs.returncode, logs.stdout) == (0, ""), logs.stderr
