@@ -595,12 +595,22 @@ void applications_erase_workload(struct state *state, const char *workload, cons
 
 /* ----------------------------------------------------------------- trimming */
 
+/* Releases that supersede each other all fall back to the same spec, however many they are. Its
+ * entry has the commit that their rollback must report. */
+static bool is_fallback(const struct state *state, const struct release_entry *entry)
+{
+    const struct change *change = state_change_in(state, LAYER_RELEASE, entry->name);
+    if (change == NULL || change->from == NULL) return false;
+    return spec_equal(entry_spec(entry), change->from->spec) &&
+           workload_release(state, entry->name, change->from->spec, false).number == entry->release;
+}
+
 /* `replaced_by` is the release that has replaced the entry for good, or RELEASE_NOW. */
 static bool is_needed(const struct state *state, const struct application *application,
                       const struct release_entry *entry, uint64_t replaced_by)
 {
     const struct release *user = first_release_from(application, entry->release);
-    if (user == NULL || user->number >= replaced_by) return false;
+    if (user == NULL || user->number >= replaced_by) return is_fallback(state, entry);
     if (user->number == entry->release) return true;
     /* Children that were deleted when they had ended, such as jobs, must not accumulate. */
     return replaced_by != RELEASE_NOW || entry->revision == NULL ||

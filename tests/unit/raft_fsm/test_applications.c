@@ -222,6 +222,21 @@ START_TEST(a_rollback_is_a_release_with_the_commit_of_its_target)
 }
 END_TEST
 
+START_TEST(a_fallback_keeps_its_commit_however_many_releases_supersede_each_other)
+{
+    for (int i = 1; i < LIMIT_KEPT_RELEASES + 5; i++) {
+        DO(apply_manifest("{'application':'new','git_sha':'c%d','children':["
+                          "{'name':'api','count':1,'command':['%d']},"
+                          "{'name':'late','command':['%d']}]}",
+                          i, i, i));
+        if (i == 1) pass("api-0");
+    }
+    const struct spec *fallback = state_change(state, "api")->from->spec;
+    ck_assert_pstr_eq(workload_release(state, "api", fallback, false).git_sha, "c1");
+    ck_assert_ptr_null(application_release(state_application(state, "new"), 1));
+}
+END_TEST
+
 START_TEST(failures_do_not_displace_the_release_that_worked)
 {
     for (int i = 2; i < LIMIT_KEPT_RELEASES + 5; i++)
@@ -526,6 +541,7 @@ Suite *suite_applications(void)
     tcase_add_test(tests, a_failed_rollback_is_shown_as_failed_after_its_rollout_has_expired);
     tcase_add_test(tests, what_an_aborted_release_has_not_reached_is_still_wanted);
     tcase_add_test(tests, a_rollback_is_a_release_with_the_commit_of_its_target);
+    tcase_add_test(tests, a_fallback_keeps_its_commit_however_many_releases_supersede_each_other);
     tcase_add_test(tests, failures_do_not_displace_the_release_that_worked);
     tcase_add_test(tests, a_put_has_a_history_only_from_its_first_change_until_its_removal);
     tcase_add_test(tests, a_blob_is_in_use_until_large_specs_displace_its_release);
