@@ -290,6 +290,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     if (rebooted && !awaited)
         node_unassign_children(state, command->name, UNASSIGN_NODE_GONE, true);
     era_adopt_processes(state, command->name, command->registration, is_first);
+    if (awaited) sidecars_record_return(state, command->name);
     if (awaited) era_reconcile_children(state, command->name, command->registration, rebooted);
     record_dead_children(state, command->name, command->registration);
     overlaps_end(state, command->name, command->registration->children,

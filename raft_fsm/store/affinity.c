@@ -156,3 +156,10 @@ void sidecars_record_child(struct state *state, const struct child_record *old,
         EACH_CHILD (sidecar, walk_sidecars(state->sidecars, old->name))
             touch(sidecar, state->touched_sidecars);
 }
+
+void sidecars_record_return(struct state *state, const char *node)
+{
+    EACH_CHILD (target, walk_assigned(state, node, 0))
+        EACH_CHILD (sidecar, walk_sidecars(state->sidecars, target->name))
+            touch(sidecar, state->touched_sidecars);
+}

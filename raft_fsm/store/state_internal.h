@@ -62,6 +62,9 @@ bool memory_reservation_shrinks(const struct child_record *old, const struct chi
  * sidecars_advance. Either record may be NULL. */
 void sidecars_record_child(struct state *state, const struct child_record *old,
                            const struct child_record *next);
+/* The same for all children of a node that reports for the first time after a recovery. Until then,
+ * no sidecar counts as left behind by them. */
+void sidecars_record_return(struct state *state, const char *node);
 
 /* raft_fsm/store/schedules.c: the records of children that have a schedule, borrowed, in the order
  * of schedule_wake_at_ms. */
