@@ -90,12 +90,21 @@ static struct peers *peers_of(struct budget *budget, const char *name, bool is_s
     return peers;
 }
 
-/* A surplus replica is not needed afterwards, but it may be serving in place of a missing one. */
-static bool can_spare(const struct peers *peers, uint32_t max_unavailable, bool surplus)
+/* A surplus replica is not needed afterwards, but it may be serving in place of a missing one.
+ * `leaving` of the peers that serve would stop. */
+static bool can_spare(const struct peers *peers, uint32_t max_unavailable, bool surplus,
+                      size_t leaving)
 {
     if (peers->missed + !surplus > max_unavailable) return false;
     bool must_serve_on = peers->stranded > 0 || (surplus && peers->missed > 0);
-    return !must_serve_on || peers->serving > 1;
+    return !must_serve_on || peers->serving > leaving;
+}
+
+/* The surge replica of a surplus one is removed with it, so it cannot serve in its place. */
+static bool takes_surge_along(const struct state *state, const struct child_record *surplus)
+{
+    const struct child_record *surge = surge_counterpart(state, surplus);
+    return surge != NULL && child_serves(surge);
 }
 
 static const char *ask(struct budget *budget, const struct child_record *child,
@@ -109,9 +118,10 @@ static const char *ask(struct budget *budget, const struct child_record *child,
         g_ptr_array_add(sets, peers_of(budget, groups->pdata[i], false));
     /* Lowering a count implies that the groups may have fewer members. */
     bool surplus = is_surplus(budget->state, child);
+    size_t leaving = surplus && takes_surge_along(budget->state, child) ? 2 : 1;
     for (guint i = 0; i < (surplus ? 1 : sets->len); i++) {
         const struct peers *peers = sets->pdata[i];
-        if (!can_spare(peers, max_unavailable, surplus)) return peers->awaited;
+        if (!can_spare(peers, max_unavailable, surplus, leaving)) return peers->awaited;
         bool is_last = surplus && peers->excused > 0 && peers->serving <= 1;
         if (child_assigned_spec(child)->bound &&
             (is_last || peers->missed + peers->excused >= max_unavailable))
@@ -119,7 +129,7 @@ static const char *ask(struct budget *budget, const struct child_record *child,
     }
     for (guint i = 0; takes && i < sets->len; i++) {
         struct peers *peers = sets->pdata[i];
-        peers->serving -= 1;
+        peers->serving -= MIN(leaving, peers->serving);
         if (!surplus) add_missed(peers, child->name);
     }
     return NULL;
@@ -140,7 +150,7 @@ const char *budget_peek(struct budget *budget, const struct child_record *child,
 bool budget_is_spent(struct budget *budget, const char *service, uint32_t max_unavailable)
 {
     return max_unavailable > 0 &&
-           !can_spare(peers_of(budget, service, true), max_unavailable, false);
+           !can_spare(peers_of(budget, service, true), max_unavailable, false, 1);
 }
 
 uint32_t budget_limit(const struct state *state, const struct child_record *child)
