@@ -85,7 +85,9 @@ static gboolean has_given_way(void *name, void *value, void *state)
 {
     (void)value;
     const struct key_record *key = state_sleeper(state, name);
-    return key != NULL ? key_failure(key) != NULL : state_child(state, name) == NULL;
+    if (key != NULL) return key_failure(key) != NULL;
+    const struct child_record *worker = state_child(state, name);
+    return worker == NULL || worker->removing;
 }
 
 static gboolean is_scaled_away(void *name, void *value, void *data)

@@ -4,6 +4,7 @@
 #include "raft_fsm/commands/files.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/object_settings.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
@@ -37,6 +38,7 @@ static struct {
     GHashTable *promises; /* name → struct promise */
     uint64_t index;       /* of the last command */
     unsigned recoveries;
+    bool copy_lacks_store; /* the last one was made before the store had its key */
     moment replacements_until;
 } files;
 
@@ -118,7 +120,7 @@ static void collect_objects(const struct state *state)
 
 static bool store_survives(void)
 {
-    return world_seed() % 2 == 0;
+    return world_seed() % 2 == 0 && !files.copy_lacks_store;
 }
 
 /* The backup has the objects of the newest version. */
@@ -325,6 +327,8 @@ static void follow_commit(const struct state *state, const char *name, uint64_t 
     header->files_id = files_id;
     header->copy_epoch = copy_epoch;
     header->version = message_copy(&newest.base);
+    trace("version %" PRIu64 " of the files of %s is committed, with the object %" PRIu64,
+          newest.number, name, files_version_last_object(&newest));
     /* Unlike a real leader, the simulation lets a replacement overlap a save. */
     if (newest.origin == ORIGIN(SAVE)) promise_of(name)->committed = header;
 }
@@ -355,6 +359,14 @@ static void check_adopted_versions(const struct state *state)
     }
 }
 
+/* A key that is deleted during a recovery loses the versions that it has already got back. */
+static void follow_removal(const Brood__WorkerRequest *request)
+{
+    if (request->kind != BROOD__WORKER_REQUEST__KIND__REMOVE) return;
+    g_autofree char *name = worker_name(request->service, request->key);
+    promise_of(name)->committed = NULL;
+}
+
 static void count_save(const struct state *state, const Brood__CommitSave *save)
 {
     struct files_owner owner;
@@ -370,8 +382,12 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
                          const struct apply_result *result)
 {
     files.index = state_index(state);
+    if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA)
+        files.copy_lacks_store = state_object_settings(state) == NULL;
     if (result->save != NULL && result->save->result == SAVE_RESULT(COMMITTED))
         follow_versions(state, command);
+    if (command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST && files.recoveries > 0)
+        follow_removal(command->worker_request);
     if (files.recoveries == 1 && store_survives() &&
         state_era(state).files_known_index == files.index)
         check_adopted_versions(state);

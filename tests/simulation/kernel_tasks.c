@@ -275,7 +275,7 @@ int kernel_signal(void *data, int pid, int number)
     if (number == SIGKILL) {
         kernel_kill_soon(kernel, task);
     } else if (number == SIGHUP) {
-        bool is_fatal = pid % 5 == 0;
+        bool is_fatal = pid % 5 == 0 && !crashes_stopped;
         if (is_fatal) {
             checks_will_end(task);
             end_task_in(kernel, task, 100 * MILLISECOND, 0, 0);

@@ -1,5 +1,6 @@
 #include "tests/simulation/recovery.h"
 #include "lib/base/message.h"
+#include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/store/era.h"
 #include "tests/simulation/checks.h"
@@ -92,6 +93,16 @@ static void review_store(void *data)
     world_in(SECOND, NULL, review_store, NULL, data);
 }
 
+/* The newest files were only on a node, and a loss of power has damaged them there. */
+static void give_up_lost_files(const struct child_record *child)
+{
+    if (!child_has_unsaved_files(child) || child->rare->restore_error == NULL) return;
+    Brood__Command *command =
+        workload_child(child->name, BROOD__CHILD_REQUEST__KIND__MOVE, child->rare->files_on);
+    MESSAGE_SET(command->child_request, rebind, true);
+    workload_submit(command, NULL, NULL);
+}
+
 void recovery_assist(const struct state *state)
 {
     g_autoptr(GPtrArray) strays = state_strays(state, NULL, NULL);
@@ -103,6 +114,7 @@ void recovery_assist(const struct state *state)
         workload_submit(command, NULL, NULL);
     }
     EACH_CHILD (child, walk_children(state, NULL)) {
+        if (state_era(state).number > 1 && workload_is_idle()) give_up_lost_files(child);
         if (!child_is_in_doubt(child) || child->removing || child->spec->service != NULL) continue;
         Brood__Command *command = message_new(&brood__command__descriptor);
         command->kind_case = BROOD__COMMAND__KIND_PUT_CHILD;

@@ -13,7 +13,8 @@ struct recovery *recovery_copy(unsigned server, moment lasts, moment outage);
 /* Kills all servers, recovers them a while later, and frees the copy. The servers are left alone if
  * there is no copy, because the server was down or behind when it was to be copied. */
 void recovery_begin(struct recovery *recovery, void (*done)(void));
-/* Acts as the operator: stops the strays, and requests the recovered specs. */
+/* Acts as the operator: stops the strays, requests the recovered specs, and gives up files that no
+ * longer exist. */
 struct state;
 void recovery_assist(const struct state *state);
 

@@ -23,7 +23,7 @@ static struct {
     GPtrArray *leaves;    /* likewise, to the single children that depend on no other */
     GHashTable *stranded; /* names of the replicas that were stranded before the entry */
     GHashTable *ready;    /* "name/fencing token" → moment of its first report as running */
-    GHashTable *targets;  /* rollout's id → the release that was requested, if that is known */
+    GHashTable *targets;  /* rollout's index → the release that was requested, if that is known */
     GHashTable *begun;    /* rollout's id → moment of its creation */
     GHashTable *reloaded; /* child's name → moment of its last successful reload */
     GHashTable *beside;   /* ids of the operations that have begun beside a release */
@@ -36,7 +36,8 @@ void rollout_checks_open(void)
     checks.leaves = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     checks.stranded = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.ready = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-    checks.targets = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    /* A recovery can give an id to another rollout, and a second one can bring the first back. */
+    checks.targets = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, NULL);
     checks.begun = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.reloaded = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.beside = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -636,6 +637,19 @@ static void check_target(const struct state *state, const Brood__Rollout *head,
     }
 }
 
+/* Whether a newer rollout is still giving the workload a value that was set after this one began.
+ */
+static bool is_rotated_again(const struct state *state, const Brood__Rollout *head,
+                             const char *name)
+{
+    EACH_ACTIVE_ROLLOUT (rollout, state) {
+        const struct change *change = rollout_find_change(rollout, name);
+        if (rollout->head->create_index > head->create_index && change != NULL && change->rotates)
+            return true;
+    }
+    return false;
+}
+
 static void check_rotated(const struct state *state, const Brood__Rollout *head, const char *name)
 {
     g_autoptr(GPtrArray) replicas = replicas_of(state, name);
@@ -643,6 +657,7 @@ static void check_rotated(const struct state *state, const Brood__Rollout *head,
         const struct spec *spec = child_assigned_spec(replica);
         if (replica->node == NULL || replica->want_down || !spec_uses_secret(spec, "TOKEN"))
             continue;
+        if (replica->epoch > head->create_index && is_rotated_again(state, head, name)) continue;
         const Brood__SecretRecord *token =
             state_secret(state, secret_scope_of(spec->application, name), "TOKEN");
         /* A rollback only takes back the values that were not committed. */
@@ -688,7 +703,7 @@ static void check_end(const struct state *state, const struct rollout *rollout)
         coverage_count(COVERED_SEVERAL_RESTARTED);
     if (head->rollback_of != NULL && head->supersedes == NULL)
         coverage_count(COVERED_ENDED_TAKEN_BACK);
-    unsigned requested = GPOINTER_TO_UINT(g_hash_table_lookup(checks.targets, head->id));
+    unsigned requested = GPOINTER_TO_UINT(g_hash_table_lookup(checks.targets, &head->create_index));
     for (size_t i = 0; i < rollout->change_count; i++) {
         const struct change *change = &rollout->changes[i];
         if (change->rotates) check_rotated(state, head, change->name);
@@ -723,7 +738,7 @@ static void check_rollout(const struct rollout *rollout, const struct entry *ent
                 state_change_in(state, LAYER_RELEASE, change->name) != NULL)
                 g_hash_table_add(checks.beside, g_strdup(head->id));
         record_moment(checks.begun, head->id);
-        g_hash_table_insert(checks.targets, g_strdup(head->id),
+        g_hash_table_insert(checks.targets, g_memdup2(&head->create_index, sizeof(uint64_t)),
                             GUINT_TO_POINTER(requested_release(entry->command)));
     }
     if (rollout->blocked_by != 0) coverage_count(COVERED_ROLLOUT_WAITED);

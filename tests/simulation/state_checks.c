@@ -11,6 +11,7 @@ struct kept {
     char name[LIMIT_CHILD_NAME_SIZE + 1];
     uint64_t create_index;
     unsigned version;
+    unsigned copied_version; /* in the copy of the last recovery */
     bool is_of_service;
     bool is_from_copy;   /* nothing has been committed since a recovery */
     uint64_t removed_ms; /* steady time */
@@ -23,6 +24,7 @@ static struct {
     GHashTable *trials; /* name → struct trial_start, of its latest assignment */
     GHashTable *alive;  /* name → steady time at which it was last seen before its removal */
     unsigned era;
+    unsigned first_of_era; /* the first version that was made after the last recovery */
 } checks;
 
 void state_checks_open(void)
@@ -32,7 +34,7 @@ void state_checks_open(void)
     checks.removed = g_array_new(FALSE, FALSE, sizeof(struct kept));
     checks.trials = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.alive = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    checks.era = 0;
+    checks.era = checks.first_of_era = 0;
     version_add((struct version){.is_committed = true});
 }
 
@@ -144,15 +146,28 @@ static bool descends_from(unsigned number, unsigned ancestor)
     return number == ancestor;
 }
 
-static void commit_version(unsigned number)
+/* Whether it was made between the copy and the last recovery. */
+static bool is_lost(const struct kept *kept, unsigned number)
+{
+    return number < checks.first_of_era && !descends_from(kept->copied_version, number);
+}
+
+static unsigned version_that_set_alarm(unsigned number)
+{
+    uint64_t alarm_at_ms = version_get(number)->alarm_at_ms;
+    while (number != 0 && version_get(version_get(number)->parent)->alarm_at_ms == alarm_at_ms)
+        number = version_get(number)->parent;
+    return number;
+}
+
+static void commit_version(const struct kept *kept, unsigned number)
 {
     struct version *version = version_get(number);
     if (version->is_committed && checks.era > 0) return;
     version->is_committed = true;
     if (version->attempt == NULL) return;
     struct counter_operation *operation = version->attempt->operation;
-    bool is_lost = operation->era != checks.era && !descends_from(number, operation->committed_as);
-    if (operation->committed_as != 0 && !is_lost)
+    if (operation->committed_as != 0 && !is_lost(kept, operation->committed_as))
         world_fail("an addition to %s has counted twice, in versions %u and %u", operation->name,
                    operation->committed_as, number);
     operation->committed_as = number;
@@ -171,7 +186,7 @@ static void commit(const struct child_record *child, unsigned version)
     struct kept *kept = find_kept(child->name);
     unsigned ancestor = version;
     for (; ancestor > kept->version; ancestor = version_get(ancestor)->parent)
-        commit_version(ancestor);
+        commit_version(kept, ancestor);
     /* After a recovery, a process that is adopted may have missed a version in the copy. */
     bool may_differ = callers_use(child->name) ? kept->is_from_copy : checks.era > 0;
     kept->is_from_copy = false;
@@ -213,7 +228,8 @@ static bool check_kept(const struct state *state, struct kept *kept)
         uint64_t alarm_at_ms = version_get(stored)->alarm_at_ms;
         if (stored != kept->version)
             world_fail("%s has version %u instead of %u", kept->name, stored, kept->version);
-        else if (alarm_at_ms != 0 && child->stored->alarm_at_ms != alarm_at_ms)
+        else if (alarm_at_ms != 0 && child->stored->alarm_at_ms != alarm_at_ms &&
+                 !is_lost(kept, version_that_set_alarm(stored)))
             world_fail("%s does not have the alarm of its version %u", kept->name, stored);
     } else if (callers_use(kept->name)) {
         world_fail("%s is gone, though nobody has removed it", kept->name);
@@ -261,6 +277,7 @@ static void follow_recovery(const struct state *state)
         struct kept kept = {.create_index = child->create_index,
                             .version = parse_version(stored_state_text(child->stored)),
                             .is_from_copy = true};
+        kept.copied_version = kept.version;
         g_strlcpy(kept.name, child->name, sizeof kept.name);
         g_array_append_val(checks.kept, kept);
     }
@@ -286,6 +303,7 @@ void state_checks_applied(const struct state *state, const Brood__Command *comma
 void state_checks_recovered(void)
 {
     checks.era++;
+    checks.first_of_era = checks.versions->len;
     g_array_set_size(checks.kept, 0);
     g_array_set_size(checks.removed, 0);
     g_hash_table_remove_all(checks.trials);

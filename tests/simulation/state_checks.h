@@ -12,7 +12,7 @@
  *   - A reply shows a committed version, which is at least as new as the call.
  *
  * A recovery returns each name to the version of the copy, or to that of a process that it adopts.
- * An addition that is lost in this way may be committed again, but never on top of itself. */
+ * Only the receipts and alarms from between the copy and the recovery may be lost. */
 #ifndef BROOD_SIMULATION_STATE_CHECKS_H
 #define BROOD_SIMULATION_STATE_CHECKS_H
 
