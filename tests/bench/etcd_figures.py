@@ -1,4 +1,7 @@
-"""Puts beside those of a three-member etcd, through its gRPC and through its JSON gateway."""
+"""Writes beside those of a three-member etcd, through its gRPC and through its JSON gateway.
+
+A stored state is what corresponds to etcd's value: both are opaque. A spec is also validated,
+recorded as a release, and given to the scheduler."""
 
 import os
 import re
@@ -13,6 +16,12 @@ from tests.bench.servers import Brood, Etcd
 # body, so etcd has one key to find where brood has 10,000. It logs and stores a new revision for
 # each put all the same.
 PUT_REQUEST = b"\x0a\x06k00001" + b"\x12\x96\x01" + b"x" * 150
+
+
+def create_store(cluster, server):
+    """The service whose states state.lua writes. Its keys never wake."""
+    spec = {"count": "on_demand", "channel": True, "command": ["/bin/false"]}
+    cluster.api("PUT", "/v1/services/store", spec, (200, 201), server=server)
 
 
 def grpc_rate(bench, etcd, connections, streams, server=None):
@@ -70,8 +79,11 @@ def etcd_figures(bench):
         etcd.start()
         servers.start()
         servers.fill()
+        create_store(servers, servers.leader())
         for count in (1, 64, 256):
-            bench.wrk(f"put_beside_etcd_c{count}", servers.url(servers.leader()), count, "put.lua")
+            for name, script in ("state_put", "state.lua"), ("put", "put.lua"):
+                url = servers.url(servers.leader())
+                bench.wrk(f"{name}_beside_etcd_c{count}", url, count, script)
             report(f"etcd_grpc_put_c{count}", grpc_rate(bench, etcd, count, 1), "1/s")
             if count > 1:
                 report(f"etcd_grpc_put_{count}_streams", grpc_rate(bench, etcd, 1, count), "1/s")

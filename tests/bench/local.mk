@@ -20,7 +20,7 @@ tests_bench_holds_SOURCES = tests/bench/holds.c tests/bench/holds_rig.c tests/be
 	tests/bench/holds_rollouts.c tests/unit/raft_fsm/build.c
 tests_bench_holds_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 endif
-EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/bench/etcd-put.lua \
+EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/bench/state.lua tests/bench/etcd-put.lua \
 	tests/bench/call.lua tests/bench/keys.lua tests/bench/workerd.capnp tests/bench/workerd-counter.js
 
 .PHONY: bench

@@ -8,7 +8,7 @@ import shutil
 import socket
 
 from tests.bench.bench import group, report
-from tests.bench.etcd_figures import grpc_rate
+from tests.bench.etcd_figures import create_store, grpc_rate
 from tests.bench.proxy_figures import running
 from tests.bench.servers import Etcd
 from tests.lib.cluster import Cluster
@@ -117,6 +117,8 @@ def measure_brood(bench, kind, cluster):
             CALL_PATH="/v1/names/w%d/call",
             RESULT=os.devnull,
         )
+        create_store(cluster, follower)
+        load("state_put", "", "state.lua", KEYS=str(KEYS))
         load("put", "", "put.lua", KEYS=str(KEYS))
 
 
