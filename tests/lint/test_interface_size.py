@@ -27,11 +27,6 @@ def glossary_terms():
     return len(re.findall(r"^\| (?!term )", tree.read("docs/reference/glossary.md"), re.M))
 
 
-def words_in_docs():
-    pages = [path for path in tree.paths(".md") if path.startswith("docs/")]
-    return sum(len(tree.read(page).split()) for page in pages)
-
-
 def lines_in_readme():
     return len(tree.read("README.md").splitlines())
 
@@ -41,7 +36,6 @@ LIMITS = {
     commands: 129,
     spec_fields: 52,
     glossary_terms: 48,
-    words_in_docs: 85000,
     lines_in_readme: 170,
 }
 

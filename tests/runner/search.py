@@ -11,7 +11,7 @@ from tests.runner import seeds
 from tests.runner.jobs import Run, Variant, jobs_of, marks_of
 from tests.runner.suites import GATE, SEARCH, home_of
 
-MAX_FAILURES = 3  # of one test, after which it is no longer drawn
+MAX_FAILURES = 10  # of one test, after which it is no longer drawn
 
 
 class Activity(typing.NamedTuple):

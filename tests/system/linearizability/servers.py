@@ -24,8 +24,9 @@ def prepare_rules():
 
 
 class PartitionableServers(Cluster):
-    def __init__(self, tools, directory, port):
-        super().__init__(tools, directory, port, servers=len(SERVERS), agents=2, server_flags=FLAGS)
+    def __init__(self, tools, directory, port, servers):
+        assert servers == len(SERVERS)
+        super().__init__(tools, directory, port, servers, agents=2, server_flags=FLAGS)
         self.can_cut = isolate() and os.geteuid() == 0 and prepare_rules()
         if not self.can_cut:
             skip_part("partitions need root and the program ip")

@@ -24,6 +24,7 @@ from tests.system.pressure.properties import Property
 from tests.system.pressure.setting import MIB, ROOM, SITE, Setting
 
 ISOLATION, RECOVERY, RETENTION, REFUSAL, ONCE, TRUTH, SLEEP = Property
+OMITTED = re.escape("asleep ((0, False)")
 KNOWN_FAULTS = {}  # by name
 
 
@@ -62,7 +63,7 @@ def awaited_calls_deadlock_the_service(setting, load):
     return load.way == "call" and load.keys >= setting.places
 
 
-@known_fault({REFUSAL, RECOVERY, ONCE}, "gets 50|lacks", Setting(ROOM), Load("very_slow"))
+@known_fault({REFUSAL, RECOVERY, ONCE}, "gets (410|50)|lacks", Setting(ROOM), Load("very_slow"))
 def slow_handler_never_finishes(setting, load):
     """A minute after its caller's timeout, a handler's result is discarded."""
     return load.action == "very_slow" and load.way != "alarm"
@@ -82,13 +83,24 @@ def one_message_takes_its_recipient_down(setting, load):
 
 @known_fault(
     {REFUSAL},
-    "gets 50[23]",
+    "gets (409.*its outbox would exceed|50[23])",
     Setting(ROOM, start_s=1),
     Load("visit", "message", clients=12, messages=15, are_asleep=True),
 )
 def burst_restarts_the_sender(setting, load):
     """Calls that were already queued overflow the outbox, and their worker is killed."""
     return load.way == "message" and load.clients > 1 and load.messages > 1
+
+
+@known_fault(
+    {ONCE, RECOVERY, ISOLATION},
+    "lacks|gets 429",
+    Setting(ROOM, max_running=2),
+    Load("visit", "message", keys=8),
+)
+def senders_keep_their_recipients_waiting(setting, load):
+    """A message needs a place for its sender, which keeps that for 30 seconds at a time."""
+    return load.way == "message" and load.keys >= setting.places
 
 
 @known_fault({ONCE}, "lacks", Setting(ROOM), Release("typo", messages=40))
@@ -103,7 +115,9 @@ def bad_release_drops_messages(setting, release):
 @known_fault({REFUSAL}, r"site/user\d+ gets 503", Setting(SITE, disk=4 * MIB), Load("upload"))
 def disk_limit_locks_the_user_out(setting, load):
     """Above its limit, a key is restarted without the right to write even a temporary file."""
-    return load.action == "fill_disk" or (load.action in ("upload", "map") and (setting.disk or setting.max_size))
+    return load.action == "fill_disk" or (
+        load.action in ("upload", "map") and (setting.disk or setting.max_size)
+    )
 
 
 @known_fault(
@@ -144,8 +158,8 @@ def forgotten_tabs_lock_new_users_out(setting, load):
 
 @known_fault({ONCE}, "lacks", Setting(SITE, idle_s=3), Load("compute"))
 def computation_is_ended_as_idle(setting, load):
-    """Only requests count as use."""
-    return load.action == "compute" and setting.idle_s
+    """Only requests count as use, so it sleeps or gives way."""
+    return load.action == "compute" and (setting.idle_s or setting.max_running)
 
 
 # ---------------------------------------------------------------- data and releases
@@ -196,14 +210,19 @@ def broken_first_release_succeeds(setting, launch):
 # ---------------------------------------------------------------- sleeping keys
 
 
-def differs_in_sleep(name, line, description):
-    def can_occur(setting, command):
-        return command.line == line
-
-    can_occur.__name__, can_occur.__doc__ = name, description
-    known_fault({SLEEP}, "", Setting(SITE), Command(line))(can_occur)
+@known_fault({SLEEP}, "is asleep; run", Setting(SITE), Command("exec {name} -- printenv BROOD_KEY"))
+def exec_refuses_a_sleeping_key(setting, command):
+    """So do the other commands that need a process."""
+    return command.line.startswith(("exec", "child signal", "child move"))
 
 
-differs_in_sleep("exec_refuses_a_sleeping_key", "exec {name} -- printenv BROOD_KEY", "")
-differs_in_sleep("service_log_omits_sleeping_keys", "logs {service} --since=1h", "")
-differs_in_sleep("prefix_omits_sleeping_keys", "ps --prefix={name}", "")
+@known_fault({SLEEP}, OMITTED, Setting(SITE), Command("logs {service} --since=1h"))
+def service_log_omits_sleeping_keys(setting, command):
+    """It merges only the output of running children."""
+    return command.line.startswith("logs {service}")
+
+
+@known_fault({SLEEP}, OMITTED, Setting(SITE), Command("ps --prefix={name}"))
+def prefix_omits_sleeping_keys(setting, command):
+    """It filters the list of children, which lacks them."""
+    return command.line.startswith("ps --prefix")

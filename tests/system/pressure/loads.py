@@ -10,11 +10,17 @@ import time
 import typing
 
 from tests.system.pressure.properties import Property, require
-from tests.system.pressure.service import PATIENCE_S, READ, at_once
+from tests.system.pressure.service import (
+    PATIENCE_S,
+    READ,
+    REFUSED_AT_LIMIT,
+    REFUSED_BY_PROGRAM,
+    TIMED_OUT,
+    at_once,
+)
 from tests.system.pressure.setting import KIB, MIB, ROOM, SITE
 
 LINGER_S = 7  # longer than brood takes to measure a directory, and than the shorter idle time
-REFUSED_BY_PROGRAM, REFUSED_AT_LIMIT, TIMED_OUT = 422, 429, 504
 
 
 class Action(typing.NamedTuple):
@@ -39,7 +45,7 @@ ACTIONS = {
         name: Action(request, (SITE,), lingers=True, most_keys=2)
         for name, request in {
             "upload": {"do": "store", "files": 3, "size": 1536 * KIB},
-            "fill_disk": {"do": "store", "files": 150, "size": 3 * MIB},
+            "fill_disk": {"do": "store", "files": 25, "size": 16 * MIB, "seconds": 3},
             "map": {"do": "map", "size": 3 * MIB},
             "allocate": {"do": "allocate", "size": 100 * MIB},
             "fork": {"do": "fork", "count": 40},
@@ -63,6 +69,8 @@ class Load(typing.NamedTuple):
     def draw(dice, setting):
         names = [name for name, action in ACTIONS.items() if setting.kind in action.kinds]
         name, way = dice.choice(names + ["visit"] * 2), dice.choice(WAYS[setting.kind])
+        if (name, way) == ("exit", "alarm"):
+            way = "request"  # a program that ends itself at every start cannot serve anybody
         places = setting.max_running or 6
         keys = min(dice.choice((1, places, places + 1, 4 * places)), ACTIONS[name].most_keys)
         clients = dice.choice((1, ACTIONS[name].most_clients)) if keys <= 6 else 1

@@ -19,7 +19,7 @@ from tests.system.product.users import PROXY_PORT
 
 PATIENCE_S = 45  # longer than the longest back-off of a restart
 READ = {"do": "nothing"}
-NO_RESPONSE = 0  # as a status
+NO_RESPONSE, REFUSED_BY_PROGRAM, REFUSED_AT_LIMIT, TIMED_OUT = 0, 422, 429, 504  # statuses
 
 
 def at_once(function, values):
@@ -112,8 +112,10 @@ class Service:
         deadline, idempotency_key = time.monotonic() + seconds, str(uuid.uuid4())
         while True:
             response = self.send(key, request, 10, idempotency_key)
-            if response.status != 504 or time.monotonic() > deadline:
+            if response.status != TIMED_OUT and "still in progress" not in response.text:
                 return response
+            if time.monotonic() > deadline:
+                return Response(TIMED_OUT, {}, response.body)
 
     def open_tab(self, key):
         """Returns a WebSocket on which nothing is sent, or a connection that was refused."""
@@ -130,8 +132,11 @@ class Service:
     def insist(self, key, broken, make_request=None):
         """A user tries again and again, by default to add a note. Returns the result."""
         deadline = time.monotonic() + PATIENCE_S * self.fleet.slow
+        failures = collections.defaultdict(list)  # by status
         while (response := self.send(key, (make_request or self.new_note)(), 15)).status != 200:
-            require(time.monotonic() < deadline, broken, f"{self.name}/{key} gets {response}")
+            failures[response.status].append(response)
+            typical = max(failures.values(), key=len)[-1]
+            require(time.monotonic() < deadline, broken, f"{self.name}/{key} gets {typical}")
             time.sleep(0.5)
         return response.json
 

@@ -55,7 +55,8 @@ class Site:
     def exit(self):
         os._exit(1)
 
-    def store(self, files, size):
+    def store(self, files, size, seconds=0):
+        time.sleep(seconds)
         for _ in range(files):
             with open(f"junk{time.monotonic_ns()}", "wb") as file:
                 os.posix_fallocate(file.fileno(), 0, size)
