@@ -14,7 +14,7 @@ INPUTS = {
     "analyzer": ["*.[ch]", ".clang-tidy", ":!tests", ":!examples"],
     "distcheck": BUILD,
     "floods": ["tests/system/overload", "http/routes.c"],
-    "fresh": [*BUILD, "quickstart", "build-aux/packages.sh", "tests/system/fresh"],
+    "fresh_debian": [*BUILD, "quickstart", "build-aux/packages.sh", "tests/system/fresh"],
     "recipes": ["examples/recipes"],
     "spin": ["tests/models"],
 }

@@ -48,7 +48,7 @@ def try_commands(release, user, commands, directory):
         assert machine.processes() == [], "the processes that are left"
 
 
-@pytest.mark.release("fresh")
+@pytest.mark.release("fresh_debian")
 @pytest.mark.busy
 @pytest.mark.timeout(2400)
 def test_quickstart_works_on_debian_13(directory):
