@@ -327,8 +327,7 @@ static void follow_commit(const struct state *state, const char *name, uint64_t 
     header->files_id = files_id;
     header->copy_epoch = copy_epoch;
     header->version = message_copy(&newest.base);
-    trace("version %" PRIu64 " of the files of %s is committed, with the object %" PRIu64,
-          newest.number, name, files_version_last_object(&newest));
+    trace("version %" PRIu64 " of the files of %s is committed", newest.number, name);
     /* Unlike a real leader, the simulation lets a replacement overlap a save. */
     if (newest.origin == ORIGIN(SAVE)) promise_of(name)->committed = header;
 }
