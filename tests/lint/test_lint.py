@@ -61,11 +61,17 @@ def test_the_analyzer_finds_a_null_dereference(directory):
     assert done.returncode != 0 and "NullDereference" in done.stdout, str(done)
 
 
+def sources_for(path):
+    """A pattern of make: the C file of that name, or else all in its directory."""
+    source = path[:-1] + "c"
+    return source if (ROOT / source).exists() else f"{os.path.dirname(path)}/%.c"
+
+
 @pytest.mark.release("analyzer")
 def test_the_analyzer_finds_nothing_in_the_product(options, pytestconfig):
     """In the gate, only in the C files that have changed, or whose own headers have."""
     changes = inputs.changes(ROOT, "analyzer") if pytestconfig.option.suite == "gate" else None
     only = []
     if changes is not None and ".clang-tidy" not in changes:
-        only = ["ANALYZE=" + " ".join(path[:-1] + "c" for path in changes)]
+        only = ["ANALYZE=" + " ".join(map(sources_for, changes))]
     run("make", "-C", options.build, f"-j{os.cpu_count()}", "analyze", *only)

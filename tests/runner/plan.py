@@ -11,7 +11,8 @@ from tests.runner.jobs import jobs_of, marks_of
 
 MAX_REPEATS = 5  # more failures than this are no accident
 # The attribute `cause` of a failed report. It has none if the test's process has ended early.
-VIOLATION, DEADLINE, OTHER = "violation", "deadline", "other"
+# NO_VERDICT: its cluster has not started in time, or has not answered a request.
+VIOLATION, NO_VERDICT, OTHER = "violation", "no verdict", "other"
 
 
 def text_of(reports):

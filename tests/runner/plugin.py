@@ -56,12 +56,14 @@ def pytest_runtest_makereport(call):
     while error is not None:  # a clean-up that fails must not hide what came before
         errors.append(error)
         error = None if error.__suppress_context__ else error.__context__
-    late = DeadlineExpired, Unavailable, TimeoutError, subprocess.TimeoutExpired
+    late = Unavailable, TimeoutError, subprocess.TimeoutExpired
+    if call.when == "setup":  # later, it may have been waiting for data that is lost
+        late += (DeadlineExpired,)
     if any(isinstance(each, pytest.fail.Exception) for each in errors):
         report.cause = plan.VIOLATION
     elif errors:
         is_late = all(isinstance(each, late) for each in errors)
-        report.cause = plan.DEADLINE if is_late else plan.OTHER
+        report.cause = plan.NO_VERDICT if is_late else plan.OTHER
 
 
 def run_pool(session, source):
@@ -87,7 +89,9 @@ def run_plan(session):
     run_pool(session, source)
     unproven = {suites.group_of(run.item) for run in set(config.stash[RUNS]) - set(source.passed)}
     for group in groups if config.option.suite and is_complete(config) else ():
-        if commits[group] and group not in unproven:
+        if group in unproven:
+            terminal.write_line(f"\nNot every test of the group {group} has passed", yellow=True)
+        elif commits[group]:
             inputs.record(config.rootpath, group, commits[group])
             terminal.write_line(f"\nThe group {group} has passed; commit {inputs.FILE}")
 
@@ -98,7 +102,11 @@ def pytest_runtestloop(session):
     if session.testsfailed or config.option.collectonly:
         return None  # pytest's own loop reports the errors of the collection, and runs nothing
     if config.option.suite == suites.SEARCH:
-        run_pool(session, Search(session.items, config.option.minutes, config.rootpath))
+        search = Search(session.items, config.option.minutes, config.rootpath)
+        run_pool(session, search)
+        if omitted := search.omitted():
+            session.shouldfail = f"INCOMPLETE: all runs were skipped of: {', '.join(omitted)}"
+            raise session.Failed(session.shouldfail)
     else:
         run_plan(session)
     return True

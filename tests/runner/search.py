@@ -108,6 +108,10 @@ class Search:
                 seeds.add(self.root, run)
         return True
 
+    def omitted(self):
+        """The activities that were selected, but cannot run here. All, if none was selected."""
+        return [name for name in self.started or ACTIVITIES if not self.ended[name]]
+
     def summarize(self, terminal):
         terminal.write_sep("=", "search")
         for name in ACTIVITIES:

@@ -63,8 +63,11 @@ def tree(directory):
 
 @pytest.mark.parametrize(
     "file, statement",
-    [(PLAIN, 'assert False, "the first failure"'), (OF_A_PROMISE, LATE)],
-    ids=["assertion", "deadline"],
+    [
+        (PLAIN, 'assert False, "the first failure"'),
+        (OF_A_PROMISE, 'raise TimeoutError("the first failure")'),
+    ],
+    ids=["assertion", "no_response"],
 )
 def test_the_gate_repeats_a_test_and_shows_its_first_failure(tree, file, statement):
     code, runs, output = tree.fail_once("gate", file, statement)
@@ -80,6 +83,7 @@ FINAL_FAILURES = {
     "basic": ("basic", PLAIN, LATE),
     "violation": ("gate", PLAIN, 'violated("two processes")'),
     "promise": ("gate", OF_A_PROMISE, "assert False"),
+    "deadline": ("gate", OF_A_PROMISE, LATE),
     "exit": ("gate", PLAIN, "os._exit(0)"),
     "crash": ("gate", PLAIN, 'run("sh", "-c", "exit 139")'),
     "daemon": ("gate", PLAIN, log_and_be_late("a.log", "trace of the agent, pid 7, on SIGSEGV:")),
@@ -110,6 +114,13 @@ def test_a_failure_of_the_search_can_be_repeated_and_joins_the_gate(tree):
     assert tree.pytest(arguments[0])[0] == 0, "with the default seed"
     code, output = tree.pytest("--suite=gate")
     assert code == 1 and f"FAILED {' '.join(arguments)}" in output, output
+
+
+def test_a_search_that_skips_an_activity_does_not_succeed(tree):
+    test = "@pytest.mark.search\ndef test_it(): pytest.skip()"
+    tree.write("tests/system/pressure/test_it.py", HEAD + test)
+    code, output = tree.pytest("--suite=search", "--minutes=1")
+    assert code == 1 and "INCOMPLETE" in output, output
 
 
 @pytest.mark.needs("git")

@@ -22,6 +22,7 @@ class Cluster:
         self.service = Service(self, setting.kind, setting)
         self.neighbour = Service(self, "neighbour", Setting(SITE, durable_responses=True))
         self.residents, self.neighbours = [], []
+        self.elections = 0  # loads during which the leader has changed
 
     def set_up(self):
         admin = self.admin

@@ -5,6 +5,7 @@ import typing
 from tests.system.pressure.properties import Property, require
 from tests.system.pressure.setting import ROOM, SITE
 
+EXITS_OF_REFUSALS = 1, 4, 5
 EMPTY_STATE = '{{"notes":[],"junk":"","due":[]}}'
 
 
@@ -12,6 +13,7 @@ class Form(typing.NamedTuple):
     shows: str = ""  # an answer consists of the exit code, and of whether the output has this
     kinds: tuple = (SITE, ROOM)
     discards: bool = False  # its purpose is to replace or delete the key's data
+    may_be_refused: bool = False  # also for a key that is awake
 
 
 # {name} is {service}/{key}, and {note} is the key's only note.
@@ -29,11 +31,11 @@ COMMANDS = {
     "start {name}": Form(),
     "stop {name}": Form(),
     "restart {name}": Form(),
-    "reload {name}": Form(),
+    "reload {name}": Form(may_be_refused=True),
     "rm {name}": Form(discards=True),
     "exec {name} -- printenv BROOD_KEY": Form("{key}"),
     "child signal {name} WINCH": Form(),
-    "child move {name}": Form(),
+    "child move {name}": Form(may_be_refused=True),
     'call {name} {{"do":"nothing"}}': Form("{note}", (ROOM,)),
     'child send {name} {{"do":"nothing"}}': Form("", (ROOM,)),
     "child state show {name}": Form("{note}", (ROOM,)),
@@ -75,10 +77,11 @@ class Command(typing.NamedTuple):
         if form.discards and code == 0:
             service.forget(key)
         service.audit([key])
-        cluster.admin.brood("rm", words["name"])
+        service.remove([key])
         return (code, form.shows.format(**words) in output), output[-300:]
 
     def perform(self, cluster):
         awake, asleep = self.issue(cluster, False), self.issue(cluster, True)
-        assert awake[0][0] != 2, f"the command line is invalid: {awake}"
+        is_refused = COMMANDS[self.line].may_be_refused and awake[0][0] in EXITS_OF_REFUSALS
+        assert awake[0] == (0, True) or is_refused, f"for a key that is awake: {awake}"
         require(awake[0] == asleep[0], Property.SLEEP, f"awake {awake}, asleep {asleep}")

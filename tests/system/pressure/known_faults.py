@@ -31,7 +31,7 @@ KNOWN_FAULTS = {}  # by name
 class KnownFault(typing.NamedTuple):
     can_occur: typing.Callable  # is called with the Setting, and a step of the example's type
     broken: set  # of Property
-    evidence: str  # a regular expression
+    evidence: str  # a regular expression; it covers the other service only if it says "neighbour"
     example: tuple  # a Setting and a step
 
 
@@ -47,6 +47,7 @@ def explanation(violation, setting, step):
     """The name of the known fault that has caused the violation, or None."""
     for name, fault in KNOWN_FAULTS.items():
         fits = violation.broken in fault.broken and re.search(fault.evidence, violation.evidence)
+        fits = fits and ("neighbour" in fault.evidence or "neighbour" not in violation.evidence)
         if fits and isinstance(step, type(fault.example[1])) and fault.can_occur(setting, step):
             return name
     return None
@@ -63,7 +64,12 @@ def awaited_calls_deadlock_the_service(setting, load):
     return load.way == "call" and load.keys >= setting.places
 
 
-@known_fault({REFUSAL, RECOVERY, ONCE}, "gets (410|50)|lacks", Setting(ROOM), Load("very_slow"))
+@known_fault(
+    {REFUSAL, RECOVERY, ONCE},
+    r"(client|user\d+|friend\d+) (gets (410|50)|lacks)",
+    Setting(ROOM),
+    Load("very_slow"),
+)
 def slow_handler_never_finishes(setting, load):
     """A minute after its caller's timeout, a handler's result is discarded."""
     return load.action == "very_slow" and load.way != "alarm"
@@ -142,7 +148,7 @@ def sparse_file_is_never_saved(setting, load):
     return load.action == "map" and setting.max_size and setting.durable_responses
 
 
-@known_fault({ISOLATION}, "gets (422|50)", Setting(SITE), Load("fill_disk"))
+@known_fault({ISOLATION}, "(neighbour|resident).* gets (422|50)", Setting(SITE), Load("fill_disk"))
 def tenant_fills_the_disk_between_measurements(setting, load):
     """Without quotas, one key can take the space of all others."""
     return load.action == "fill_disk"

@@ -20,6 +20,7 @@ from tests.system.pressure.service import (
 )
 from tests.system.pressure.setting import KIB, MIB, ROOM, SITE
 
+MAX_ELECTIONS = 2
 LINGER_S = 7  # longer than brood takes to measure a directory, and than the shorter idle time
 
 
@@ -119,7 +120,10 @@ class Load(typing.NamedTuple):
         cluster.fleet.note(f"# they get {dict(collections.Counter(each.status for each in own))}")
         time.sleep(max(0, began + self.seconds - time.monotonic()))
         if cluster.term() != term:
-            return  # a stall of this machine has caused an election, in which requests may fail
+            # Requests may fail in one. A stall of this machine can cause it, but not often.
+            cluster.elections += 1
+            require(cluster.elections <= MAX_ELECTIONS, Property.ISOLATION, "loads cause elections")
+            return
         served = {200, REFUSED_AT_LIMIT} if self.fills_the_service(cluster.setting) else {200}
         for response in outside:
             require(response.status == 200, Property.ISOLATION, f"a neighbour gets {response}")
@@ -155,4 +159,4 @@ class Load(typing.NamedTuple):
         at_once(lambda key: service.insist(key, Property.RECOVERY), everybody + cluster.residents)
         service.audit(everybody)
         # Messages that can never be handled would stay, and affect the later steps.
-        cluster.admin.brood("rm", *(f"{service.name}/{key}" for key in everybody))
+        service.remove(everybody)

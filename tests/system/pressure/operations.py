@@ -149,8 +149,9 @@ class RemoveKey(typing.NamedTuple):
         keys = service.new_keys("user", 1)
         service.put_to_sleep(keys * self.is_asleep)
         _, output = service.brood("rm", f"{service.name}/{keys[0]}")
-        if not SAYS_THAT_DATA_GOES.search(output):
-            service.audit(keys)
+        if SAYS_THAT_DATA_GOES.search(output):
+            service.forget(keys[0])
+        service.audit(keys)
 
 
 class BrowseVersions(typing.NamedTuple):

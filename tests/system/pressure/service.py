@@ -13,7 +13,7 @@ import uuid
 
 from tests.lib.harness import ROOT, wait_until
 from tests.lib.programs import UNREACHABLE, Response, send_request
-from tests.system.pressure.properties import Property, require
+from tests.system.pressure.properties import Property, Violation, require
 from tests.system.pressure.setting import ROOM, SITE
 from tests.system.product.users import PROXY_PORT
 
@@ -153,21 +153,34 @@ class Service:
         self.notes.pop(key, None)
         self.promised.pop(key, None)
 
+    def remove(self, keys):
+        self.cluster.admin.brood("rm", *(f"{self.name}/{key}" for key in keys))
+        for key in keys:
+            self.forget(key)
+
     def audit(self, keys):
         """These keys serve the current release, and have each of their notes once."""
         at_once(self.audit_key, keys)
 
+    def check_readable_keys(self):
+        """After a fault, some keys may not respond. The others must have lost nothing."""
+        keys = list(self.notes)
+        for key, response in zip(keys, at_once(lambda key: self.send(key, READ, 10), keys)):
+            if response.status == 200 and (lost := self.notes[key] - {*response.json["notes"]}):
+                raise Violation(Property.RETENTION, f"{self.name}/{key} has lost {len(lost)} notes")
+
     def audit_key(self, key):
+        name = f"{self.name}/{key}"
         deadline = time.monotonic() + PATIENCE_S * self.fleet.slow
         while True:
             found = self.read(key)
             notes = collections.Counter(found["notes"])
             lost, late = self.notes[key] - notes.keys(), self.promised[key] - notes.keys()
-            require(not lost, Property.RETENTION, f"{key} has lost {len(lost)} notes")
-            require(notes.total() == len(notes), Property.ONCE, f"{key} has notes twice")
-            require(found["version"] == self.version, Property.TRUTH, f"{key} has {found}")
+            require(not lost, Property.RETENTION, f"{name} has lost {len(lost)} notes")
+            require(notes.total() == len(notes), Property.ONCE, f"{name} has notes twice")
+            require(found["version"] == self.version, Property.TRUTH, f"{name} has {found}")
             if not late:
                 break
-            require(time.monotonic() < deadline, Property.ONCE, f"{key} lacks {len(late)} notes")
+            require(time.monotonic() < deadline, Property.ONCE, f"{name} lacks {len(late)} notes")
             time.sleep(1)
         self.notes[key] |= self.promised.pop(key)

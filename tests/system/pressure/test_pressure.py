@@ -3,6 +3,7 @@ slow starts, handlers that run long or fail, full disks and outboxes, bad releas
 sleep. properties.py says what must hold. tests/README.md says how to extend it."""
 
 import random
+import tempfile
 
 import pytest
 
@@ -18,7 +19,7 @@ from tests.system.product.fleet import new_fleet
 
 pytestmark = pytest.mark.timeout(900)
 
-STEPS = 8
+STEPS, ATTEMPTS = 8, 3
 WEIGHTS = {
     Load: 24,
     Command: 12,
@@ -58,6 +59,20 @@ def take_step(cluster, step):
     return None
 
 
+def audit_after_fault(cluster, step, violation):
+    """A known fault that makes keys fail must not hide a loss, so the operator lifts the limits,
+    and looks. Messages that were only waiting for a place must then arrive."""
+    service = cluster.service
+    cluster.neighbour.check_readable_keys()
+    if violation.broken == Property.RETENTION:
+        return
+    service.setting = Setting(cluster.setting.kind)
+    service.apply([service.entry(service.version, "")], "--force", "--timeout=20s")
+    service.check_readable_keys()
+    if isinstance(step, Load) and step.action in ("visit", "slow"):
+        service.audit(list(service.promised))
+
+
 def take_steps(options, directory, setting, *steps):
     """Returns the names of the known faults that have occurred, and fails at any other violation.
     Most faults leave the service unusable, and so end the sequence."""
@@ -74,6 +89,7 @@ def take_steps(options, directory, setting, *steps):
                 violated(f"{violation}\n{step}\n{setting}\n{status.stdout}{status.stderr}")
             found.append(name)
             if violation.broken != Property.SLEEP:
+                audit_after_fault(cluster, step, violation)
                 break
     return found
 
@@ -96,8 +112,10 @@ def test_the_example_breaks_no_property(options, directory, name):
 
 @pytest.mark.xfail(strict=True, raises=KnownFaultOccurs, reason="a known fault")
 @pytest.mark.parametrize("name", KNOWN_FAULTS)
-def test_the_fault_is_fixed(options, directory, name):
-    found = take_steps(options, directory, *KNOWN_FAULTS[name].example)
-    assert found in ([], [name]), "the example shows another fault"
-    if found:
-        raise KnownFaultOccurs
+def test_the_fault_is_fixed(options, name):
+    """Some examples have to win a race, so one attempt without the fault proves nothing."""
+    for _ in range(ATTEMPTS):
+        if name in take_steps(
+            options, tempfile.mkdtemp(prefix="brood-"), *KNOWN_FAULTS[name].example
+        ):
+            raise KnownFaultOccurs

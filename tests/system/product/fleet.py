@@ -416,7 +416,8 @@ def new_fleet(options, directory, disk_bytes=DISK_BYTES):
     fleet = Fleet(options, directory, disk_bytes)
     try:
         yield fleet
-        if crashes := fleet.crashes():
-            harness.violated("\n".join(crashes))
     finally:
+        crashes = fleet.crashes()
         machines.destroy(fleet.cgroup)
+        if crashes:
+            harness.violated("\n".join(crashes))

@@ -312,6 +312,12 @@ def test_the_proxy_trusts_neither_clients_nor_programs(cluster):
     # A program that ignores the upgrade might take the body for another request.
     with site.exchange(request(*UPGRADE, "Content-Length: 1") + b"a") as (_, program):
         assert (program.headers["Connection"], program.headers["Upgrade"]) == ("close", None)
+    # So might one that refuses a request without reading its body.
+    with site.exchange(post("Content-Length: 1") + b"a" + request()) as (client, program):
+        program.send(head("HTTP/1.1 403 Forbidden", "Content-Length: 0"))
+        assert program.read(2) == b"a", "nothing may follow on this connection"
+        site.accept().send(head("HTTP/1.1 204 No Content", "Connection: close"))
+        assert (client.read_status(), client.read_status()) == (403, 204)
     with site.exchange(request() * 2) as (client, program):
         program.send(OK + b"surplus")
         assert program.read() == b""

@@ -347,6 +347,7 @@ def begin_handshake(cluster, address):
 
 
 @pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=1)
+@pytest.mark.sanitized
 def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
     foreign = Authority(cluster.brood, os.path.join(cluster.directory, "foreign"))
     check_protocol(cluster)
