@@ -220,6 +220,8 @@ static bool check_kept(const struct state *state, struct kept *kept)
 {
     struct child_record *child = state_child_or_sleeper(state, kept->name);
     bool exists = child != NULL && !child->removing && child->create_index == kept->create_index;
+    /* An earlier recovery may have lost the key, so that the nodes now report its successor. */
+    bool may_be_recreated = child != NULL && kept->is_from_copy && checks.era > 1;
     if (exists) {
         unsigned stored = parse_version(stored_state_text(child->stored));
         if (stored < kept->version) follow_discard(state, child, kept);
@@ -231,7 +233,7 @@ static bool check_kept(const struct state *state, struct kept *kept)
         else if (alarm_at_ms != 0 && child->stored->alarm_at_ms != alarm_at_ms &&
                  !is_lost(kept, version_that_set_alarm(stored)))
             world_fail("%s does not have the alarm of its version %u", kept->name, stored);
-    } else if (callers_use(kept->name)) {
+    } else if (callers_use(kept->name) && !may_be_recreated) {
         world_fail("%s is gone, though nobody has removed it", kept->name);
     }
     if (child != NULL) child_unref(child);

@@ -383,7 +383,7 @@ def test_the_sandbox_cannot_be_left_or_widened(cluster):
     )
     descriptors = pathlib.Path(f"/proc/{runner}/fd")
     (root,) = {each.name for each in descriptors.iterdir() if os.readlink(each) == "/"}
-    for number in range(int(root) - 3, int(root) + 4):
+    for number in range(3, int(root) + 4):
         job = spy | {
             "name": f"job{number}",
             "restart": "temporary",

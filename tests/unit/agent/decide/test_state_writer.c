@@ -452,6 +452,17 @@ START_TEST(a_message_that_has_taken_effect_is_never_returned)
 }
 END_TEST
 
+START_TEST(a_message_is_repeated_while_its_recipient_fails_or_is_down)
+{
+    const struct send_failure raised = {
+        .code = "rejected", .is_transient_error = true, .attempts = 99};
+    const struct send_failure down = {.code = "unavailable", .attempts = 99, .is_backed_up = true};
+    ck_assert_int_eq(outbox_step_after(&raised, false), SEND_AGAIN);
+    ck_assert_int_eq(outbox_step_after(&raised, true), SEND_REFUSED);
+    ck_assert_int_eq(outbox_step_after(&down, false), SEND_AGAIN);
+}
+END_TEST
+
 START_TEST(receipts_expire_although_the_state_is_deleted_again_and_again)
 {
     for (uint32_t life = 1; life <= 10; life++) {
@@ -494,6 +505,7 @@ Suite *suite_state_writer(void)
     tcase_add_test(tests,
                    a_trial_without_data_replies_at_once_and_ends_even_if_its_write_is_dropped);
     tcase_add_loop_test(tests, a_message_that_has_taken_effect_is_never_returned, 0, 2);
+    tcase_add_test(tests, a_message_is_repeated_while_its_recipient_fails_or_is_down);
     tcase_add_test(tests, receipts_expire_although_the_state_is_deleted_again_and_again);
     suite_add_tcase(suite, tests);
     return suite;
