@@ -450,12 +450,15 @@ struct search {
     char *why;
 };
 
-/* A surge replica stays until its child is ready, so it serves for one that fits on no node. */
+/* A surge replica stays until its child is ready, so it serves for one that has failed or fits on
+ * no node. */
 static bool find_surge_replica(const struct child_record *child, struct search *search)
 {
     if (!child->rare->surge || state_step(search->state, child->name) != NULL) return true;
     const struct child_record *original = surge_counterpart(search->state, child);
-    if (original == NULL || !original->no_node_fits || !child_serves(child))
+    bool is_needed = original != NULL &&
+                     (original->no_node_fits || original->state == BROOD__CHILD_STATE__FAILED);
+    if (!is_needed || !child_serves(child))
         search->why = g_strdup_printf("the surge replica %s is left", child->name);
     return search->why == NULL;
 }

@@ -1,5 +1,6 @@
 #include "tests/simulation/run.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/rollouts.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/checks.h"
@@ -284,7 +285,9 @@ struct run_result run_seed(const struct run_options *options)
         stop_faults();
         settle(&setting);
     }
-    if (world_failure() == NULL && rollouts_roll_back_all(server_state(servers_leader())))
+    /* Nothing can start until the era of a recovery has settled, which may take hours. */
+    if (world_failure() == NULL && !state_era(server_state(servers_leader())).settling &&
+        rollouts_roll_back_all(server_state(servers_leader())))
         settle(&setting);
     result.simulated = world_now();
     result.events = world_events();
