@@ -569,6 +569,8 @@ static bool stops_child(const struct step *step, const struct child_record *chil
     if (!step->disrupts || child == NULL) return false;
     if (step->action == STEP_ACTION(RELOAD)) return true; /* it may not survive */
     if (step->action == STEP_ACTION(RESTART) || child_runs_lost_spec(child)) return true;
+    /* Even with the recovered spec, it may need new secrets, or turn out to run another one. */
+    if (child_is_in_doubt(child)) return true;
     return !spec_equal(child_assigned_spec(child), revision_spec(step->change->to));
 }
 

@@ -221,6 +221,18 @@ static bool may_move(const Brood__Command *command, const struct child_record *c
                                        strcmp(command->child_request->name, child->name) == 0);
 }
 
+/* A restart has a budget of its own. Once it has stopped a surplus replica, the release beside it
+ * deletes that in the same entry. Returns 0 if no restart has just dealt with the child. */
+static uint32_t limit_of_restart(const struct state *state, const struct child_record *child)
+{
+    EACH_ROLLOUT (rollout, state, UINT64_MAX) {
+        struct step_search search = {state, child->name, NULL};
+        if (rollout->head->kind != ROLLOUT_KIND(RESTART) || find_step(rollout, &search)) continue;
+        if (search.found->state == STEP(FAILED)) return limit_of_step(search.found);
+    }
+    return 0;
+}
+
 /* False if the entry has not stopped the replica `old`, or not voluntarily: it may also have
  * brought the news that the process has ended, or that its node shuts down. */
 static bool find_stop(const struct state *state, const Brood__Command *command,
@@ -245,6 +257,7 @@ static bool find_stop(const struct state *state, const Brood__Command *command,
         child->rare->pinned_node != NULL && g_strcmp0(child->reason, MOVE_REASON_DRAIN) == 0;
     *stop = (struct stop){child, service, step, .limit = step != NULL ? limit_of_step(step) : 0,
                           .may_be_move = step == NULL || is_drained || may_move(command, old)};
+    if (child->removing) stop->limit = MAX(stop->limit, limit_of_restart(state, child));
     stop->may_be_forced =
         command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE &&
         (command->node_change->force || state_node(state, child->node)->drain_until_ms != 0);
