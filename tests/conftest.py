@@ -131,7 +131,7 @@ def delay_variables(config):
 
 @pytest.fixture
 def options(request):
-    """Has `build`, `slow`, `keep`, `seed`, `sanitizers`, the variables `delays`, and the values of
+    """Has `build`, `slow`, `keep`, `seed`, `sanitizers`, `delay_variables`, and the values of
     the marker `parameters`."""
     given = request.config.option
     return argparse.Namespace(
@@ -140,7 +140,7 @@ def options(request):
         keep=given.keep,
         seed=given.seed,
         sanitizers=given.sanitizers,
-        delays=delay_variables(request.config),
+        delay_variables=delay_variables(request.config),
         **marker_settings(request.node, "parameters") | changed_parameters(request.node),
     )
 
@@ -182,7 +182,8 @@ def cluster(options, directory, network, cluster_settings):
 
     Unless the marker gives their number, the test must work with any number of servers. It gets
     one, which is cheaper; with --delays and an odd seed, it gets three."""
-    cluster_settings.setdefault("servers", 3 if options.delays and options.seed % 2 else 1)
+    has_three = options.delay_variables and options.seed % 2
+    cluster_settings.setdefault("servers", 3 if has_three else 1)
     kind = cluster_settings.pop("kind", DevCluster)
     cluster = kind(options, directory, harness.free_port(), **cluster_settings)
     with cluster.started_and_checked():

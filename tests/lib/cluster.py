@@ -53,7 +53,7 @@ class Cluster:
 
     def __init__(self, tools, directory, port, servers=3, agents=0, server_flags=()):
         self.build, self.slow = tools.build, tools.slow
-        self.delays = getattr(tools, "delays", {})  # variables for the daemons: see delays.c
+        self.delay_variables = getattr(tools, "delay_variables", {})  # see delays.c
         self.brood = os.path.join(self.build, "brood")
         self.witness = os.path.join(self.build, "tests/system/e2e/witness")
         self.directory, self.port = directory, port

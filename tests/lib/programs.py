@@ -106,7 +106,7 @@ class Program:
             "ASAN_OPTIONS", ""
         )
         environment.pop("BROOD_ADDR", None)
-        environment = self.cluster.delays | environment
+        environment = self.cluster.delay_variables | environment
         # Counted first: another thread can get a response from the process before Popen returns.
         self.frozen, self.runs = False, self.runs + 1
         with open(self.log, "ab") as log:

@@ -32,6 +32,8 @@ def obstacle_to_repeat(item, reports):
         return "it has ended without a result, or has passed although it is expected to fail"
     if "background" in marks_of(item):
         return "its result does not depend on timing"
+    if "shared_process" in marks_of(item):
+        return "alone, it would not see what the tests before it have done"
     return None
 
 

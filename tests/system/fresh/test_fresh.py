@@ -49,6 +49,7 @@ def try_commands(release, user, commands, directory):
 
 
 @pytest.mark.release("fresh_debian")
+@pytest.mark.background
 @pytest.mark.busy
 @pytest.mark.timeout(2400)
 def test_quickstart_works_on_debian_13(directory):

@@ -340,9 +340,9 @@ class Fleet:
         os.mkdir(self.records)
         os.chmod(self.records, 0o777)
         self.brood, *_ = [self.install(name) for name in PROGRAMS]
-        preloads = ["tests/lib/delays.so"] * bool(tools.delays)
+        preloads = ["tests/lib/delays.so"] * bool(tools.delay_variables)
         preloads.append("tests/system/partitions/clock.so")
-        self.variables = tools.delays | {
+        self.variables = tools.delay_variables | {
             "LD_PRELOAD": ":".join(map(self.install, preloads)),
             "DELAYS_MAX_MS": MAX_DELAY_MS,
         }

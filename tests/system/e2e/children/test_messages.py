@@ -172,7 +172,7 @@ def test_an_undeliverable_message_fails_immediately_with_a_reason(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=3, agents=1)
 def test_a_child_that_ignores_its_channel_does_not_block_other_calls(cluster):
     cluster.put(speaker("deaf", "deaf"))
     cluster.put(speaker("web"))
