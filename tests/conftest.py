@@ -109,10 +109,12 @@ def pytest_runtest_setup(item):
 
 def pytest_terminal_summary(terminalreporter):
     """Shows what passed tests have reported with harness.remark, table and skip_part."""
-    if terminalreporter.config.option.suite == "search":
+    suite = terminalreporter.config.option.suite
+    if suite == "search":
         return  # it runs them too often
     for report in terminalreporter.getreports("passed"):
-        if lines := re.findall(r"^(?:REMARK|TABLE) (.*)", report.capstdout, re.M):
+        lines = re.findall(r"^(?:REMARK|TABLE) (.*)", report.capstdout, re.M)
+        if lines and suite != "basic":  # a new user would take some of them for failures
             terminalreporter.write_line("\n    ".join([report.nodeid, *lines]))
         for reason in sorted(set(re.findall(r"^SKIPPED (.*)", report.capstdout, re.M))):
             terminalreporter.write_line(f"SKIPPED in part {report.nodeid}: {reason}", yellow=True)
