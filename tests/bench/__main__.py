@@ -1,7 +1,7 @@
 """Measures brood, and what it is compared with, in one run on this machine; prints `name value
 unit` lines.
   tests/bench/run [--build DIRECTORY] [--beside DIRECTORY] [--runs N] [--seconds N] [GROUP…]
-GROUP is one of the groups below; without one, all that do not take long: about thirty minutes.
+GROUP is one of the groups below; without one, all that do not take long: about 35 minutes.
 Lines that begin with # are tables and notes, and say what was left out. The last table compares
 with the file `targets`; the exit code is 1 if one is missed. The load generator shares the cores
 with what it measures: compare figures of the same run."""
