@@ -1,6 +1,6 @@
 """A rolling upgrade between the Debian packages of two commits.
 
-    pytest-3 -sm manual tests/system/packages/test_upgrade.py --set old=COMMIT --set new=COMMIT
+    pytest-3 -sm release tests/system/packages/test_upgrade.py --set old=COMMIT --set new=COMMIT
 
 The path of a .deb file can replace either commit, and --keep keeps the packages that were built.
 The builds inherit CC and DEB_BUILD_OPTIONS. test_packages.py describes the machines."""
