@@ -385,7 +385,8 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
         files.copy_lacks_store = state_object_settings(state) == NULL;
     if (result->save != NULL && result->save->result == SAVE_RESULT(COMMITTED))
         follow_versions(state, command);
-    if (command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST && files.recoveries > 0)
+    if (command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST && files.recoveries > 0 &&
+        result->fault.code == FAULT_NONE)
         follow_removal(command->worker_request);
     if (files.recoveries == 1 && store_survives() &&
         state_era(state).files_known_index == files.index)

@@ -230,6 +230,7 @@ void node_reboot(unsigned number, moment away)
     checks_warden_died(number);
     kernel_power_off(node->kernel);
     copies_power_off(number);
+    node->disk.has_lost_power = true;
     world_in(away, NULL, boot_again, NULL, node);
 }
 

@@ -19,8 +19,9 @@ struct node_disk {
     char lease_boot[40];
     struct warden_lease lease;
     bool read_only;
-    moment stale_at;    /* when an agent last ended while it could not write its records */
-    bool failing;       /* it is full: what is freed may be written again */
+    bool has_lost_power; /* ever, so that files which were not flushed may be damaged */
+    moment stale_at;     /* when an agent last ended while it could not write its records */
+    bool failing;        /* it is full: what is freed may be written again */
     size_t used, space; /* bytes of the records' file, which is appended to; how large it may get */
 };
 

@@ -97,6 +97,7 @@ static void review_store(void *data)
 static void give_up_lost_files(const struct child_record *child)
 {
     if (!child_has_unsaved_files(child) || child->rare->restore_error == NULL) return;
+    if (!node_named(child->rare->files_on)->disk.has_lost_power) return;
     Brood__Command *command =
         workload_child(child->name, BROOD__CHILD_REQUEST__KIND__MOVE, child->rare->files_on);
     MESSAGE_SET(command->child_request, rebind, true);
