@@ -14,11 +14,21 @@ class Promise(typing.NamedTuple):
 
 
 # These attack all promises.
-GENERAL = f"{SYSTEM}product/", f"{SYSTEM}pressure/", "tests/simulation/"
+GENERAL = (
+    f"{SYSTEM}product/",
+    f"{SYSTEM}pressure/",
+    "tests/simulation/",
+    f"{E2E}api/test_one_client",
+)
 
 PROMISES = {
     "At most one instance": Promise(
-        (f"{SYSTEM}partitions/", "tests/integration/test_warden", f"{E2E}agents/test_identity"),
+        (
+            f"{SYSTEM}partitions/",
+            "tests/integration/test_warden",
+            f"{E2E}agents/test_identity",
+            f"{E2E}agents/test_stalls",
+        ),
         {
             "e2e/agents/test_crashes.py": """
                 a_silent_node_fences_its_children_before_they_run_elsewhere
@@ -34,7 +44,9 @@ PROMISES = {
             f"{SYSTEM}torture/",
             f"{SYSTEM}linearizability/",
             f"{E2E}servers/",
+            f"{E2E}api/test_requests",
             "tests/integration/test_raft",
+            "tests/integration/test_guard_removed",
         ),
         {
             "e2e/servers/test_crashes.py": """
@@ -45,7 +57,7 @@ PROMISES = {
         },
     ),
     "Stable names": Promise(
-        (),
+        (f"{E2E}cli/test_proxy",),
         {
             "e2e/children/test_messages.py": """
                 a_call_reaches_a_child_through_every_server_and_after_every_restart
@@ -96,7 +108,7 @@ PROMISES = {
         },
     ),
     "Saved files follow their key": Promise(
-        (f"{E2E}files/",),
+        (f"{E2E}files/", "tests/unit/agent/files/", "tests/unit/controlplane/objects/"),
         {
             "e2e/files/test_copies.py": """
                 files_survive_sleep_a_release_and_drains

@@ -172,7 +172,7 @@ class Stranger:
             self.tell(server, self.bytes_for(server), reset=self.chance.randrange(20) == 0)
 
 
-@pytest.mark.sanitized
+@pytest.mark.sanitized(also_plain=True)  # only that run can measure the servers' memory
 @pytest.mark.timeout(300)
 @pytest.mark.parameters(bytes=1_000_000)
 def test_hostile_bytes_at_the_peer_ports_change_nothing(cluster, options):

@@ -6,7 +6,6 @@ import http.client
 import json
 import os
 import pathlib
-import re
 import shutil
 import signal
 import ssl
@@ -17,6 +16,7 @@ import urllib.parse
 
 from tests.lib.harness import (
     DEADLINE_S,
+    DEFECT,
     Unavailable,
     kill_all,
     process_alive,
@@ -63,6 +63,7 @@ class Cluster:
         self.server_flags = list(server_flags)
         self.programs = {}  # by name, in the order of starting
         self.may_overlap = set()  # names whose partition policy allows two processes at once
+        self.provoked_crashes = set()  # the first lines of their traces
         self.ready_states = {"ready"}  # of a node, for `wait_ready`
         self.environment = {}  # added for the command line
         self._local = threading.local()
@@ -301,7 +302,10 @@ class Cluster:
         response = self.request(method, path, body, **options)
         statuses = status if isinstance(status, tuple) else (status,)
         if response.status not in statuses:
-            error = Unavailable if response.status in (502, 503, 504) else AssertionError
+            # A write or a call that gets lost may be a broken promise.
+            has_done_nothing = method == "GET" or '"no_leader"' in response.text
+            is_late = response.status in (502, 503, 504) and has_done_nothing
+            error = Unavailable if is_late else AssertionError
             raise error(f"{method} {path}: expected {statuses}, got {response}")
         return response.json if response.body else None
 
@@ -457,10 +461,14 @@ class Cluster:
         return [line for line in self.witness_log(name) if line[0] == "start"]
 
     def check_defects(self):
-        """A server only logs a broken invariant of the state machine, and keeps running."""
-        for log in pathlib.Path(self.directory).glob("*.log"):
-            if log.is_file():  # some tests log to a pipe
-                assert re.findall(rb"internal error: .*", log.read_bytes()) == [], log
+        """A test can pass in spite of them: a server only logs a broken invariant of the state
+        machine, and `brood dev` restarts a daemon that has crashed."""
+        for directory in self.directory, self.data:
+            # Some tests log to a pipe.
+            for log in filter(os.path.isfile, pathlib.Path(directory).glob("*.log")):
+                for line in DEFECT.findall(log.read_text(errors="replace")):
+                    if line not in self.provoked_crashes:
+                        violated(f"{log}: {line}")
 
     def check_sanitizers(self):
         for name in sorted(os.listdir(self.directory)):

@@ -20,8 +20,9 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]  # of the source tree
 DEADLINE_S = 60
 CPUS = os.sched_getaffinity(0)
 # What brood, libc, GLib, Check, the sanitizers and `run` print when a program crashes.
+DEFECT = re.compile(r"trace of the .* on SIG(?!USR2).*|internal error: .*")  # in a daemon's log
 CRASH = re.compile(
-    r"trace of the .* on SIG(?!USR2).*|internal error: .*|Assertion .* failed|assertion failed: .*"
+    rf"{DEFECT.pattern}|Assertion .* failed|assertion failed: .*"
     r"|Received signal \d+.*|==ERROR: \w+Sanitizer.*|: runtime error: .*"
     r"|(?:exit code |ended with |exited with |returncode=|assert )(?:-[4-8]|-11|13[2-69])\b"
 )

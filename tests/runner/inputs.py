@@ -12,10 +12,17 @@ BUILD = ["configure.ac", "Makefile.am", "autogen.sh", "build-aux/libraft", "buil
 # ones to notice a fault there.
 INPUTS = {
     "analyzer": ["*.[ch]", ".clang-tidy", ":!tests", ":!examples"],
-    "distcheck": BUILD,
+    "distcheck": [*BUILD, "docs/local.mk", "packaging/local.mk", "tests/system/test_install.py"],
     "floods": ["tests/system/overload", "http/routes.c"],
     "fresh_debian": [*BUILD, "quickstart", "build-aux/packages.sh", "tests/system/fresh"],
-    "recipes": ["examples/recipes"],
+    "recipes": [
+        "examples/recipes",
+        "tests/system/examples/test_applications.py",
+        *(
+            f"tests/system/partitions/test_{name}.py"
+            for name in ("containers", "etcd", "web_stack")
+        ),
+    ],
     "spin": ["tests/models"],
 }
 

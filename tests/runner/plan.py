@@ -21,13 +21,16 @@ def text_of(reports):
     return "\n".join(parts + [f"--- {title}\n{text}" for title, text in sections.items()])
 
 
-def obstacle_to_repeat(item, reports):
+def obstacle_to_repeat(run, reports):
     """Why a failure is final, or None."""
+    item = run.item
     causes = {getattr(report, "cause", None) for report in reports if report.failed}
     if CRASH.search(text_of(reports)):
         return "a program has crashed, or a sanitizer has reported an error"
     if VIOLATION in causes or (OTHER in causes and attacks_a_promise(item)):
         return "a promise may be broken"
+    if run.variant.seed != item.config.option.seed:
+        return "it has already failed in a search"
     if None in causes:
         return "it has ended without a result, or has passed although it is expected to fail"
     if "background" in marks_of(item):
@@ -64,7 +67,7 @@ class Plan:
     def judge(self, job, run, reports):
         failures = [report for report in reports if report.failed]
         if failures and self.is_gate and run not in self.first_failures:
-            obstacle = obstacle_to_repeat(run.item, reports)
+            obstacle = obstacle_to_repeat(run, reports)
             if not obstacle and len(self.first_failures) < MAX_REPEATS:
                 self.first_failures[run] = reports
                 self.repeats.append(dataclasses.replace(job, kind="alone", items=[run.item]))

@@ -97,6 +97,14 @@ def test_the_failure_is_not_repeated(tree, name):
     assert (code, runs) == (1, 1), output
 
 
+def test_a_run_that_has_failed_in_a_search_is_not_repeated(tree):
+    test = "@pytest.mark.search\ndef test_it(): assert not is_first_run()"
+    tree.write(PLAIN, HEAD + test)
+    tree.write("tests/seeds", f"{PLAIN}::test_it --seed=7\n")
+    code, output = tree.pytest("--suite=gate")
+    assert code == 1 and "already failed in a search" in output, output
+
+
 @pytest.mark.parametrize("second", ["assert False", "pytest.skip()"])
 def test_a_repeat_that_does_not_pass_fails_the_gate(tree, second):
     code, runs, output = tree.fail_once("gate", PLAIN, f"{LATE}\n    {second}")

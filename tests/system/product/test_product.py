@@ -16,6 +16,10 @@ pytestmark = pytest.mark.busy(group="product", most=3 * len(CPUS))
 
 # In the gate, the operations are dealt out to lanes, each of which has a cluster of its own.
 SHORT_LANES, LONG_LANES = 6, 8
+STYLES = [
+    pytest.param(False, id="usual"),
+    pytest.param(True, id="opposite", marks=pytest.mark.release),
+]
 NIGHT_PROBABILITY = 0.25
 
 
@@ -49,10 +53,11 @@ def deal(lane, lanes, is_long):
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.parametrize("is_opposite", STYLES)
 @pytest.mark.parametrize("lane", range(SHORT_LANES), ids="lane{}".format)
-def test_short_operations_keep_every_promise(options, directory, lane):
-    """Half of the lanes perform many of their operations at night."""
-    has_nights = lane >= SHORT_LANES / 2
+def test_short_operations_keep_every_promise(options, directory, lane, is_opposite):
+    """In each style, half of the lanes perform many of their operations at night."""
+    has_nights = (lane >= SHORT_LANES / 2) != is_opposite
     seed = 2 * lane + has_nights
     nights, is_restless = random.Random(seed), (lane + has_nights) % 2 == 1
     with new_sequence(options, directory, seed, False, is_restless) as sequence:
@@ -61,12 +66,13 @@ def test_short_operations_keep_every_promise(options, directory, lane):
 
 
 @pytest.mark.timeout(1800)
+@pytest.mark.parametrize("is_opposite", STYLES)
 @pytest.mark.parametrize("lane", range(LONG_LANES), ids="lane{}".format)
-def test_long_operations_keep_every_promise(options, directory, lane):
-    """Each is performed once. Only the search draws long operations within others."""
-    with new_sequence(options, directory, lane, False, lane % 3 == 2) as sequence:
+def test_long_operations_keep_every_promise(options, directory, lane, is_opposite):
+    """The opposite style performs them at night, and may draw other long ones within them."""
+    with new_sequence(options, directory, lane, is_opposite, lane % 3 == 2) as sequence:
         for name in deal(lane, LONG_LANES, is_long=True):
-            sequence.perform([name])
+            sequence.perform(at_night(name) if is_opposite else [name])
 
 
 @pytest.mark.search

@@ -678,7 +678,7 @@ def test_the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
 
 @pytest.mark.timeout(400)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
-@pytest.mark.sanitized
+@pytest.mark.sanitized(also_plain=True)  # only that run can measure the server's memory
 def test_malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluster):
     """The first round fills the allocator's pools. A leak shows in each later round, whereas a
     periodic task enlarges the server only when it first runs."""

@@ -238,6 +238,7 @@ def trace_on(cluster, unit, number, log):
     title = (
         f"trace of the {unit.split('-')[0]}, pid {cluster.kill(unit, number)}, on {number.name}:"
     )
+    cluster.provoked_crashes.add(title)
 
     def written():
         with open(os.path.join(cluster.data, log + ".log"), encoding="utf-8") as file:
