@@ -21,7 +21,7 @@ class Activity(typing.NamedTuple):
     delays: float = 0  # the share of runs with --delays
     sanitizers: float = 0  # likewise
     lasts_s: int = 0  # only the first ones start with less time left
-    every_s: int = 0  # the least time between two starts
+    every_s: float = 0  # the least time between two starts
     joins_gate: bool = True  # after a failure
 
     def has(self, item):
@@ -31,6 +31,7 @@ class Activity(typing.NamedTuple):
 
 # When the processors have room, the first activity with a free lane gets it.
 ACTIVITIES = {
+    "simulation": Activity(("tests/simulation/test_simulation.py",), every_s=40 / len(CPUS)),
     "pressure": Activity(("tests/system/pressure/",), lanes=4 * len(CPUS), delays=0.3, lasts_s=90),
     "whole product": Activity(("tests/system/product/",), lanes=len(CPUS), delays=0.5, lasts_s=180),
     "mutants": Activity(
@@ -42,7 +43,6 @@ ACTIVITIES = {
     "delayed scenarios": Activity(
         ("tests/system/e2e/",), GATE, lanes=5 * len(CPUS), delays=1, sanitizers=0.2, lasts_s=20
     ),
-    "simulation": Activity(("tests/simulation/test_simulation.py",), lanes=max(1, len(CPUS) - 1)),
     "fuzzing": Activity(("tests/fuzz/",), sanitizers=1, every_s=15),
 }
 

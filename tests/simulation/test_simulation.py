@@ -7,8 +7,6 @@ import pytest
 
 from tests.lib.harness import CPUS
 
-pytestmark = pytest.mark.background
-
 FIRST_RECOVERY_SEED = 1000000  # see run.h
 
 
@@ -27,6 +25,7 @@ def simulate(options, first, count, jobs=1):
     return {situation for situation, count in counts if count == "0"}
 
 
+@pytest.mark.background
 @pytest.mark.parameters(seeds=500, first=1)
 def test_the_first_seeds_break_no_guarantee_and_provoke_every_situation(options):
     missing = simulate(options, options.first, options.seeds, len(CPUS))
@@ -36,6 +35,7 @@ def test_the_first_seeds_break_no_guarantee_and_provoke_every_situation(options)
 
 @pytest.mark.search
 def test_new_seeds_break_no_guarantee(options):
-    """Only a few in each run, because the gate repeats all of them if one fails."""
+    """Only a few in each run, because the gate repeats all of them if one fails. It does not run in
+    the background, where the clusters of a search would leave it almost no time."""
     simulate(options, 1 + options.seed % FIRST_RECOVERY_SEED, 15)
     simulate(options, FIRST_RECOVERY_SEED + options.seed, 6)

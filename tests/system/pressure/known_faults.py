@@ -81,7 +81,7 @@ def failing_alarms_lock_out_all_users(setting, load):
     return (load.action, load.way) == ("fail", "alarm") and load.fills_the_service(setting)
 
 
-@known_fault({ISOLATION}, r"friend\d+ gets 50", Setting(ROOM), Load("exit", "message"))
+@known_fault({ISOLATION, RECOVERY}, r"friend\d+ gets 50", Setting(ROOM), Load("exit", "message"))
 def one_message_takes_its_recipient_down(setting, load):
     """A message that ends its recipient's process is repeated for ever."""
     return load.action == "exit" and load.has_friends

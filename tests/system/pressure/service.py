@@ -7,6 +7,7 @@ import contextlib
 import http.client
 import itertools
 import json
+import re
 import socket
 import time
 import uuid
@@ -20,6 +21,8 @@ from tests.system.product.users import PROXY_PORT
 PATIENCE_S = 45  # longer than the longest back-off of a restart
 READ = {"do": "nothing"}
 NO_RESPONSE, REFUSED_BY_PROGRAM, REFUSED_AT_LIMIT, TIMED_OUT = 0, 422, 429, 504  # statuses
+# The other errors of a call whose timeout has expired: in its handler, or in the queue for a place.
+STILL_WAITS = "still in progress|its state is pending: waiting for another worker to give way"
 
 
 def at_once(function, values):
@@ -112,7 +115,7 @@ class Service:
         deadline, idempotency_key = time.monotonic() + seconds, str(uuid.uuid4())
         while True:
             response = self.send(key, request, 10, idempotency_key)
-            if response.status != TIMED_OUT and "still in progress" not in response.text:
+            if response.status != TIMED_OUT and not re.search(STILL_WAITS, response.text):
                 return response
             if time.monotonic() > deadline:
                 return Response(TIMED_OUT, {}, response.body)
