@@ -191,16 +191,13 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(holder_scope, holder_clear)
 static struct holder find_holder(const struct state *state, const Brood__FilesCopy *copy)
 {
     struct files_owner owner;
-    const struct key_record *kept = NULL;
-    if (state_find_files(state, copy->name, copy->files_id, &owner) && owner.key != NULL &&
-        owner.table->head->kind != TABLE(SLEEPERS)) {
-        kept = owner.key;
-    } else {
-        g_autoptr(child_scope) child = state_child_or_sleeper(state, copy->name);
-        if (child != NULL && !child->removing)
-            return (struct holder){.record = record_of_child(child), .child = child_ref(child)};
-        kept = state_found_record(state, copy->name);
-    }
+    bool has_key = state_find_files(state, copy->name, copy->files_id, &owner) && owner.key != NULL;
+    bool is_removed = has_key && owner.table->head->kind != TABLE(SLEEPERS);
+    g_autoptr(child_scope) child = is_removed ? NULL : state_child_or_sleeper(state, copy->name);
+    if (child != NULL && !child->removing)
+        return (struct holder){.record = record_of_child(child), .child = child_ref(child)};
+    /* A worker that is being removed hides the sleeping key of its name, which has the files. */
+    const struct key_record *kept = has_key ? owner.key : state_found_record(state, copy->name);
     struct key_record *record = kept != NULL ? key_copy(kept) : NULL;
     if (record != NULL && record->files == NULL) record->files = saved_files_new(copy->files_id);
     return (struct holder){.record = record};

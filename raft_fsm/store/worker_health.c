@@ -57,6 +57,7 @@ const char *worker_failure_text(const struct child_record *worker)
         return worker->rare->worker_failure ?: "its last start failed";
     if (worker->state != BROOD__CHILD_STATE__STARTING && worker->reason[0] != '\0')
         return worker->reason;
+    if (worker->rare->restore_error != NULL) return worker->rare->restore_error;
     if (worker->assigned->last_failure != NULL) return worker->assigned->last_failure;
     if (worker->rare->worker_failure != NULL) return worker->rare->worker_failure;
     return "it did not become ready while it was requested";

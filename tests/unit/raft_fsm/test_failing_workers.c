@@ -330,6 +330,19 @@ START_TEST(a_key_that_has_failed_before_says_that_it_waits_for_a_place)
 }
 END_TEST
 
+START_TEST(a_key_whose_files_cannot_be_restored_says_so_rather_than_an_earlier_failure)
+{
+    deploy(web_with(1, SAVED));
+    DO(request('x'));
+    g_autoptr(child_scope) starting = child_copy(worker('x'));
+    starting->state = STATE(STARTING);
+    string_set(&starting->rare->worker_failure, "earlier");
+    ck_assert_str_eq(worker_failure_text(starting), "earlier");
+    string_set(&starting->rare->restore_error, "missing");
+    ck_assert_str_eq(worker_failure_text(starting), "missing");
+}
+END_TEST
+
 START_TEST(a_crashing_key_counts_against_neither_its_supervisor_nor_its_node)
 {
     DO(apply_manifest("{'application':'shop','max_restarts':0,'on_limit':'stop_all','children':"
@@ -1097,6 +1110,8 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, requests_retry_a_failed_worker_with_a_growing_delay_even_if_it_sleeps);
     tcase_add_test(tests, unplaced_and_crashing_workers_give_way_at_max_running);
     tcase_add_test(tests, a_key_that_has_failed_before_says_that_it_waits_for_a_place);
+    tcase_add_test(tests,
+                   a_key_whose_files_cannot_be_restored_says_so_rather_than_an_earlier_failure);
     tcase_add_test(tests, a_crashing_key_counts_against_neither_its_supervisor_nor_its_node);
     tcase_add_test(tests, failed_sleepers_are_reported_unless_one_key_was_merely_mistyped);
     tcase_add_test(tests, a_release_is_tried_on_the_last_used_key_which_then_sleeps_again);

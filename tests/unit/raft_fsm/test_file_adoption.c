@@ -338,6 +338,24 @@ START_TEST(a_node_that_claims_a_process_reads_its_files_only_if_it_could_have_be
 }
 END_TEST
 
+START_TEST(a_key_gets_its_later_versions_although_the_backup_has_its_worker_being_removed)
+{
+    message_free(use_on("n1"));
+    DO(worker_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    DO(WEB("'remove'"));
+    DO(rollout_request(current, REQUEST(ROLLBACK)));
+    ck_assert(state_child(state, KEY)->removing);
+    back_up();
+    complete(KEY);
+    settle();
+    COPY stored = use_on("n2");
+    recover_with(stored, NULL, NULL);
+    settle();
+    expect_key(stored, NULL);
+}
+END_TEST
+
 START_TEST(an_assignment_in_the_backup_ends_when_a_later_copy_is_reported)
 {
     DO(worker_request("a", false));
@@ -578,6 +596,8 @@ Suite *suite_file_adoption(void)
     tcase_add_loop_test(
         tests, a_node_that_claims_a_process_reads_its_files_only_if_it_could_have_been_given_it, 0,
         2);
+    tcase_add_test(tests,
+                   a_key_gets_its_later_versions_although_the_backup_has_its_worker_being_removed);
     tcase_add_test(tests, an_assignment_in_the_backup_ends_when_a_later_copy_is_reported);
     tcase_add_loop_test(tests, a_key_that_was_created_again_gets_the_files_of_its_last_life, 0, 2);
     tcase_add_test(tests, a_key_that_is_requested_early_waits_for_the_store_and_all_nodes);
