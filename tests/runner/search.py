@@ -25,7 +25,7 @@ class Activity(typing.NamedTuple):
     joins_gate: bool = True  # after a failure
 
     def has(self, item):
-        is_ordinary = not marks_of(item).keys() & {"alone", "shared_process", "undelayed"}
+        is_ordinary = not marks_of(item).keys() & {"alone", "shared_process"}
         return item.nodeid.startswith(self.paths) and home_of(item) == self.home and is_ordinary
 
 

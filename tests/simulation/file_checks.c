@@ -123,6 +123,11 @@ static bool store_survives(void)
     return world_seed() % 2 == 0 && !files.copy_lacks_store;
 }
 
+bool objects_have_survived(void)
+{
+    return files.recoveries == 1 && store_survives();
+}
+
 /* The backup has the objects of the newest version. */
 static void review_list(Brood__ReviewFiles *review, const struct named_files *list)
 {
@@ -197,8 +202,8 @@ static void check_recovered_start(const struct child_record *child, const struct
                                   uint64_t contents)
 {
     const Brood__FilesCopy *last = promise_of(task->name)->committed;
-    if (files.recoveries > 1 || !store_survives() || last == NULL ||
-        last->files_id != child_files_id(child) || !objects_have(last->version))
+    if (!objects_have_survived() || last == NULL || last->files_id != child_files_id(child) ||
+        !objects_have(last->version))
         return;
     Brood__FilesVersion newest = saved_files_newest(child->files);
     bool has_ended_trial =
@@ -388,8 +393,7 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
     if (command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST && files.recoveries > 0 &&
         result->fault.code == FAULT_NONE)
         follow_removal(command->worker_request);
-    if (files.recoveries == 1 && store_survives() &&
-        state_era(state).files_known_index == files.index)
+    if (objects_have_survived() && state_era(state).files_known_index == files.index)
         check_adopted_versions(state);
     if (files.recoveries > 0) return;
     collect_objects(state);

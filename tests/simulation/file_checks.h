@@ -34,6 +34,8 @@ uint64_t objects_contents(const Brood__FilesVersion *version);
 /* Whether neither of its objects has been collected. */
 bool objects_have(const Brood__FilesVersion *version);
 
+/* Whether the store has all that was saved before the recovery, of which there was only one. */
+bool objects_have_survived(void);
 /* The command that the leader's review of the store yields after a recovery, for message_free. In
  * half of the worlds, only the backup has survived. */
 Brood__Command *objects_review(const struct state *state);

@@ -80,24 +80,30 @@ static void confirm_nodes(void *data)
     world_in(SECOND, NULL, confirm_nodes, NULL, data);
 }
 
+static void submit_review(void *data)
+{
+    const struct server *leader = data;
+    message_autofree Brood__Command *review = objects_review(server_state(leader));
+    proposals_submit_detached(leader->plane->proposals, review);
+}
+
 /* Stands in for the leader's upkeep of the object store. */
 static void review_store(void *data)
 {
     const struct state *state = servers_leader() != NULL ? server_state(servers_leader()) : NULL;
     bool is_recovered = state != NULL && state_era(state).id == server_get(1)->disk.mark.era_id;
     if (is_recovered && state_has_reviewed_store(state)) return;
-    if (is_recovered) {
-        message_autofree Brood__Command *review = objects_review(state);
-        proposals_submit_detached(servers_leader()->plane->proposals, review);
-    }
+    /* Outside of a process, the proposal would be stamped with the real clocks. */
+    if (is_recovered) world_as(&servers_leader()->process, submit_review, servers_leader());
     world_in(SECOND, NULL, review_store, NULL, data);
 }
 
-/* The newest files were only on a node, and a loss of power has damaged them there. */
+/* The newest files were only on a node. A loss of power has damaged them there, or they depend on
+ * objects that the store has lost. */
 static void give_up_lost_files(const struct child_record *child)
 {
     if (!child_has_unsaved_files(child) || child->rare->restore_error == NULL) return;
-    if (!node_named(child->rare->files_on)->disk.has_lost_power) return;
+    if (!node_named(child->rare->files_on)->disk.has_lost_power && objects_have_survived()) return;
     Brood__Command *command =
         workload_child(child->name, BROOD__CHILD_REQUEST__KIND__MOVE, child->rare->files_on);
     MESSAGE_SET(command->child_request, rebind, true);

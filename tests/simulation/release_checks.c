@@ -21,8 +21,10 @@ static void check_service(const struct state *state, const struct workload *serv
     EACH_CHILD (replica, walk_replicas(state, service->name, NULL)) {
         if (replica->modify_index != state_index(state)) continue;
         struct release_label label = child_release_label(state, replica);
-        /* A replica that every rollout has failed to reach can be older than the history. */
-        if (label.git_sha == NULL && newest->number > LIMIT_KEPT_RELEASES) continue;
+        /* A replica that every rollout has failed to reach can be older than the history, and one
+         * that is being removed can belong to an earlier service of that name. */
+        if (label.git_sha == NULL && (newest->number > LIMIT_KEPT_RELEASES || replica->removing))
+            continue;
         check_commit(replica->name, child_assigned_spec(replica), label.git_sha);
     }
     if (service->modify_index != state_index(state)) return;

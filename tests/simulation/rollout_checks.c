@@ -222,13 +222,15 @@ static bool may_move(const Brood__Command *command, const struct child_record *c
 }
 
 /* A restart has a budget of its own. Once it has stopped a surplus replica, the release beside it
- * deletes that in the same entry. Returns 0 if no restart has just dealt with the child. */
+ * deletes that in the same entry. The restart then fails, and the release takes over the other
+ * replicas that it has stopped. Returns 0 if no such restart has just dealt with the child. */
 static uint32_t limit_of_restart(const struct state *state, const struct child_record *child)
 {
     EACH_ROLLOUT (rollout, state, UINT64_MAX) {
         struct step_search search = {state, child->name, NULL};
         if (rollout->head->kind != ROLLOUT_KIND(RESTART) || find_step(rollout, &search)) continue;
-        if (search.found->state == STEP(FAILED)) return limit_of_step(search.found);
+        if (rollout->by_state[STEP(FAILED)] > 0 && search.found->since_index == state_index(state))
+            return limit_of_step(search.found);
     }
     return 0;
 }
@@ -257,7 +259,7 @@ static bool find_stop(const struct state *state, const Brood__Command *command,
         child->rare->pinned_node != NULL && g_strcmp0(child->reason, MOVE_REASON_DRAIN) == 0;
     *stop = (struct stop){child, service, step, .limit = step != NULL ? limit_of_step(step) : 0,
                           .may_be_move = step == NULL || is_drained || may_move(command, old)};
-    if (child->removing) stop->limit = MAX(stop->limit, limit_of_restart(state, child));
+    stop->limit = MAX(stop->limit, limit_of_restart(state, child));
     stop->may_be_forced =
         command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE &&
         (command->node_change->force || state_node(state, child->node)->drain_until_ms != 0);
@@ -622,6 +624,14 @@ static bool is_not_awaited(const struct state *state, const struct child_record 
     return is_on_lost_node(state, worker) || has_queued || was_displaced;
 }
 
+/* A release may succeed although a few keys have failed. It then lists them. */
+static bool is_listed_as_failed(const Brood__Rollout *head, const char *name)
+{
+    EACH_REPEATED (const Brood__FailingChild, failure, head, failed_keys)
+        if (g_str_equal(failure->name, name)) return true;
+    return false;
+}
+
 /* `release` is 0 if it is not known. */
 static void check_target(const struct state *state, const Brood__Rollout *head,
                          const struct change *change, unsigned release)
@@ -643,8 +653,10 @@ static void check_target(const struct state *state, const Brood__Rollout *head,
         world_fail("%s has ended well, and %s has %u replicas instead of %d", head->id,
                    service->name, replicas->len, service->wanted->count);
     EACH_POINTER (const struct child_record, replica, replicas) {
-        bool is_excused = replica->is_worker && is_not_awaited(state, replica) &&
-                          replica->want_down && is_same_spec(replica->spec, service->wanted->spec);
+        bool is_excused =
+            replica->is_worker && replica->want_down &&
+            (is_not_awaited(state, replica) || is_listed_as_failed(head, replica->name)) &&
+            is_same_spec(replica->spec, service->wanted->spec);
         if (!is_excused) check_replica(head, service, replica);
         if (head->kind == ROLLOUT_KIND(SCALE)) check_added(state, head, replica);
     }

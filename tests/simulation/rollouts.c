@@ -513,12 +513,21 @@ void rollouts_assist(const struct state *state)
     workload_submit(apply, NULL, NULL);
 }
 
+/* If a removal was aborted before it reached the service, a rollback leaves that as it is. */
+static bool is_aborted_removal(const struct state *state, const struct release_entry *entry)
+{
+    const struct workload *service = state_service(state, entry->name);
+    return entry->revision == NULL && service != NULL && service->create_index < entry->rollout;
+}
+
 /* Whether the release has only services, and their programs exist. It need not have run. */
-static bool is_good_release(const struct application *application, const struct release *release)
+static bool is_good_release(const struct state *state, const struct application *application,
+                            const struct release *release)
 {
     bool has_service = false;
     g_autoptr(GPtrArray) content = application_content(application, release->number);
     EACH_POINTER (const struct release_entry, entry, content) {
+        if (is_aborted_removal(state, entry)) return false;
         if (entry->revision == NULL) continue;
         message_autofree Brood__ChildSpec *spec = spec_unpack(entry_spec(entry));
         if (spec->service == NULL || strcmp(spec->command[0], "/bin/work") != 0) return false;
@@ -528,13 +537,13 @@ static bool is_good_release(const struct application *application, const struct 
 }
 
 /* Returns 0 if there is none. */
-static uint64_t draw_good_release(const struct application *application)
+static uint64_t draw_good_release(const struct state *state, const struct application *application)
 {
     unsigned count = application->n_releases, first = draw(count);
     for (unsigned i = 0; i < count; i++) {
         const struct release *release = application->releases[(first + i) % count];
         if (release->status == RELEASE_STATUS(RUNNING)) continue;
-        if (is_good_release(application, release)) return release->number;
+        if (is_good_release(state, application, release)) return release->number;
     }
     return 0;
 }
@@ -552,7 +561,7 @@ bool rollouts_roll_back_all(const struct state *state)
     rollout_checks_expect_success(state_index(state));
     EACH_APPLICATION(application, state, NULL)
     {
-        uint64_t to = draw_good_release(application);
+        uint64_t to = draw_good_release(state, application);
         if (to == 0) continue;
         workload_submit(rollback_command(application->name, to, NULL, NULL), on_last_rollback,
                         NULL);
