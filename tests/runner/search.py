@@ -40,6 +40,10 @@ ACTIVITIES = {
     "servers' faults": Activity(
         ("tests/system/torture/", "tests/system/linearizability/"), GATE, lasts_s=30, every_s=180
     ),
+    # Its steps depend on the seed, so one turn among hundreds of scenarios would be too few.
+    "one client": Activity(
+        ("tests/system/e2e/api/test_one_client.py",), GATE, delays=1, every_s=90
+    ),
     "delayed scenarios": Activity(
         ("tests/system/e2e/",), GATE, lanes=5 * len(CPUS), delays=1, sanitizers=0.2, lasts_s=20
     ),

@@ -58,6 +58,11 @@ ACTIONS = {
 WAYS = {SITE: ("request",), ROOM: ("request", "message", "message", "call", "alarm")}
 
 
+def got_its_place_too_late(response):
+    """The call has spent most of its timeout in the queue, and the rest on the start."""
+    return "the child is starting" in response.text and response.json["delivered"] == "no"
+
+
 class Load(typing.NamedTuple):
     action: str
     way: str = "request"
@@ -130,6 +135,8 @@ class Load(typing.NamedTuple):
         require(inside.status in served, Property.ISOLATION, f"a resident gets {inside}")
         if self.way == "message" or self.fills_the_service(cluster.setting):  # or an outbox
             served |= {REFUSED_AT_LIMIT, *[REFUSED_BY_PROGRAM, TIMED_OUT] * self.has_friends}
+        if self.fills_the_service(cluster.setting):
+            own = [response for response in own if not got_its_place_too_late(response)]
         for response in own if ACTIONS[self.action].is_harmless else ():
             require(response.status in served, Property.REFUSAL, f"a client gets {response}")
 
