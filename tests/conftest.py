@@ -58,6 +58,9 @@ def pytest_configure(config):
     os.environ["XDG_CONFIG_HOME"] = f"{shared}/config"
     for name in ("CONTEXT", "ADDR", "CACERT", "TOKEN", "TOKEN_FILE", "CERT", "CERT_KEY"):
         os.environ.pop(f"BROOD_{name}", None)
+    # These would make the programs in C omit tests, and still pass.
+    for name in ("RUN_SUITE", "RUN_CASE", "INCLUDE_TAGS", "EXCLUDE_TAGS"):
+        os.environ.pop(f"CK_{name}", None)
 
 
 def marker_settings(item, name):

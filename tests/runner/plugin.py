@@ -2,6 +2,7 @@
 
 import collections
 import subprocess
+import threading
 
 import pytest
 
@@ -12,7 +13,7 @@ from tests.runner.jobs import DEFAULT_SEED, Run, Variant
 from tests.runner.pool import Pool
 from tests.runner.search import Search
 
-RUNS, SOURCE = pytest.StashKey(), pytest.StashKey()
+RUNS, SOURCE, THREAD_ERRORS = pytest.StashKey(), pytest.StashKey(), pytest.StashKey()
 
 
 def add_options(add):
@@ -25,8 +26,9 @@ def add_options(add):
 
 
 def is_complete(config):
-    """Whether all tests are collected, because no path is given."""
-    return config.args_source == config.ArgsSource.TESTPATHS
+    """Whether all tests are collected, because no path is given or ignored."""
+    ignores = config.option.ignore or config.option.ignore_glob
+    return config.args_source == config.ArgsSource.TESTPATHS and not ignores
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -47,6 +49,24 @@ def pytest_collection_modifyitems(config, items):
     wanted = {run.item for run in runs}
     config.hook.pytest_deselected(items=[item for item in items if item not in wanted])
     items[:] = [item for item in items if item in wanted]
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    errors = item.stash[THREAD_ERRORS] = []
+
+    def record(arguments):
+        errors.append(arguments.exc_value)
+        threading.__excepthook__(arguments)
+
+    threading.excepthook = record
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_call(item):
+    """Runs after a test that has passed so far. A thread that has died has stopped checking."""
+    for error in item.stash[THREAD_ERRORS]:
+        raise error
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -88,7 +108,8 @@ def run_plan(session):
     session.testscollected = len(runs)
     run_pool(session, source)
     unproven = {suites.group_of(run.item) for run in set(config.stash[RUNS]) - set(source.passed)}
-    for group in groups if config.option.suite and is_complete(config) else ():
+    is_proof = config.option.suite and is_complete(config) and not config.option.set
+    for group in groups if is_proof else ():
         if group in unproven:
             terminal.write_line(f"\nNot every test of the group {group} has passed", yellow=True)
         elif commits[group]:
@@ -102,6 +123,8 @@ def pytest_runtestloop(session):
     if session.testsfailed or config.option.collectonly:
         return None  # pytest's own loop reports the errors of the collection, and runs nothing
     if config.option.suite == suites.SEARCH:
+        if config.option.set:
+            raise pytest.UsageError("a search takes no --set, which tests/seeds could not repeat")
         search = Search(session.items, config.option.minutes, config.rootpath)
         run_pool(session, search)
         if omitted := search.omitted():

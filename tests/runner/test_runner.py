@@ -75,6 +75,12 @@ def test_the_gate_repeats_a_test_and_shows_its_first_failure(tree, file, stateme
     assert f"REPEATED {file}::test_it: passed" in output and "the first failure" in output
 
 
+def test_an_exception_in_a_thread_fails_its_test(tree):
+    statement = "import threading; t = threading.Thread(target={}.popitem); t.start(); t.join()"
+    code, _, output = tree.fail_once("basic", PLAIN, statement)
+    assert code == 1 and "KeyError" in output, output
+
+
 def log_and_be_late(name, text):
     return f'pathlib.Path(directory, "{name}").write_text("{text}" + 99 * "\\n"); {LATE}'
 

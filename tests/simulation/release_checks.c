@@ -35,6 +35,9 @@ static void check_service(const struct state *state, const struct workload *serv
     if (newest->create_index != state_index(state) || newest->returns_to == 0) return;
     const struct release_entry *target =
         application_entry(application, service->name, newest->returns_to);
+    /* The rollback of a rollout leaves a spec that this has not changed. */
+    if (change->rollout->undoes != 0 && spec_equal(revision_spec(change->from), change->to->spec))
+        return;
     /* The target may list a removal that was aborted before it reached the service. */
     if (entry_spec(target) != NULL)
         check_commit(service->name, service->wanted->spec, target->git_sha);
