@@ -471,14 +471,18 @@ class Driver:
         return self.cli(["rm", *(f"{NOTES}/{key}" for key in keys)])
 
     def delete_unused_data(self):
-        for node in self.model.nodes:
-            data = json.loads(
-                self.admin.brood("node", "data", "ls", node, "--unused", "-o", "json")
-            )
+        def unused(node):
+            text = self.admin.brood("node", "data", "ls", node, "--unused", "-o", "json")
+            names = {each["name"] for each in json.loads(text)["items"]}
             # Stale copies of saved files disappear by themselves, at any moment.
-            names = {each["name"] for each in data["items"] if not each["name"].startswith(SAVED)}
-            if names:
-                self.admin.brood("node", "data", "rm", node, *sorted(names))
+            return {name for name in names if not name.startswith(SAVED)}
+
+        for node in self.model.nodes:
+            if names := unused(node):
+                done = self.admin.attempt("node", "data", "rm", node, *sorted(names))
+                # So does an empty directory, which is then not found.
+                is_gone = done.returncode == 3 and not names & unused(node)
+                assert done.returncode == 0 or is_gone, done
 
     # ------------------------------------------------------------ files and tokens
 

@@ -1094,6 +1094,16 @@ START_TEST(a_drain_waits_for_sleep_until_either_deadline)
 }
 END_TEST
 
+static void add_tests_of_waiting_for_sleep(TCase *tests)
+{
+    tcase_add_test(tests, a_release_waits_for_all_workers_at_once_until_the_deadline);
+    tcase_add_loop_test(tests, a_waiting_release_is_tried_on_the_first_worker_that_sleeps, 0, 2);
+    tcase_add_test(tests, a_release_ends_when_its_workers_have_fallen_asleep_or_crashed);
+    tcase_add_test(tests, a_new_key_gets_the_previous_revision_while_the_trial_waits_for_sleep);
+    tcase_add_test(tests, a_rollback_does_not_wait_for_sleep);
+    tcase_add_loop_test(tests, a_drain_waits_for_sleep_until_either_deadline, 0, 2);
+}
+
 Suite *suite_failing_workers(void)
 {
     Suite *suite = suite_create("failing_workers");
@@ -1157,12 +1167,7 @@ Suite *suite_failing_workers(void)
                         seed_count(20));
     tcase_add_loop_test(tests, use_cancels_the_idle_stop_after_a_trial, 0, 2);
     tcase_add_loop_test(tests, an_interrupted_idle_stop_without_a_handoff_loses_no_state, 0, 4);
-    tcase_add_test(tests, a_release_waits_for_all_workers_at_once_until_the_deadline);
-    tcase_add_loop_test(tests, a_waiting_release_is_tried_on_the_first_worker_that_sleeps, 0, 2);
-    tcase_add_test(tests, a_release_ends_when_its_workers_have_fallen_asleep_or_crashed);
-    tcase_add_test(tests, a_new_key_gets_the_previous_revision_while_the_trial_waits_for_sleep);
-    tcase_add_test(tests, a_rollback_does_not_wait_for_sleep);
-    tcase_add_loop_test(tests, a_drain_waits_for_sleep_until_either_deadline, 0, 2);
+    add_tests_of_waiting_for_sleep(tests);
     suite_add_tcase(suite, tests);
     return suite;
 }

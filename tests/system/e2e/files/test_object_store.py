@@ -80,7 +80,8 @@ def wait_no_problem(cluster, code):
 def test_a_save_is_encrypted_on_a_majority_and_only_its_node_reads_it(cluster):
     saver = new_saver(cluster, keep=2)
     slow, other = followers(cluster)
-    assert saver.save(b"x", server=other.number).status == 307
+    # A follower learns the leader's address from the log. An agent's request does not wait for it.
+    wait_until("it redirects", lambda: saver.save(b"x", server=other.number).status == 307)
     assert saver.save(b"x", copy_epoch=1).json["result"] == "fenced"
     assert saver.save(b"x", after=7).json["result"] == "out_of_sequence"
     assert not any(map(objects_on, cluster.running())), "a refused save was stored"
