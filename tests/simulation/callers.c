@@ -52,6 +52,7 @@ static struct {
     GPtrArray *operations, *attempts; /* owned; an attempt's number is its index */
     unsigned unfinished;              /* operations */
     unsigned releases, parameter_changes;
+    unsigned repairs_due; /* of broken releases; they follow even after the last fault */
 } callers;
 
 void callers_open(void)
@@ -311,10 +312,17 @@ static void release_good(void *data)
     release("/bin/work", operate_later);
 }
 
+static void repair(void *data)
+{
+    callers.repairs_due--;
+    release_good(data);
+}
+
 static void repair_later(void *data, enum fault_code fault)
 {
     (void)fault;
-    world_in(draw(SECOND), NULL, release_good, NULL, data);
+    callers.repairs_due++;
+    world_in(draw(SECOND), NULL, repair, NULL, data);
 }
 
 static void operate(void *data)
@@ -429,6 +437,7 @@ static uint64_t stored_alarm_at_ms(const char *name)
 
 char *callers_unsettled(void)
 {
+    if (callers.repairs_due > 0) return g_strdup("a broken release is about to be repaired");
     if (callers.unfinished > 0)
         return g_strdup_printf("%u calls have not succeeded", callers.unfinished);
     for (unsigned i = 0; i < COUNTERS; i++) {

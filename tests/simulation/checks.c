@@ -21,6 +21,7 @@
 #include "tests/simulation/scheduled_jobs.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
+#include "tests/simulation/workload.h"
 #include <raft.h>
 #include <string.h>
 
@@ -726,5 +727,7 @@ char *checks_unsettled(bool *waits)
     *waits = settling.waits;
     if (settling.why == NULL) settling.why = callers_unsettled();
     if (settling.why == NULL) settling.why = key_checks_unsettled();
+    if (settling.why == NULL && !workload_is_idle())
+        settling.why = g_strdup("a request has no response yet");
     return settling.why != NULL ? settling.why : find_orphans(settling.state);
 }

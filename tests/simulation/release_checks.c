@@ -31,6 +31,8 @@ static void check_service(const struct state *state, const struct workload *serv
     const struct change *change = state_change(state, service->name);
     if (change == NULL || change->to == NULL) return;
     const struct release_entry *entry = application_entry(application, service->name, RELEASE_NOW);
+    /* A removal that was aborted before it reached the service says nothing about its program. */
+    if (entry != NULL && entry->revision == NULL) return;
     check_commit(service->name, service->wanted->spec, entry != NULL ? entry->git_sha : NULL);
     if (newest->create_index != state_index(state) || newest->returns_to == 0) return;
     const struct release_entry *target =

@@ -108,6 +108,8 @@ static char *check_leader(const char *wanted)
     const struct server *leader = servers_leader();
     unsigned number = leader != NULL ? leader->number : 0;
     bool same = number == scenario.leader;
+    if (strcmp(wanted, "absent") == 0)
+        return leader == NULL ? NULL : g_strdup_printf("s%u is the leader", number);
     if (leader == NULL) return g_strdup("there is no leader");
     if (strcmp(wanted, "noted") == 0) scenario.leader = number;
     else if (same != (strcmp(wanted, "same") == 0))

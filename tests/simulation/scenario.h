@@ -17,7 +17,7 @@
  * Assertions:
  *   NAME runs [on NODE | elsewhere], NAME lives (whatever the servers know), NAME stands
  *   NAME starts N, NAME restarts N, node NODE is STATE, witnesses are NODE,NODE...
- *   leader is noted | same | another
+ *   leader is noted | same | another | absent
  *
  * `within TIME` before an assertion allows that much time for it to become true. A target may be
  * @NAME (the node where NAME runs), @leader or @follower. `breaks TEXT` in the first line means

@@ -11,6 +11,7 @@ struct kept {
     char name[LIMIT_CHILD_NAME_SIZE + 1];
     uint64_t create_index;
     unsigned version;
+    uint64_t epoch;          /* under which `version` was committed */
     unsigned copied_version; /* in the copy of the last recovery */
     bool is_of_service;
     bool is_from_copy;   /* nothing has been committed since a recovery */
@@ -184,17 +185,23 @@ static void commit(const struct child_record *child, unsigned version)
         g_array_append_val(checks.kept, first);
     }
     struct kept *kept = find_kept(child->name);
-    unsigned ancestor = version;
-    for (; ancestor > kept->version; ancestor = version_get(ancestor)->parent)
+    unsigned ancestor = version, oldest_new = version;
+    for (; ancestor > kept->version; ancestor = version_get(ancestor)->parent) {
         commit_version(kept, ancestor);
+        oldest_new = ancestor;
+    }
     /* After a recovery, a process that is adopted may have missed a version in the copy. */
     bool may_differ = callers_use(child->name) ? kept->is_from_copy : checks.era > 0;
+    /* The lost history may have replaced a process before its last version was committed. Its node
+     * can report that version first, and the successor's then prevails. */
+    bool is_successor = child->epoch > kept->epoch && oldest_new < checks.first_of_era;
     kept->is_from_copy = false;
-    if (ancestor != kept->version && !may_differ)
+    if (ancestor != kept->version && !may_differ && !is_successor)
         world_fail("version %u of %s is replaced by %u, which does not descend from it",
                    kept->version, child->name, version);
     if (version_get(version)->parent > kept->version) coverage_count(COVERED_COMMIT_SHARED);
     trace("version %u of %s is committed", version, child->name);
+    kept->epoch = child->epoch;
     kept->version = version;
 }
 

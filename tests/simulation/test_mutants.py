@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from tests.lib.harness import run
+from tests.lib.harness import ROOT, call, run
 
 SCRIPTS = RULES, SCOPES = "tests/simulation/mutants", "tests/unit/controlplane/scope_mutants"
 
@@ -18,7 +18,9 @@ def test_every_mutant_applies_to_the_source(script):
 @pytest.mark.search
 @pytest.mark.timeout(3600)
 def test_a_sample_of_the_mutants_is_caught(options):
-    run(RULES, f"--build={options.build}", "--jobs=1", "--sample=6", f"--seed={options.seed}")
+    """The search shows only the message of a failure, which must therefore name the mutant."""
+    sample = "--sample=6", f"--seed={options.seed}"
+    call(RULES, f"--build={options.build}", "--jobs=1", *sample, cwd=ROOT)
 
 
 @pytest.mark.release
