@@ -263,6 +263,23 @@ START_TEST(a_growing_fleet_changes_the_parameters_only_when_the_interval_doubles
 }
 END_TEST
 
+START_TEST(a_lost_node_stays_unfenced_while_it_may_run_children)
+{
+    add_witnesses("a", "1");
+    add_child("web", NULL, NULL);
+    observe();
+    round_at(now_ms);
+    ck_assert(plan()->fence_suspended);
+    silent = "a";
+    add_witnesses("b", "1");
+    ck_assert(!plan()->fence_suspended);
+    change(node_change("a", BROOD__NODE_CHANGE__KIND__LOST));
+    ck_assert_pstr_eq(plan()->unfenced_node, "a");
+    change(node_change("a", BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD));
+    ck_assert_ptr_null(plan()->unfenced_node);
+}
+END_TEST
+
 START_TEST(nothing_is_planned_while_an_era_settles)
 {
     add_witnesses("ab", "11");
@@ -290,6 +307,7 @@ TCase *lease_planner_tests(void)
     tcase_add_test(tests, former_durations_are_kept_until_every_node_has_applied_the_new_ones);
     tcase_add_test(tests, maintenance_ends_by_itself);
     tcase_add_test(tests, a_growing_fleet_changes_the_parameters_only_when_the_interval_doubles);
+    tcase_add_test(tests, a_lost_node_stays_unfenced_while_it_may_run_children);
     tcase_add_test(tests, nothing_is_planned_while_an_era_settles);
     return tests;
 }
