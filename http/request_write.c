@@ -117,8 +117,7 @@ static bool may_write(struct request *request, const Brood__Command *command)
     return auth_refuse(request, &fault);
 }
 
-/* A server that has not reported its keys yet may have one. */
-static bool check_keys_reported(const struct state *state, uint64_t own_id, struct fault *fault)
+bool request_check_keys_reported(const struct state *state, uint64_t own_id, struct fault *fault)
 {
     const Brood__ServerRecord *unknown = state_server_with_unknown_keys(state, own_id);
     if (unknown == NULL) return true;
@@ -167,7 +166,7 @@ static bool seal_secrets(struct request *request, Brood__Command *command)
     if (!secrets_any_plain(specs, count)) return true;
     const struct state *state = shared_state_read(request->thread->plane->state);
     bool allowed = state_check_sealed(state, specs, count, &fault);
-    if (allowed) allowed = check_keys_reported(state, options->server_id, &fault);
+    if (allowed) allowed = request_check_keys_reported(state, options->server_id, &fault);
     shared_state_done(request->thread->plane->state);
     if (allowed) return true;
     return response_fault(request, &fault);

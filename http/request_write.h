@@ -10,6 +10,11 @@
 bool request_condition(struct request *request, Brood__Condition **condition);
 /* Sets request->write.idempotency_key. Returns false with a fault if the header is invalid. */
 bool request_read_idempotency_key(struct request *request, struct fault *fault);
+
+/* For the leader `own_id`, which has no secrets key, before it stores a plain secret. Returns false
+ * with FAULT_UNAVAILABLE while another server has not reported whether it has a key, so that the
+ * client tries again. The caller holds the state's read lock. */
+bool request_check_keys_reported(const struct state *state, uint64_t own_id, struct fault *fault);
 /* Proposes the command, which stays the caller's, with the request's Idempotency-Key; with ?dry_run
  * only tries it. Then responds with a refusal, or calls `done`, which borrows the result. */
 void request_write(struct request *request, Brood__Command *command, write_done done);

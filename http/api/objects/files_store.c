@@ -96,11 +96,11 @@ static bool check_sealing(struct request *request, struct fault *fault)
     const struct http_options *options = &request->thread->server->options;
     if (options->secret_keys != NULL) return true;
     const struct state *state = request_read_lock(request);
-    bool may_have_key = state_server_with_usual_keys(state) != NULL ||
-                        state_secrets_keys(state)[0] != NULL ||
-                        state_server_with_unknown_keys(state, options->server_id) != NULL;
+    bool may_have_key =
+        state_server_with_usual_keys(state) != NULL || state_secrets_keys(state)[0] != NULL;
+    bool is_reported = request_check_keys_reported(state, options->server_id, fault);
     request_read_unlock(request);
-    if (!may_have_key) return true;
+    if (!may_have_key) return is_reported;
     return fault_set(fault, FAULT_CONFLICT, "/files_store/secret_access_key",
                      "cannot encrypt the secret: the leader has no secrets key, but another server "
                      "may have one");

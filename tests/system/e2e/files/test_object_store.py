@@ -523,6 +523,16 @@ def test_the_only_server_that_reaches_the_bucket_becomes_the_leader(cluster):
         assert_stays("the leadership stays in place", lambda: cluster.wait_leader() == leader, 4)
 
 
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+def test_selecting_a_bucket_can_be_retried_while_a_server_has_not_reported_its_keys(cluster):
+    member = {"id": 2, "http": "127.0.0.1:1", "raft": "127.0.0.1:2", "token": "0" * 32}
+    assert cluster.request("POST", "/v1/cluster/servers", member).status // 100 == 2
+    with Rclone(cluster) as s3:
+        response = cluster.request("PATCH", "/v1/cluster", {"files_store": s3.settings()})
+    assert response.status == 503 and response.json["retryable"], response.text
+    assert "server 2 has not yet reported" in response.json["detail"]
+
+
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_selecting_a_store_does_not_conflict_with_another_change_of_its_settings(cluster):
     """The leader changes them at any time, as the other requests do here."""
