@@ -40,7 +40,7 @@ precompiled_copies = build-aux/precompiled.h.gch
 EXTRA_DIST += build-aux/precompiled.h
 CLEANFILES += $(precompiled_copies)/*
 if PRECOMPILE
-without_glib = agent/unpack/% agent/warden/% lib/libbrood/% examples/% %warden_core.o
+without_glib = agent/helpers/unpack/% agent/helpers/warden/% lib/libbrood/% examples/% %warden_core.o
 PRECOMPILED = $(if $(filter-out $(without_glib),$(filter %.o,$@)),-include build-aux/precompiled.h)
 BUILT_SOURCES += $(precompiled)
 precompiled := $(precompiled_copies)/$(firstword $(shell echo $(CFLAGS) | cksum))
@@ -58,11 +58,11 @@ include lib/client/local.mk
 include lib/httpd/local.mk
 include discovery/local.mk
 include proxy/local.mk
-include agent/warden/local.mk
-include agent/unpack/local.mk
+include agent/helpers/warden/local.mk
+include agent/helpers/unpack/local.mk
 include agent/local.mk
-include agent/runner/local.mk
-include agent/gateway/local.mk
+include agent/helpers/runner/local.mk
+include agent/helpers/gateway/local.mk
 include controlplane/local.mk
 include controlplane/blobs/local.mk
 include controlplane/objects/local.mk

@@ -2,7 +2,7 @@
 #ifndef BROOD_AGENT_AGENT_H
 #define BROOD_AGENT_AGENT_H
 
-#include "agent/decide/port_pool.h"
+#include "agent/launch/decide/port_pool.h"
 #include "agent/logs/logs.h"
 #include "lib/tls/watch.h"
 #include <stdint.h>

@@ -1,5 +1,5 @@
 #include "agent/agent_http.h"
-#include "agent/decide/quota.h"
+#include "lib/base/quota.h"
 #include "agent/logs/log_request.h"
 #include "agent/messages/server_link.h"
 #include "lib/base/message.h"

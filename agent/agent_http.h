@@ -18,13 +18,13 @@
 #ifndef BROOD_AGENT_AGENT_HTTP_H
 #define BROOD_AGENT_AGENT_HTTP_H
 
-#include "agent/child_directories.h"
-#include "agent/eviction.h"
+#include "agent/local_data/child_directories.h"
+#include "agent/sleep/eviction.h"
 #include "agent/exec/exec_session.h"
 #include "agent/exposure/exposure.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
-#include "agent/saves.h"
+#include "agent/saves/saves.h"
 #include "agent/usage/usage.h"
 #include "lib/tls/watch.h"
 #include <glib.h>

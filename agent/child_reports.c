@@ -1,7 +1,7 @@
 /* child_reports.c — completes the manager's status of a child with what the rest of the agent
  * knows, and queues it for the servers. */
 #include "agent/agent_internal.h"
-#include "agent/decide/user_report.h"
+#include "agent/users/decide/user_report.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/log/trace.h"

@@ -1,8 +1,8 @@
 /* effects.c — the shell around manager.c: feeds it events and carries out its effects.
  * Whatever may block (a name service, a file server) runs in another thread. */
 #include "agent/agent_internal.h"
-#include "agent/decide/assignment_events.h"
-#include "agent/start/runner_request.h"
+#include "agent/life/decide/assignment_events.h"
+#include "agent/launch/runner_request.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"

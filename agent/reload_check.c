@@ -1,10 +1,10 @@
 /* reload_check.c — tests everything that a new agent needs, while the old agent is still running.
  */
 #include "agent/agent_internal.h"
-#include "agent/decide/formats/gateway_program.h"
+#include "agent/isolation/decide/gateway_program.h"
 #include "agent/session/request_slot.h"
-#include "agent/start/runner_request.h"
-#include "agent/store/store.h"
+#include "agent/launch/runner_request.h"
+#include "agent/records/store.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"

@@ -1,8 +1,8 @@
 /* warden_events.c — turns the warden's messages into events for the manager, and cleans up
  * after a warden that has died. */
 #include "agent/agent_internal.h"
-#include "agent/decide/exit_reason.h"
-#include "agent/freeze.h"
+#include "agent/life/decide/exit_reason.h"
+#include "agent/saves/freeze.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/interpreter.h"

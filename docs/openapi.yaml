@@ -5315,7 +5315,7 @@ components:
         stop_failure: {"type": "string"}
         runner:
           type: "object"
-          description: "All that a runner (agent/runner/) reports. Each report replaces the one before."
+          description: "All that a runner (agent/helpers/runner/) reports. Each report replaces the one before."
           properties:
             stage: {"type": "string", "enum": ["preparing", "executing", "started", "ending"], "x-default": "preparing"}
             executed_ms: {"type": "integer", "format": "int64"}

@@ -108,7 +108,7 @@ PROMISES = {
         },
     ),
     "Saved files follow their key": Promise(
-        (f"{E2E}files/", "tests/unit/agent/files/", "tests/unit/controlplane/objects/"),
+        (f"{E2E}files/", "tests/unit/agent/saves/", "tests/unit/controlplane/objects/"),
         {
             "e2e/files/test_copies.py": """
                 files_survive_sleep_a_release_and_drains

@@ -7,7 +7,7 @@
 
 #include "agent/agent.h"
 #include "agent/artifacts/cache.h"
-#include "agent/decide/manager/manager.h"
+#include "agent/life/decide/manager.h"
 
 struct artifact_refs_hooks {
     void *data;

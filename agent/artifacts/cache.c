@@ -1,5 +1,5 @@
 #include "agent/artifacts/cache.h"
-#include "agent/artifacts/tree.h"
+#include "agent/local_data/tree.h"
 #include "lib/base/error.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/hex.h"

@@ -1,5 +1,5 @@
 #include "agent/artifacts/install.h"
-#include "agent/artifacts/tree.h"
+#include "agent/local_data/tree.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"

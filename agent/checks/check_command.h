@@ -4,7 +4,7 @@
 #define BROOD_AGENT_CHECKS_CHECK_COMMAND_H
 
 #include "agent/checks/probe.h"
-#include "agent/warden_link.h"
+#include "agent/processes/warden_link.h"
 #include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>

@@ -1,5 +1,5 @@
 #include "agent/checks/notify_socket.h"
-#include "agent/warden/kernel/notify_bind.h"
+#include "agent/helpers/warden/kernel/notify_bind.h"
 #include "lib/base/message.h"
 #include <errno.h>
 #include <glib.h>

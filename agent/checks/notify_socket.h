@@ -4,8 +4,8 @@
 #ifndef BROOD_AGENT_CHECKS_NOTIFY_SOCKET_H
 #define BROOD_AGENT_CHECKS_NOTIFY_SOCKET_H
 
-#include "agent/decide/formats/notify_message.h"
-#include "agent/process_owner.h"
+#include "agent/checks/decide/notify_message.h"
+#include "agent/processes/process_owner.h"
 #include "lib/model/schema/status.pb-c.h"
 #include <uv.h>
 

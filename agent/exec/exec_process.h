@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_EXEC_EXEC_PROCESS_H
 #define BROOD_AGENT_EXEC_EXEC_PROCESS_H
 
-#include "agent/warden_link.h"
+#include "agent/processes/warden_link.h"
 #include <sys/ioctl.h>
 #include <uv.h>
 

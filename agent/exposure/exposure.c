@@ -1,6 +1,6 @@
 #include "agent/exposure/exposure.h"
-#include "agent/checks/port_listener.h"
-#include "agent/decide/quota.h"
+#include "agent/processes/port_listener.h"
+#include "lib/base/quota.h"
 #include "agent/exposure/relay_host.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"

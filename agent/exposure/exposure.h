@@ -4,8 +4,8 @@
 #ifndef BROOD_AGENT_EXPOSURE_EXPOSURE_H
 #define BROOD_AGENT_EXPOSURE_EXPOSURE_H
 
-#include "agent/decide/manager/manager.h"
-#include "agent/saves.h"
+#include "agent/life/decide/manager.h"
+#include "agent/saves/saves.h"
 #include "lib/httpd/stream.h"
 #include "lib/model/fault.h"
 

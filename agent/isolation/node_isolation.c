@@ -1,5 +1,5 @@
 #include "agent/isolation/node_isolation.h"
-#include "agent/decide/formats/gateway_program.h"
+#include "agent/isolation/decide/gateway_program.h"
 #include "agent/isolation/own_addresses.h"
 #include "lib/base/address.h"
 #include "lib/base/each.h"

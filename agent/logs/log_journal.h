@@ -7,7 +7,7 @@
 #ifndef BROOD_AGENT_LOGS_LOG_JOURNAL_H
 #define BROOD_AGENT_LOGS_LOG_JOURNAL_H
 
-#include "agent/decide/formats/log_line.h"
+#include "agent/logs/decide/log_line.h"
 
 #define LOG_JOURNAL_LINE_BYTES (48u * 1024)     /* longer lines are split, as journald does */
 #define LOG_JOURNAL_SOURCE_BYTES (1024u * 1024) /* queued for one source */

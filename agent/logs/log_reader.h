@@ -5,7 +5,7 @@
 #ifndef BROOD_AGENT_LOGS_LOG_READER_H
 #define BROOD_AGENT_LOGS_LOG_READER_H
 
-#include "agent/decide/formats/log_line.h"
+#include "agent/logs/decide/log_line.h"
 
 struct log_reader_options {
     struct log_filter filter;

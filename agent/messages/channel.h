@@ -10,7 +10,7 @@
 #ifndef BROOD_AGENT_MESSAGES_CHANNEL_H
 #define BROOD_AGENT_MESSAGES_CHANNEL_H
 
-#include "agent/decide/formats/channel_line.h"
+#include "agent/messages/decide/channel_line.h"
 #include <uv.h>
 
 #define CHANNEL_QUEUE_BYTES (256u * 1024)        /* queued for one child */

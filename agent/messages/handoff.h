@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_MESSAGES_HANDOFF_H
 #define BROOD_AGENT_MESSAGES_HANDOFF_H
 
-#include "agent/decide/manager/manager.h"
+#include "agent/life/decide/manager.h"
 #include "agent/messages/states.h"
 #include <uv.h>
 

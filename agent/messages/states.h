@@ -1,15 +1,15 @@
 /* states.h — the stored states of this node's children. Gives each process its state, puts its
  * changes into the agent's reports, holds its replies until these are committed (the "output gate"
- * of Cloudflare's Durable Objects), and fires its alarm. agent/decide/state_writer.h has the rules.
+ * of Cloudflare's Durable Objects), and fires its alarm. agent/messages/decide/state_writer.h has the rules.
  * With durable responses, replies and changes also wait for a save of the child's files.
  * Loop thread only. */
 #ifndef BROOD_AGENT_MESSAGES_STATES_H
 #define BROOD_AGENT_MESSAGES_STATES_H
 
-#include "agent/decide/manager/manager.h"
-#include "agent/decide/state_writer.h"
+#include "agent/life/decide/manager.h"
+#include "agent/messages/decide/state_writer.h"
 #include "agent/messages/channel.h"
-#include "agent/saves.h"
+#include "agent/saves/saves.h"
 
 struct states_hooks {
     void *data;

@@ -11,7 +11,7 @@
 #ifndef BROOD_AGENT_SESSION_RENEWER_H
 #define BROOD_AGENT_SESSION_RENEWER_H
 
-#include "agent/session/lease_holder.h"
+#include "agent/lease/lease_holder.h"
 #include "agent/session/request_slot.h"
 #include "lib/tls/watch.h"
 #include <glib.h>

@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_SESSION_SESSION_H
 #define BROOD_AGENT_SESSION_SESSION_H
 
-#include "agent/decide/reports.h"
+#include "agent/session/decide/reports.h"
 #include "agent/messages/states.h"
 #include "agent/session/renewer.h"
 #include "lib/client/call.h"

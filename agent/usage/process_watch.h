@@ -6,7 +6,7 @@
 #ifndef BROOD_AGENT_USAGE_PROCESS_WATCH_H
 #define BROOD_AGENT_USAGE_PROCESS_WATCH_H
 
-#include "agent/decide/manager/manager.h"
+#include "agent/life/decide/manager.h"
 #include <uv.h>
 
 /* Arguments are borrowed. */

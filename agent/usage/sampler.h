@@ -5,7 +5,7 @@
 #ifndef BROOD_AGENT_USAGE_SAMPLER_H
 #define BROOD_AGENT_USAGE_SAMPLER_H
 
-#include "agent/decide/usage/usage_table.h"
+#include "agent/usage/decide/usage_table.h"
 
 struct sampler_target {
     struct usage_subject subject;

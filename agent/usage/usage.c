@@ -1,5 +1,5 @@
 #include "agent/usage/usage.h"
-#include "agent/decide/usage/usage_metrics.h"
+#include "agent/usage/decide/usage_metrics.h"
 #include "agent/usage/sampler.h"
 #include "lib/base/clock.h"
 #include "lib/base/threads/job_pool.h"

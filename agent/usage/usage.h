@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_USAGE_USAGE_H
 #define BROOD_AGENT_USAGE_USAGE_H
 
-#include "agent/decide/manager/manager.h"
+#include "agent/life/decide/manager.h"
 #include "lib/model/schema/api.pb-c.h"
 #include <uv.h>
 

@@ -1,5 +1,5 @@
 /* agent status: a node's lease and children, from its own agent and without a server. */
-#include "agent/status_socket.h"
+#include "agent/status/status_socket.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "lib/base/message.h"

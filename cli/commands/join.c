@@ -1,5 +1,5 @@
 /* join: adds this machine to a cluster, in exchange for a join token. */
-#include "agent/store/agent_identity.h"
+#include "agent/records/agent_identity.h"
 #include "cli/command.h"
 #include "cli/context.h"
 #include "cli/options/config_file.h"

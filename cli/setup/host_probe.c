@@ -1,5 +1,5 @@
 #include "cli/setup/host_probe.h"
-#include "agent/store/store.h"
+#include "agent/records/store.h"
 #include "cli/options/config_file.h"
 #include "lib/base/message.h"
 #include "lib/client/client.h"

@@ -1,5 +1,5 @@
 #include "cli/setup/host_start.h"
-#include "agent/status_socket.h"
+#include "agent/status/status_socket.h"
 #include "cli/command.h"
 #include "cli/context.h"
 #include "cli/options/config_file.h"

@@ -31,6 +31,7 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/metric_label.c lib/base/metric_label.h \
 	lib/base/origin.c lib/base/origin.h \
 	lib/base/proxy.c lib/base/proxy.h \
+	lib/base/quota.c lib/base/quota.h \
 	lib/base/random.c lib/base/random.h \
 	lib/base/shared_string.c lib/base/shared_string.h \
 	lib/base/time_zone.c lib/base/time_zone.h \
@@ -53,5 +54,6 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/log/trace.c lib/base/log/trace.h \
 	lib/base/threads/background.c lib/base/threads/background.h \
 	lib/base/threads/job_pool.c lib/base/threads/job_pool.h \
-	lib/base/threads/resolver.c lib/base/threads/resolver.h
+	lib/base/threads/resolver.c lib/base/threads/resolver.h \
+	lib/base/threads/waits.c lib/base/threads/waits.h
 BASE_LIBS = lib/base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

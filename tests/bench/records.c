@@ -1,6 +1,6 @@
 /* records DIRECTORY — the cost of saving a child's record in the agent's record file, and in a file
  * of its own. DIRECTORY must exist; the files stay in it. */
-#include "agent/store/record_file.h"
+#include "agent/records/record_file.h"
 #include "lib/base/files/small_file.h"
 #include <stdio.h>
 #include <unistd.h>

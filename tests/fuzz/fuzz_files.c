@@ -1,6 +1,6 @@
 /* fuzz_files.c — any bytes as a decompressed difference of saved files, and as an index. What is
  * accepted stays inside the directory, and survives being encoded again. */
-#include "agent/files/file_index_internal.h"
+#include "agent/saves/file_index_internal.h"
 #include "lib/base/each.h"
 #include "lib/pack/entry_rules.h"
 #include "tests/fuzz/fuzz.h"

@@ -1,5 +1,5 @@
 /* fuzz_packet.c — any bytes as a packet of an isolated child. None passes to a node. */
-#include "agent/decide/packet_filter.h"
+#include "agent/isolation/decide/packet_filter.h"
 #include "tests/fuzz/fuzz.h"
 #include <string.h>
 

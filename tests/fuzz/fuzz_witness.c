@@ -1,7 +1,7 @@
 /* fuzz_witness.c — any bytes as a datagram of a node or a witness, and as the note of a lease. No
  * datagram is accepted but those that were made with the keys. */
-#include "agent/decide/vouches.h"
-#include "agent/session/lease_holder.h"
+#include "agent/lease/decide/vouches.h"
+#include "agent/lease/lease_holder.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/lib/lease_parameters.h"
 #include <string.h>

@@ -69,8 +69,8 @@ endif
 # The warden's own files but for those that ask the kernel for processes and cgroups.
 check_PROGRAMS += tests/fuzz/fuzz_warden
 tests_fuzz_fuzz_warden_SOURCES = tests/fuzz/fuzz_warden.c $(FUZZ_DRIVER) \
-	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/loop.c agent/warden/dispatch.c \
-	agent/warden/request_check.c agent/warden/start.c lib/base/log/trace.c agent/warden/fence.c agent/warden/freezes.c agent/warden/stop.c agent/warden/process_table.c agent/warden/kernel/notify_bind.c lib/libbrood/notify.c
+	agent/helpers/warden/process.c agent/helpers/warden/lease_clock.c agent/helpers/warden/link.c agent/helpers/warden/loop.c agent/helpers/warden/dispatch.c \
+	agent/helpers/warden/request_check.c agent/helpers/warden/start.c lib/base/log/trace.c agent/helpers/warden/fence.c agent/helpers/warden/freezes.c agent/helpers/warden/stop.c agent/helpers/warden/process_table.c agent/helpers/warden/kernel/notify_bind.c lib/libbrood/notify.c
 tests_fuzz_fuzz_warden_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_warden_LDADD = $(GLIB_LIBS)
 

@@ -7,7 +7,7 @@
 #ifndef BROOD_TESTS_INTEGRATION_CORES_RIG_H
 #define BROOD_TESTS_INTEGRATION_CORES_RIG_H
 
-#include "agent/decide/manager/manager.h"
+#include "agent/life/decide/manager.h"
 #include "controlplane/decide/reconciler.h"
 #include "tests/unit/raft_fsm/build.h"
 

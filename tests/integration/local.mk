@@ -16,7 +16,7 @@ CLEANFILES += tests/integration/brood-warden-bare
 tests_integration_brood_warden_bare_SOURCES = $(WARDEN_SOURCES) tests/integration/no_heap.c
 
 check_PROGRAMS += tests/integration/test_descendants
-tests_integration_test_descendants_SOURCES = tests/integration/test_descendants.c agent/runner/descendants.c
+tests_integration_test_descendants_SOURCES = tests/integration/test_descendants.c agent/helpers/runner/descendants.c
 tests_integration_test_descendants_LDADD = $(BASE_LIBS) $(CHECK_LIBS)
 
 # The three pure cores together, with processes and time of the test's own.

@@ -1,5 +1,5 @@
 /* The runner's view of a real process tree that changes while it is read. */
-#include "agent/runner/descendants.h"
+#include "agent/helpers/runner/descendants.h"
 #include <check.h>
 #include <signal.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Limits of memory, processor time and processes: in force before the program runs, by whatever
  * this machine has, and gone with the child. */
-#include "agent/warden/protocol.h"
+#include "agent/helpers/warden/protocol.h"
 #include "tests/integration/test_warden.h"
 #include "tests/integration/warden_rig.h"
 #include "tests/lib/skip.h"

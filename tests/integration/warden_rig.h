@@ -3,7 +3,7 @@
 #ifndef BROOD_TESTS_INTEGRATION_WARDEN_RIG_H
 #define BROOD_TESTS_INTEGRATION_WARDEN_RIG_H
 
-#include "agent/warden/protocol.h"
+#include "agent/helpers/warden/protocol.h"
 #include "tests/lib/timeout.h"
 #include <stdbool.h>
 #include <stddef.h>

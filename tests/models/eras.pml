@@ -25,13 +25,13 @@ mtype = {
     /* An adopted process keeps its own policy: `must_hold` in `raft_fsm/child/adoption.c`. */
     ADOPT_POLICY,
     /* A held child that may restart is not reported as idle: `is_idle` in
-     * `agent/decide/manager/manager.c`. */
+     * `agent/life/decide/manager.c`. */
     RESTARTING_IS_LIVE,
     /* Nor is a held child that may yet start for the first time. */
     UNSTARTED_IS_LIVE,
     /* A node starts a new child only under the parameters with which the era has settled, because
      * an earlier grant names witnesses that nobody asks: `may_start` in
-     * `agent/decide/manager/manager_decisions.c`. */
+     * `agent/life/decide/manager_decisions.c`. */
     START_UNDER_SETTLED_PARAMETERS,
 
     /* Goals. */
@@ -152,7 +152,7 @@ inline register_node() {
 /* What a node does in either history. */
 proctype agent(byte me) {
     do
-    :: d_step { /* `may_start` in `agent/decide/manager/manager_decisions.c` */
+    :: d_step { /* `may_start` in `agent/life/decide/manager_decisions.c` */
         ME.epoch != 0 && !ME.runs && (ME.has_lease || MAY_RESTART) ->
         PROMISE(!nodes[1 - me].runs && ME.epoch >= started_epoch);
         started_epoch = ME.epoch;

@@ -8,10 +8,10 @@
 
 mtype = {
     /* A response is held until the directory is saved: `copy_job_check` in
-     * `agent/copies/copy_save.c`. */
+     * `agent/saves/copy_save.c`. */
     HOLD_RESPONSES,
     /* During an upload, the agent does not take its directory for saved, even if that returns to
-     * the last version: `copy_job_upload` in `agent/copies/copy_save.c`. */
+     * the last version: `copy_job_upload` in `agent/saves/copy_save.c`. */
     DOUBT_DURING_UPLOAD,
     /* A node uses its copy only if the child has started nowhere else since:
      * `copy_begin_assignment` in `raft_fsm/child/file_copies.c`. */
@@ -149,7 +149,7 @@ inline write(value) {
 
 proctype agent(byte me) {
     do
-    :: d_step { /* `copy_plan_start` in `agent/decide/copy_rules.c` */
+    :: d_step { /* `copy_plan_start` in `agent/saves/decide/copy_rules.c` */
         assigned_to == me && !ME.runs ->
         if
         :: ME.copy_epoch != copy_epoch ->
@@ -171,7 +171,7 @@ proctype agent(byte me) {
     /* The agent also saves after the process has ended, and when it does not know of a move. */
     :: d_step { !IS_SAVED && uploads < OBJECTS -> begin_upload(NONE) }
     :: d_step { !IS_SAVED && uploads < OBJECTS && ME.number > 0 -> begin_upload(ME.base) }
-    /* `follow_response` in `agent/copies/copy_save.c` */
+    /* `follow_response` in `agent/saves/copy_save.c` */
     :: d_step { /* A save is refused as out of sequence. */
         ME.copy_epoch == copy_epoch && ME.number != number && !IS_SAVED ->
         learn_newest(ME); ME.is_in_doubt = true;

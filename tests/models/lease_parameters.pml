@@ -9,7 +9,7 @@ mtype = {
     /* A new set is announced beside the old one, and replaces it only after every node has applied
      * that: `plan_witnesses` in `controlplane/decide/lease_planner.c`. */
     ANNOUNCE_FIRST,
-    /* A node that knows two sets needs both: `vouches_quorum_ms` in `agent/decide/vouches.c`. */
+    /* A node that knows two sets needs both: `vouches_quorum_ms` in `agent/lease/decide/vouches.c`. */
     BOTH_SETS,
     /* The next set proves a loss only if the node knows of it: `may_be_vouched` in
      * `controlplane/decide/leases.c`. */
@@ -25,10 +25,10 @@ mtype = {
     /* A shorter grant does not shorten the leader's wait: `restart` in
      * `controlplane/decide/leases.c`. */
     GRANT_NEVER_SHORTENS,
-    /* New parameters replace the node's lease: `lease_set_parameters` in `agent/decide/lease.c`. */
+    /* New parameters replace the node's lease: `lease_set_parameters` in `agent/lease/decide/lease.c`. */
     PARAMETERS_REPLACE_LEASE,
     /* They count as applied only when the warden has them: `lease_holder_fill_request` in
-     * `agent/session/lease_holder.c`. */
+     * `agent/lease/lease_holder.c`. */
     WARDEN_APPLIES,
     /* They cancel all other requests: `supersede_others` in `agent/session/renewer.c`. */
     SUPERSEDE_REQUESTS,
@@ -133,7 +133,7 @@ inline grant(slot) {
     fi
 }
 
-/* `lease_holder_apply_grant` in `agent/session/lease_holder.c` */
+/* `lease_holder_apply_grant` in `agent/lease/lease_holder.c` */
 inline receive(slot) {
     if
     :: grants[slot].has_parameters ->

@@ -7,7 +7,7 @@
 #include "rules.pml"
 
 mtype = {
-    /* A lease counts from the sending of its request: `lease_granted` in `agent/decide/lease.c`. */
+    /* A lease counts from the sending of its request: `lease_granted` in `agent/lease/decide/lease.c`. */
     FROM_SENDING,
     /* A deposed leader grants nothing: `leader_loop_renew` in `controlplane/leader_loop.c`, which
      * runs after a majority has confirmed the leadership. */
@@ -18,19 +18,19 @@ mtype = {
     /* A lease that is over is not renewed, even before the loss is committed: `leases_renew` in
      * `controlplane/decide/leases.c`. */
     OVER_IS_FINAL,
-    /* Vouching revives no lease: `lease_vouched` in `agent/decide/lease.c`. */
+    /* Vouching revives no lease: `lease_vouched` in `agent/lease/decide/lease.c`. */
     NO_REVIVAL,
     /* Vouching ends max_outage_ms after the last grant: `outage_end_ms` in
-     * `agent/decide/lease.c`. */
+     * `agent/lease/decide/lease.c`. */
     LIMITED_OUTAGE,
     /* V + C exceeds the number of witnesses: `witness_vouch_quorum` in
      * `lib/model/lease_parameters.c`. */
     QUORUMS_INTERSECT,
     /* A witness vouches only while it holds a lease, so a lost one counts as quiet:
-     * `vouch_log_request` in `agent/decide/vouch_log.c`. */
+     * `vouch_log_request` in `agent/lease/decide/vouch_log.c`. */
     WITNESS_HAS_LEASE,
     /* A new agent reports as if it had just vouched: `lease_holder_open` in
-     * `agent/session/lease_holder.c`. */
+     * `agent/lease/lease_holder.c`. */
     RESTART_COUNTS,
     /* A report does not count for the stragglers that it lists: `set_proves_gap` in
      * `controlplane/decide/leases.c`. */

@@ -1,9 +1,9 @@
 /* fake_agent_parts.c — empty versions of the agent's parts that the simulation does not need
- * (output, HTTP, status, usage), and agent/warden_link.h over the simulated kernel. */
-#include "agent/loop_thread.h"
-#include "agent/start/worker_libraries.h"
-#include "agent/stop_signal.h"
-#include "agent/warden/kernel/node_memory.h"
+ * (output, HTTP, status, usage), and agent/processes/warden_link.h over the simulated kernel. */
+#include "agent/session/loop_thread.h"
+#include "agent/launch/worker_libraries.h"
+#include "agent/leave/stop_signal.h"
+#include "agent/helpers/warden/kernel/node_memory.h"
 #include "lib/base/error.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/key_checks.h"
@@ -631,14 +631,14 @@ bool warden_link_shutdown(struct warden_link *link, GError **error)
     return send_message(link, &message, sizeof message, error);
 }
 
-/* ---- agent/warden/kernel/node_memory.h */
+/* ---- agent/helpers/warden/kernel/node_memory.h */
 
 uint64_t node_memory_for_children(void)
 {
     return UINT64_C(4) << 30;
 }
 
-/* ---- agent/stop_signal.h, of which each agent in this process has one */
+/* ---- agent/leave/stop_signal.h, of which each agent in this process has one */
 
 struct stop_listener {
     uv_signal_t signal;

@@ -1,5 +1,5 @@
 #include "tests/simulation/fake_copy_jobs.h"
-#include "agent/copies/copy_job.h"
+#include "agent/saves/copy_job.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
@@ -146,7 +146,7 @@ void copies_reported(const struct state *state, unsigned node, const Brood__File
         file_checks_bound(state, copy, directory->contents, directory->flushed);
 }
 
-/* ---- records, and the other parts that agent/saves.c uses directly */
+/* ---- records, and the other parts that agent/saves/saves.c uses directly */
 
 static void store_record(struct copy_job *job)
 {
@@ -314,7 +314,7 @@ static const Brood__SaveResponse *exchange(struct copy_job *job, Brood__CommitSa
     return NULL;
 }
 
-/* ---- the steps of agent/copies/copy_start.c */
+/* ---- the steps of agent/saves/copy_start.c */
 
 /* Replaces the version in the job's assignment. Returns false if the step must return. */
 static bool ask_for_newest(struct copy_job *job)
@@ -451,7 +451,7 @@ void copy_job_settle(void *data)
     replace_record(job, record);
 }
 
-/* ---- the steps of agent/copies/copy_save.c */
+/* ---- the steps of agent/saves/copy_save.c */
 
 static void record_saved(struct copy_job *job, const Brood__FilesVersion *version)
 {

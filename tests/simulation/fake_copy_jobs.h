@@ -1,5 +1,5 @@
-/* fake_copy_jobs.h — agent/copies/copy_job.h on simulated disks and over the simulated network. The
- * rest of agent/saves.h, its rules and its freezes are the real ones. */
+/* fake_copy_jobs.h — agent/saves/copy_job.h on simulated disks and over the simulated network. The
+ * rest of agent/saves/saves.h, its rules and its freezes are the real ones. */
 #ifndef BROOD_SIMULATION_FAKE_COPY_JOBS_H
 #define BROOD_SIMULATION_FAKE_COPY_JOBS_H
 

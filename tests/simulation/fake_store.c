@@ -1,6 +1,6 @@
-/* fake_store.c — agent/store/store.h over a simulated disk. */
-#include "agent/decide/formats/end_mark.h"
-#include "agent/store/store.h"
+/* fake_store.c — agent/records/store.h over a simulated disk. */
+#include "agent/records/decide/end_mark.h"
+#include "agent/records/store.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/resources.h"

@@ -1,7 +1,7 @@
-/* fake_witness_socket.c — agent/session/witness_socket.h over the simulated network. Instead of a
+/* fake_witness_socket.c — agent/lease/witness_socket.h over the simulated network. Instead of a
  * nonce, an HMAC and a signature, a datagram carries the names of the keys that would produce
  * them. */
-#include "agent/session/witness_socket.h"
+#include "agent/lease/witness_socket.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/node.h"

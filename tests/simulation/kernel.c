@@ -9,7 +9,7 @@
 
 #define FIRST_DESCRIPTOR 1000
 #define NODES_MAX 8
-#define GUARDIAN_PROBES 5 /* a second each, as in agent/warden/guardian.c */
+#define GUARDIAN_PROBES 5 /* a second each, as in agent/helpers/warden/guardian.c */
 
 /* ---- struct warden_kernel */
 

@@ -9,7 +9,7 @@
 #ifndef BROOD_SIMULATION_KEY_CHECKS_H
 #define BROOD_SIMULATION_KEY_CHECKS_H
 
-#include "agent/warden/protocol.h"
+#include "agent/helpers/warden/protocol.h"
 #include "raft_fsm/fsm.h"
 
 /* The only parameter. It is 0 by default, and each request gives it a number that is new. */

@@ -3,8 +3,8 @@
 test_helpers += tests/simulation/simulate tests/simulation/warden_core.so
 tests_simulation_warden_core_so_SOURCES = tests/simulation/warden_core.c tests/simulation/warden_kernel.h \
 	tests/simulation/warden_syscalls.h \
-	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/request_check.c \
-	agent/warden/dispatch.c agent/warden/start.c agent/warden/fence.c agent/warden/freezes.c agent/warden/stop.c agent/warden/process_table.c agent/warden/kernel/notify_bind.c
+	agent/helpers/warden/process.c agent/helpers/warden/lease_clock.c agent/helpers/warden/link.c agent/helpers/warden/request_check.c \
+	agent/helpers/warden/dispatch.c agent/helpers/warden/start.c agent/helpers/warden/fence.c agent/helpers/warden/freezes.c agent/helpers/warden/stop.c agent/helpers/warden/process_table.c agent/helpers/warden/kernel/notify_bind.c
 tests_simulation_warden_core_so_CPPFLAGS = $(AM_CPPFLAGS) -include $(srcdir)/tests/simulation/warden_syscalls.h
 tests_simulation_warden_core_so_CFLAGS = $(AM_CFLAGS) -fPIC
 tests_simulation_warden_core_so_LDFLAGS = $(AM_LDFLAGS) -shared

@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <string.h>
 
-#define DELAY_MIN_MS 100 /* as in agent/warden/agent_process.c */
+#define DELAY_MIN_MS 100 /* as in agent/helpers/warden/agent_process.c */
 #define DELAY_MAX_MS 2000
 #define LIVED_MS 10000
 #define LEAVE_LIMIT_MS 15000

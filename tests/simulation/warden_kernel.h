@@ -7,7 +7,7 @@
 #ifndef BROOD_SIMULATION_WARDEN_KERNEL_H
 #define BROOD_SIMULATION_WARDEN_KERNEL_H
 
-#include "agent/warden/protocol.h"
+#include "agent/helpers/warden/protocol.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

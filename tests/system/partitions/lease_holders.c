@@ -7,7 +7,7 @@
  * expired        nodes whose lease has ever expired or been refused
  * vouched        extensions by witnesses
  * least_left_ms  the least that was ever left of a lease */
-#include "agent/session/lease_holder.h"
+#include "agent/lease/lease_holder.h"
 #include "agent/session/request_slot.h"
 #include "lib/base/clock.h"
 #include "lib/base/hash.h"

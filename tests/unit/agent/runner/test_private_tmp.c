@@ -1,5 +1,5 @@
 /* Two runners of one name that create their private directories at the same time. */
-#include "agent/runner/exec_context.h"
+#include "agent/helpers/runner/exec_context.h"
 #include <check.h>
 #include <stdlib.h>
 #include <sys/file.h>

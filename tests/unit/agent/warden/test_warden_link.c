@@ -1,6 +1,6 @@
 /* The agent's end of the socket; the test is the warden. */
-#include "agent/warden/request_check.h"
-#include "agent/warden_link.h"
+#include "agent/helpers/warden/request_check.h"
+#include "agent/processes/warden_link.h"
 #include "lib/base/error.h"
 #include <check.h>
 #include <errno.h>

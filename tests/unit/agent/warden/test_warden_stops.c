@@ -1,14 +1,14 @@
 /* How the warden stops children, where there are no cgroups; what it asks of others is noted. */
-#include "agent/warden/fence.h"
-#include "agent/warden/freezes.h"
-#include "agent/warden/guardian.h"
-#include "agent/warden/kernel/cgroup.h"
-#include "agent/warden/kernel/members.h"
-#include "agent/warden/link.h"
-#include "agent/warden/loop.h"
-#include "agent/warden/process.h"
-#include "agent/warden/stop.h"
-#include "agent/warden/warden_log.h"
+#include "agent/helpers/warden/fence.h"
+#include "agent/helpers/warden/freezes.h"
+#include "agent/helpers/warden/guardian.h"
+#include "agent/helpers/warden/kernel/cgroup.h"
+#include "agent/helpers/warden/kernel/members.h"
+#include "agent/helpers/warden/link.h"
+#include "agent/helpers/warden/loop.h"
+#include "agent/helpers/warden/process.h"
+#include "agent/helpers/warden/stop.h"
+#include "agent/helpers/warden/warden_log.h"
 #include <check.h>
 #include <signal.h>
 #include <stdlib.h>

@@ -1,0 +1,69 @@
+#include "agent/helpers/runner/exec_context.h"
+#include "lib/model/spec/variables.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+void exec_context_open(struct exec_context *context, const Brood__RunnerRequest *request)
+{
+    *context = (struct exec_context){.request = request,
+                                     .spec = request->spec,
+                                     .variables = variables_new(),
+                                     .outside = {-1, -1},
+                                     .directory_locks = -1,
+                                     .warden = -1,
+                                     .mount_changes = -1,
+                                     .file_size_limit = UINT64_MAX};
+    for (size_t i = 0; i < request->n_variables; i++) {
+        g_auto(GStrv) pair = g_strsplit(request->variables[i], "=", 2);
+        g_hash_table_replace(context->variables, g_strdup(pair[0]), g_strdup(pair[1]));
+    }
+}
+
+/* Writes to stdout, because the last line on stderr is reported as the reason for a crash. */
+void exec_context_log(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *text = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    dprintf(STDOUT_FILENO, "brood: %s\n", text);
+}
+
+bool exec_context_fail(struct start_failure *failure, const char *format, ...)
+{
+    const char *why = g_strerror(errno);
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *text = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false, "%.350s: %s",
+                                text, why);
+    return false;
+}
+
+char *exec_context_agent_directory(const struct exec_context *context)
+{
+    return g_canonicalize_filename("../..",
+                                   g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"));
+}
+
+char *exec_context_read_file(const char *path, size_t size_max)
+{
+    struct stat status;
+    if (stat(path, &status) != 0) return NULL;
+    if (!S_ISREG(status.st_mode) || (uint64_t)status.st_size > size_max) {
+        if (S_ISREG(status.st_mode)) errno = EFBIG;
+        else if (S_ISDIR(status.st_mode)) errno = EISDIR;
+        else errno = EINVAL;
+        return NULL;
+    }
+    int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    if (file < 0) return NULL;
+    g_autofree char *text = g_malloc0(size_max + 1);
+    ssize_t size = read(file, text, size_max);
+    close(file);
+    return size >= 0 ? g_steal_pointer(&text) : NULL;
+}

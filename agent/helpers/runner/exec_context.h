@@ -1,0 +1,105 @@
+/* exec_context.h — the environment of all commands of one child: variables, directories and
+ * sandbox. All functions may block. */
+#ifndef BROOD_AGENT_HELPERS_RUNNER_EXEC_CONTEXT_H
+#define BROOD_AGENT_HELPERS_RUNNER_EXEC_CONTEXT_H
+
+#include "agent/life/decide/start_failure.h"
+#include "lib/model/schema/agent.pb-c.h"
+#include <glib.h>
+#include <sys/resource.h>
+
+/* In the sandbox of an isolated child. Only root can enter it. */
+#define ISOLATION_DIRECTORY "/run/brood-isolation"
+
+/* A mount namespace and a root directory in it, as descriptors. */
+struct view {
+    int mounts, root;
+};
+
+/* A directory of the child's own in place of /tmp or /var/tmp. */
+struct private_tmp {
+    char *target;     /* that path, without links; NULL: none, and the other members are unset */
+    char *source;     /* what is mounted on it */
+    int parent, lock; /* the node's directory at `target`, and the one that holds `source` */
+};
+#define PRIVATE_TMPS 2
+
+struct exec_context {
+    const Brood__RunnerRequest *request;
+    const Brood__ChildSpec *spec;
+    GHashTable *variables; /* name → value; without those of env_files */
+    struct view outside;   /* outside the sandbox; -1: no sandbox, or it cannot be left */
+    int directory_locks;   /* its claims on directories; -1: it has none */
+    GSList *relocated;     /* of the spec's directories: see directory_paths.h */
+    struct private_tmp tmps[PRIVATE_TMPS];
+    bool is_made;        /* the directories and the sandbox have been created */
+    bool is_cleaning_up; /* commands run even without their working directory or env_files */
+
+    /* These are set only in the runner of an isolated child. */
+    int warden;               /* a pidfd, for the node's namespaces; else -1 */
+    int mount_changes;        /* has POLLPRI when etc_files_cover may have work; else -1 */
+    struct rlimit open_files; /* of the child, with `warden` */
+    uint64_t file_size_limit; /* its RLIMIT_FSIZE; UINT64_MAX: none */
+};
+
+/* exec_context.c. Borrows `request`, and lasts as long as the process. */
+void exec_context_open(struct exec_context *context, const Brood__RunnerRequest *request);
+/* Writes a line into the child's log. */
+void exec_context_log(const char *format, ...) G_GNUC_PRINTF(1, 2);
+/* Sets a failure that a retry on this node would not fix. The reason is the text followed by the
+ * description of errno. Returns false. */
+bool exec_context_fail(struct start_failure *failure, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* The agent's data directory, for g_free. */
+char *exec_context_agent_directory(const struct exec_context *context);
+/* The text of a regular file of at most `size_max` bytes, for g_free. NULL with errno. */
+char *exec_context_read_file(const char *path, size_t size_max);
+
+/* directory_paths.c. Decides where the directories are. Sets RUNTIME_DIRECTORY and the related
+ * variables, unless the spec does. It may be repeated until the directories are made. */
+void directories_locate(struct exec_context *context);
+/* The absolute path of one of the spec's directories, for g_free. */
+char *directory_path(const struct exec_context *context, const Brood__Directory *directory);
+
+/* directories.c */
+/* For a worker: sets aside the directories that a deleted key of the same name has left, and brings
+ * back its own. Call it before the directories are examined or made. */
+bool directories_claim_for_key(const struct exec_context *context, struct start_failure *failure);
+bool directories_make(struct exec_context *context, struct start_failure *failure);
+/* Removes the runtime directories that are not preserved and that no other child uses. */
+void directories_remove(const struct exec_context *context);
+
+/* private_tmp.c. Fills `tmps`; call it outside the sandbox. */
+bool private_tmp_make(struct exec_context *context, struct start_failure *failure);
+/* Removes them with their content. The caller must not have them mounted. */
+void private_tmp_remove(const struct exec_context *context);
+
+/* sandbox.c. Each moves the calling process, and does nothing if the spec asks for no mounts. */
+bool sandbox_make(struct exec_context *context, struct start_failure *failure);
+bool sandbox_join(const struct exec_context *context, pid_t runner, struct start_failure *failure);
+bool sandbox_leave(const struct exec_context *context, struct start_failure *failure);
+/* Removes its private directories. Call it last, after sandbox_leave. */
+void sandbox_remove(const struct exec_context *context);
+
+/* isolate.c, for an isolated child. Its runner calls isolation_begin, private_network_open and
+ * sandbox_make, in this order. */
+bool isolation_begin(struct exec_context *context, struct start_failure *failure);
+/* The last step of sandbox_make. */
+bool isolation_finish(struct exec_context *context, struct start_failure *failure);
+/* The first step of sandbox_join. `view` is that of `runner`. */
+bool isolation_join(const struct view *view, pid_t runner, struct start_failure *failure);
+/* Like sandbox_leave, but returns to all of the node's namespaces. It accepts any child. Only a new
+ * process may call it, because others enter the namespaces that the runner is in. */
+bool isolation_leave(const struct exec_context *context, struct start_failure *failure);
+/* In a new process in the sandbox: the first as root, and the second with no_new_privs. */
+bool isolation_limit_files(const struct exec_context *context, struct start_failure *failure);
+bool isolation_filter_calls(const struct exec_context *context, struct start_failure *failure);
+
+/* etc_files.c. Covers those of the files that are not covered. Call it in the sandbox. */
+bool etc_files_cover(const struct exec_context *context, struct start_failure *failure);
+
+/* execute.c. Turns the calling process into `hook`, or into the spec's command if that is NULL. It
+ * dies with `parent`. `main_pid` is 0 while there is no main process. Returns only if it fails. */
+struct start_failure exec_context_execute(struct exec_context *context, const Brood__Hook *hook,
+                                          pid_t parent, pid_t main_pid);
+
+#endif

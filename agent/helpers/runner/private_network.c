@@ -1,0 +1,458 @@
+#include "agent/helpers/runner/private_network.h"
+#include "agent/isolation/decide/gateway_program.h"
+#include "agent/helpers/runner/port_relay.h"
+#include "lib/base/address.h"
+#include "lib/base/clock.h"
+#include "lib/base/each.h"
+#include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/proc.h"
+#include "lib/model/spec/expansion.h"
+#include "lib/model/spec/isolation.h"
+#include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_checks.h"
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/if_tun.h>
+#include <linux/rtnetlink.h>
+#include <linux/sched.h>
+#include <net/if.h>
+#include <net/route.h>
+#include <netdb.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define INTERFACE "eth0"
+#define FINISH_MS 2000
+#define SERVERS_FILE_BYTES 65536
+#define DOCUMENTATION_IP6 "2001:db8::1"
+
+enum { RELAY_SOURCE, GATEWAY_SOURCE };
+
+/* The kernel's struct in6_ifreq, whose header conflicts with those of libc. */
+struct ip6_address_request {
+    struct in6_addr address;
+    uint32_t prefix_bits;
+    int interface;
+};
+
+struct private_network {
+    const struct exec_context *context;
+    struct port_relay *relay;
+    struct addrinfo *published; /* the node's address, if the child publishes a port */
+    GArray *allowed_ports;      /* uint16_t */
+    char *gateway_path;
+    int tun;              /* -1 with `network: none` */
+    int gateway, control; /* its pidfd and its pipe; -1 while it does not run */
+};
+
+/* ---------------------------------------------------------------- ports */
+
+/* `host` is numeric. Returns a descriptor, or -1 with errno. */
+static int listen_at(const char *host, uint16_t port)
+{
+    struct sockaddr_in four = {.sin_family = AF_INET, .sin_port = htons(port)};
+    struct sockaddr_in6 six = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
+    bool is_ip4 = inet_pton(AF_INET, host, &four.sin_addr) == 1;
+    errno = EADDRNOTAVAIL;
+    if (!is_ip4 && inet_pton(AF_INET6, host, &six.sin6_addr) != 1) return -1;
+    int fd = socket(is_ip4 ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) return -1;
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
+    int result = is_ip4 ? bind(fd, (struct sockaddr *)&four, sizeof four)
+                        : bind(fd, (struct sockaddr *)&six, sizeof six);
+    if (result == 0 && listen(fd, SOMAXCONN) == 0) return fd;
+    close(fd);
+    return -1;
+}
+
+static bool relay_port(const struct private_network *network, const char *host, uint16_t port,
+                       enum relay_direction direction)
+{
+    int listener = listen_at(host, port);
+    return listener >= 0 && port_relay_add(network->relay, listener, direction);
+}
+
+static uint16_t own_port(const struct exec_context *context, const char *label)
+{
+    g_autofree char *variable = expansion_port_name(label);
+    const char *text = g_hash_table_lookup(context->variables, variable);
+    return text != NULL ? address_read_port(text) : 0;
+}
+
+/* The runner is root, and must not take a port that the child's user could not. */
+static bool may_listen(const Brood__ChildSpec *spec, uint16_t port)
+{
+    if (port >= IPPORT_RESERVED || port >= proc_sysctl("net/ipv4/ip_unprivileged_port_start"))
+        return true;
+    EACH_REPEATED (const char, name, spec_process(spec), ambient_capabilities)
+        if (g_str_equal(name, "CAP_NET_BIND_SERVICE")) return true;
+    errno = EACCES;
+    return false;
+}
+
+static bool listen_on_node(struct private_network *network, const char *label, uint16_t port)
+{
+    if (!may_listen(network->context->spec, port)) return false;
+    if (spec_port_is_local(network->context->spec, label))
+        return relay_port(network, "127.0.0.1", port, RELAY_INBOUND);
+    const char *name = g_hash_table_lookup(network->context->variables, "BROOD_ADDRESS");
+    g_autofree char *bare = address_without_brackets(name != NULL ? name : "127.0.0.1");
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    char host[NI_MAXHOST];
+    bool is_known =
+        network->published != NULL || getaddrinfo(bare, NULL, &hints, &network->published) == 0;
+    if (is_known)
+        is_known = getnameinfo(network->published->ai_addr, network->published->ai_addrlen, host,
+                               sizeof host, NULL, 0, NI_NUMERICHOST) == 0;
+    errno = EHOSTUNREACH;
+    if (!is_known) return false;
+    port_relay_set_published(network->relay, network->published->ai_addr,
+                             network->published->ai_addrlen);
+    if (relay_port(network, host, port, RELAY_INBOUND))
+        return address_host_is_loopback(host) ||
+               relay_port(network, "127.0.0.1", port, RELAY_INBOUND);
+    /* Behind NAT, the node does not have the address that it advertises. */
+    return errno == EADDRNOTAVAIL && relay_port(network, "0.0.0.0", port, RELAY_INBOUND);
+}
+
+static bool open_ports(struct private_network *network, struct start_failure *failure)
+{
+    if (network->context->request->cleanup_only) return true;
+    EACH_REPEATED (const Brood__PortEntry, entry, network->context->spec, ports) {
+        uint16_t port = own_port(network->context, entry->key);
+        if (listen_on_node(network, entry->key, port)) continue;
+        bool is_taken = errno == EADDRINUSE;
+        exec_context_fail(failure, "cannot listen on port %u ('%s')", port, entry->key);
+        if (is_taken) failure->class = BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN;
+        return false;
+    }
+    return true;
+}
+
+static void allow_port(const struct private_network *network, uint16_t port)
+{
+    EACH_REPEATED (const Brood__PortEntry, entry, network->context->spec, ports)
+        if (own_port(network->context, entry->key) == port) return;
+    EACH_ELEMENT (const uint16_t, allowed, network->allowed_ports)
+        if (*allowed == port) return;
+    if (port != 0) g_array_append_val(network->allowed_ports, port);
+}
+
+/* A child with `api` may reach the servers. */
+static void list_allowed_ports(const struct private_network *network)
+{
+    const Brood__Isolation *isolation = network->context->spec->isolation;
+    for (size_t i = 0; i < isolation->n_allow_ports; i++)
+        allow_port(network, (uint16_t)isolation->allow_ports[i]);
+    const char *path = g_hash_table_lookup(network->context->variables, "BROOD_ADDR_FILE");
+    g_autofree char *text = path != NULL ? exec_context_read_file(path, SERVERS_FILE_BYTES) : NULL;
+    g_auto(GStrv) urls = g_strsplit(text != NULL ? text : "", "\n", -1);
+    for (char **url = urls; *url != NULL; url++)
+        if (strchr(*url, ':') != NULL)
+            allow_port(network, address_read_port(strrchr(*url, ':') + 1));
+}
+
+/* A new namespace reserves the low ports, even if the node does not. */
+static bool unreserve_own_ports(const struct private_network *network)
+{
+    EACH_REPEATED (const Brood__PortEntry, entry, network->context->spec, ports)
+        if (entry->value != 0 && entry->value < IPPORT_RESERVED)
+            return kernel_file_write(AT_FDCWD, "/proc/sys/net/ipv4/ip_unprivileged_port_start",
+                                     "0");
+    return true;
+}
+
+static bool open_allowed_ports(const struct private_network *network)
+{
+    EACH_ELEMENT (const uint16_t, port, network->allowed_ports) {
+        if (!relay_port(network, "0.0.0.0", *port, RELAY_OUTBOUND)) return false;
+        relay_port(network, "::1", *port, RELAY_OUTBOUND); /* the kernel may lack IPv6 */
+    }
+    return true;
+}
+
+/* ---------------------------------------------------------------- interfaces */
+
+/* The functions that follow take any socket as `control`, and return false with errno. */
+
+static struct ifreq request_for(const char *interface)
+{
+    struct ifreq request = {0};
+    g_strlcpy(request.ifr_name, interface, sizeof request.ifr_name);
+    return request;
+}
+
+static bool bring_up(int control, const char *interface)
+{
+    struct ifreq request = request_for(interface);
+    request.ifr_flags = IFF_UP | IFF_NOARP;
+    return ioctl(control, SIOCSIFFLAGS, &request) == 0;
+}
+
+static bool set_ip4(int control, unsigned long operation, const char *interface,
+                    struct in_addr value)
+{
+    struct ifreq request = request_for(interface);
+    const struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr = value};
+    memcpy(&request.ifr_addr, &address, sizeof address);
+    return ioctl(control, (unsigned)operation, &request) == 0;
+}
+
+/* With `is_default`, also routes all addresses to the interface. */
+static bool add_ip6(const char *interface, const struct in6_addr *address, bool is_default)
+{
+    int control = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (control < 0) return false;
+    struct ip6_address_request request = {*address, 128, (int)if_nametoindex(interface)};
+    struct in6_rtmsg route = {.rtmsg_flags = RTF_UP, .rtmsg_ifindex = request.interface};
+    bool is_added = ioctl(control, SIOCSIFADDR, &request) == 0 || errno == EEXIST;
+    if (is_added && is_default) is_added = ioctl(control, SIOCADDRT, &route) == 0;
+    close(control);
+    return is_added;
+}
+
+/* Lets the program listen on BROOD_ADDRESS, as it would without isolation. */
+static bool add_node_address(int control, const struct sockaddr *address)
+{
+    if (address->sa_family == AF_INET6)
+        return add_ip6("lo", &((const struct sockaddr_in6 *)(const void *)address)->sin6_addr,
+                       false);
+    struct in_addr four = ((const struct sockaddr_in *)(const void *)address)->sin_addr;
+    if (ntohl(four.s_addr) >> 24 == IN_LOOPBACKNET) return true;
+    if (!set_ip4(control, SIOCSIFADDR, "lo:node", four)) return false;
+    return set_ip4(control, SIOCSIFNETMASK, "lo:node", (struct in_addr){INADDR_BROADCAST});
+}
+
+/* Connecting a datagram socket only looks up the route. */
+static bool has_ip6_route(void)
+{
+    struct sockaddr_in6 address = {.sin6_family = AF_INET6, .sin6_port = htons(1)};
+    inet_pton(AF_INET6, DOCUMENTATION_IP6, &address.sin6_addr);
+    int fd = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) return false;
+    bool has_route = connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
+    close(fd);
+    return has_route;
+}
+
+static bool create_tun(struct private_network *network)
+{
+    struct ifreq request = request_for(INTERFACE);
+    request.ifr_flags = IFF_TUN | IFF_NO_PI;
+    network->tun = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
+    if (network->tun < 0 || ioctl(network->tun, TUNSETIFF, &request) != 0) return false;
+    /* The device then ends with the namespace, in the background, and not in our close(2). */
+    return ioctl(network->tun, TUNSETPERSIST, 1) == 0;
+}
+
+/* Without one, the kernel sends no router solicitation, which would start the gateway. There is a
+ * sysctl for this too, but finding it takes time in proportion to the number of namespaces. */
+static void disable_link_local_address(void)
+{
+    struct {
+        struct nlmsghdr header;
+        struct ifinfomsg link;
+        struct rtattr name_header;
+        char name[RTA_ALIGN(sizeof INTERFACE)];
+        struct rtattr families, ip6, mode_header;
+        uint8_t mode[RTA_ALIGNTO];
+    } request = {
+        .header = {.nlmsg_len = sizeof request,
+                   .nlmsg_type = RTM_SETLINK,
+                   .nlmsg_flags = NLM_F_REQUEST},
+        .name_header = {RTA_LENGTH(sizeof INTERFACE), IFLA_IFNAME},
+        .name = INTERFACE,
+        .families = {RTA_LENGTH(RTA_SPACE(RTA_SPACE(1))), IFLA_AF_SPEC},
+        .ip6 = {RTA_LENGTH(RTA_SPACE(1)), AF_INET6},
+        .mode_header = {RTA_LENGTH(1), IFLA_INET6_ADDR_GEN_MODE},
+        .mode = {IN6_ADDR_GEN_MODE_NONE},
+    };
+    int routing = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_ROUTE);
+    if (routing < 0) return;
+    send(routing, &request, sizeof request, 0); /* the kernel may lack IPv6 */
+    close(routing);
+}
+
+static bool configure_tun(int control, bool with_ip6)
+{
+    struct ifreq size = request_for(INTERFACE);
+    size.ifr_mtu = PRIVATE_MTU;
+    const struct sockaddr anywhere = {.sa_family = AF_INET};
+    struct rtentry route = {.rt_dst = anywhere,
+                            .rt_genmask = anywhere,
+                            .rt_flags = RTF_UP,
+                            .rt_dev = (char[]){INTERFACE}};
+    disable_link_local_address();
+    if (ioctl(control, SIOCSIFMTU, &size) != 0) return false;
+    if (!set_ip4(control, SIOCSIFADDR, INTERFACE, (struct in_addr){inet_addr(PRIVATE_IP4_CHILD)}))
+        return false;
+    if (!bring_up(control, INTERFACE)) return false;
+    if (ioctl(control, SIOCADDRT, &route) != 0) return false;
+    struct in6_addr six;
+    inet_pton(AF_INET6, PRIVATE_IP6_CHILD, &six);
+    return !with_ip6 || add_ip6(INTERFACE, &six, true);
+}
+
+static bool configure(struct private_network *network, int control, bool with_ip6,
+                      struct start_failure *failure)
+{
+    bool is_done = bring_up(control, "lo");
+    if (is_done && network->published != NULL)
+        is_done = add_node_address(control, network->published->ai_addr);
+    if (is_done) is_done = unreserve_own_ports(network);
+    if (is_done) is_done = open_allowed_ports(network);
+    if (!is_done)
+        return exec_context_fail(failure, "isolation: cannot set up the loopback interface");
+    if (network->context->spec->isolation->network == NETWORK(NONE)) return true;
+    if (!create_tun(network))
+        return exec_context_fail(failure, "isolation: outbound connections need /dev/net/tun");
+    if (configure_tun(control, with_ip6)) return true;
+    return exec_context_fail(failure, "isolation: cannot set up the network interface");
+}
+
+static bool enter_network(struct private_network *network, struct start_failure *failure)
+{
+    bool with_ip6 = has_ip6_route();
+    if (unshare(CLONE_NEWNET) != 0)
+        return exec_context_fail(failure, "isolation: cannot create a network namespace");
+    int control = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (control < 0) return exec_context_fail(failure, "isolation: cannot create a socket");
+    bool is_configured = configure(network, control, with_ip6, failure);
+    close(control);
+    return is_configured;
+}
+
+struct private_network *private_network_open(const struct exec_context *context,
+                                             struct start_failure *failure)
+{
+    g_autofree char *runner = g_file_read_link("/proc/self/exe", NULL);
+    struct private_network network = {
+        .context = context,
+        .relay = port_relay_new(context->warden),
+        .allowed_ports = g_array_new(FALSE, FALSE, sizeof(uint16_t)),
+        .gateway_path = g_canonicalize_filename("../" GATEWAY_PROGRAM, runner),
+        .tun = -1,
+        .gateway = -1,
+        .control = -1,
+    };
+    if (network.relay == NULL) {
+        exec_context_fail(failure, "isolation: cannot create an epoll instance");
+        return NULL;
+    }
+    list_allowed_ports(&network);
+    if (!open_ports(&network, failure) || !enter_network(&network, failure)) return NULL;
+    return g_memdup2(&network, sizeof network);
+}
+
+/* ---------------------------------------------------------------- the gateway */
+
+static _Noreturn void become_gateway(const struct private_network *network, int control)
+{
+    GPtrArray *arguments = g_ptr_array_new();
+    g_ptr_array_add(arguments, network->gateway_path);
+    g_ptr_array_add(arguments, exec_context_agent_directory(network->context));
+    EACH_ELEMENT (const uint16_t, port, network->allowed_ports)
+        g_ptr_array_add(arguments, g_strdup_printf("%u", *port));
+    g_ptr_array_add(arguments, NULL);
+    struct start_failure failure;
+    bool is_ready = isolation_leave(network->context, &failure);
+    /* Either may have the number that the other is to get. */
+    int tun = fcntl(network->tun, F_DUPFD_CLOEXEC, GATEWAY_CONTROL_FD + 1);
+    control = fcntl(control, F_DUPFD_CLOEXEC, GATEWAY_CONTROL_FD + 1);
+    if (is_ready && dup2(tun, GATEWAY_TUN_FD) >= 0 && dup2(control, GATEWAY_CONTROL_FD) >= 0)
+        execve(network->gateway_path, (char **)arguments->pdata, (char *[]){NULL});
+    exec_context_log("cannot start %s: %s", network->gateway_path, g_strerror(errno));
+    _exit(EXIT_FAILURE);
+}
+
+/* Otherwise the same packets would start another gateway at once. */
+static void discard_packets(const struct private_network *network)
+{
+    char byte;
+    for (unsigned i = 0; i < 1024 && read(network->tun, &byte, sizeof byte) >= 0; i++) {}
+}
+
+/* It becomes a child of the warden, so that it is not taken for a process of the program. */
+static void start_gateway(struct private_network *network)
+{
+    int control[2];
+    if (pipe2(control, O_CLOEXEC) != 0) {
+        discard_packets(network);
+        return;
+    }
+    struct clone_args arguments = {.flags = CLONE_PARENT | CLONE_PIDFD,
+                                   .pidfd = (uintptr_t)&network->gateway};
+    long pid = syscall(SYS_clone3, &arguments, sizeof arguments);
+    if (pid == 0) become_gateway(network, control[0]);
+    close(control[0]);
+    if (pid > 0) {
+        network->control = control[1];
+        return;
+    }
+    close(control[1]);
+    network->gateway = -1;
+    discard_packets(network);
+}
+
+static void forget_gateway(struct private_network *network)
+{
+    close(network->gateway);
+    if (network->control >= 0) close(network->control);
+    network->gateway = network->control = -1;
+    discard_packets(network);
+}
+
+/* ---------------------------------------------------------------- events */
+
+void private_network_sources(const struct private_network *network,
+                             struct pollfd sources[static PRIVATE_NETWORK_SOURCES])
+{
+    sources[RELAY_SOURCE] = (struct pollfd){port_relay_descriptor(network->relay), POLLIN, 0};
+    sources[GATEWAY_SOURCE] =
+        (struct pollfd){network->gateway >= 0 ? network->gateway : network->tun, POLLIN, 0};
+}
+
+void private_network_run(struct private_network *network,
+                         const struct pollfd sources[static PRIVATE_NETWORK_SOURCES])
+{
+    if (sources[RELAY_SOURCE].revents != 0) port_relay_run(network->relay);
+    if (sources[GATEWAY_SOURCE].revents == 0) return;
+    if (network->gateway >= 0) forget_gateway(network);
+    else start_gateway(network);
+}
+
+void private_network_close_ports(struct private_network *network)
+{
+    port_relay_close_inbound(network->relay);
+}
+
+/* Returns false if nothing has happened by `end_ms`. */
+static bool await_event(int descriptor, uint64_t end_ms)
+{
+    uint64_t now_ms = clock_boot_ms();
+    struct pollfd source = {.fd = descriptor, .events = POLLIN};
+    return poll(&source, 1, now_ms < end_ms ? (int)(end_ms - now_ms) : 0) > 0;
+}
+
+void private_network_finish(struct private_network *network)
+{
+    uint64_t end_ms = clock_boot_ms() + FINISH_MS;
+    /* The child may have sent a datagram just before its exit. */
+    if (network->gateway < 0 && await_event(network->tun, 0)) start_gateway(network);
+    if (network->control >= 0) close(network->control);
+    network->control = -1;
+    private_network_close_ports(network);
+    port_relay_run(network->relay);
+    while (port_relay_is_busy(network->relay) && clock_boot_ms() < end_ms &&
+           await_event(port_relay_descriptor(network->relay), end_ms))
+        port_relay_run(network->relay);
+    port_relay_abort(network->relay);
+    if (network->gateway < 0 || await_event(network->gateway, end_ms)) return;
+    syscall(SYS_pidfd_send_signal, network->gateway, SIGKILL, NULL, 0);
+    await_event(network->gateway, end_ms + FINISH_MS);
+}

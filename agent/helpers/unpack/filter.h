@@ -1,0 +1,14 @@
+/* filter.h — brood-unpack as a filter for the objects of saved files.
+ *
+ *     brood-unpack --filter pack|read|rewrite MAX_BYTES [difference] < INPUT 3< DIFFERENCE > OUTPUT
+ *
+ * lib/pack/unpacker.h describes the modes. After a success it prints the sum of the files' sizes to
+ * stderr. Otherwise it prints the reason, and exits with EINVAL for bad input, EFBIG for a limit,
+ * ENOSPC for a full disk, or 1. */
+#ifndef BROOD_AGENT_HELPERS_UNPACK_FILTER_H
+#define BROOD_AGENT_HELPERS_UNPACK_FILTER_H
+
+/* `arguments` are those after --filter; there are at least two. */
+_Noreturn void filter_run(int count, char **arguments);
+
+#endif

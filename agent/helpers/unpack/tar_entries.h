@@ -1,0 +1,30 @@
+/* tar_entries.h — converts between tar archives and the entries of lib/pack/entry_stream.h. The
+ * process must be in the C locale; in another one, libarchive would normalise names. It makes one
+ * pass and exits, so nothing is freed. */
+#ifndef BROOD_AGENT_HELPERS_UNPACK_TAR_ENTRIES_H
+#define BROOD_AGENT_HELPERS_UNPACK_TAR_ENTRIES_H
+
+#include "lib/pack/entry_stream.h"
+
+struct tar_reader;
+
+/* The archive may be compressed with gzip, xz or zstd. Returns NULL with an error. */
+struct tar_reader *tar_reader_open(int descriptor, GError **error);
+/* Like entry_read and runs_read together; the runs are RUN_OLD and RUN_HOLE. Skips the top
+ * directory, devices and sockets. The entry has passed entry_check, but its size is not limited. */
+bool tar_reader_next(struct tar_reader *reader, struct entry *entry, GArray *runs, GError **error);
+/* Reads from the current file, at or after the end of the previous read. Holes give zeros. */
+bool tar_reader_read(struct tar_reader *reader, uint64_t offset, uint8_t *bytes, size_t size,
+                     GError **error);
+
+struct archive;
+
+/* Begins a pax archive that is compressed with zstd. Returns NULL with an error. */
+struct archive *tar_writer_open(int descriptor, GError **error);
+/* A file's entry must be followed by all of its content, including the zeros of its holes. */
+bool tar_writer_add(struct archive *writer, const struct entry *entry, const GArray *runs,
+                    GError **error);
+bool tar_writer_write(struct archive *writer, const void *bytes, size_t size, GError **error);
+bool tar_writer_close(struct archive *writer, GError **error);
+
+#endif

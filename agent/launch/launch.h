@@ -1,0 +1,100 @@
+/* launch.h — turns a spec into a start message for the warden: arguments, environment, ports, user,
+ * limits. Loop thread only, unless noted. */
+#ifndef BROOD_AGENT_LAUNCH_LAUNCH_H
+#define BROOD_AGENT_LAUNCH_LAUNCH_H
+
+#include "agent/launch/decide/port_pool.h"
+#include "agent/life/decide/start_failure.h"
+#include "agent/users/account.h"
+#include "agent/processes/warden_link.h"
+#include "lib/base/files/ownership.h"
+#include "lib/model/schema/agent.pb-c.h"
+#include <glib.h>
+#include <stdbool.h>
+
+/* Precedes the name of a data directory whose deletion has begun. */
+#define DELETED_DATA_PREFIX ".deleted-"
+
+struct launch;
+/* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. `ports` is the range of
+ * dynamic ports. */
+struct launch *launch_new(const char *node, const char *data_dir, struct port_range ports);
+void launch_free(struct launch *launch);
+/* Copies the directory that api_files_open uses. Call it once, before launch_prepare. */
+void launch_set_runtime_dir(struct launch *launch, const char *runtime_dir);
+/* Sets BROOD_ADDRESS to a copy of `address`. Call it once, before launch_prepare. */
+void launch_set_address(struct launch *launch, const char *address);
+/* For a node with TLS: gives applications their own users, prevents a user from inheriting another
+ * user's data directory, and sets BROOD_CACERT. Call it before launch_prepare. */
+void launch_set_secured(struct launch *launch);
+/* Gives children with a channel the libraries of worker_libraries.h. Call it once, when the agent
+ * holds its data directory, and before the first start. */
+void launch_provide_libraries(struct launch *launch);
+/* Returns a borrowed name or number for the agent's user, without consulting the name service. */
+const char *launch_own_user(const struct launch *launch);
+/* A child runs as the user that its spec names, as a dynamic user, or else as the agent's user.
+ * These tell the last two cases. Any thread. */
+bool launch_has_dynamic_user(const struct launch *launch, const Brood__ChildSpec *spec);
+bool launch_keeps_own_user(const struct launch *launch, const Brood__ChildSpec *spec);
+
+/* Allocates the ports of a spec. A fixed port is used as given. A dynamic port keeps its number
+ * from `status` if possible, and otherwise gets the number that has been free longest.
+ * Returns a NULL-terminated array for launch_free_ports, or NULL with `failure`. */
+Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__ChildSpec *spec,
+                                       const Brood__ChildStatus *status, size_t *count,
+                                       struct start_failure *failure);
+void launch_free_ports(Brood__PortEntry **ports, size_t count);
+/* After a child's end: describes which of its ports another program holds. For g_free; NULL if
+ * none. */
+char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status);
+/* Reserves the ports that the previous agent gave to a child. */
+void launch_recall_ports(struct launch *launch, const Brood__ChildStatus *status);
+/* Releases the ports of a child that has left the node. */
+void launch_return_ports(struct launch *launch, const char *name);
+
+/* The child's BROOD_DATA_DIR, for g_free. */
+char *launch_data_directory(const struct launch *launch, const char *name);
+/* The agent's own data directory, borrowed. */
+const char *launch_agent_directory(const struct launch *launch);
+/* The file that records a change of owner of the data directory `path`. For g_free. */
+char *launch_owner_mark(const char *path);
+/* Sets aside the files of a deleted key in the data directory `path`, and brings back those of this
+ * one. `key_index` is 0 unless the child is a worker. Any thread. */
+bool launch_claim_for_key(const char *path, uint64_t key_index, struct start_failure *failure);
+/* Whether a child must be kept from the files that another one has left under its name. */
+bool launch_guards_owners(const struct launch *launch);
+/* Whether the data directory `path` is such a one, for a child of the user `uid`. Any thread. */
+bool launch_is_foreign(const char *path, uint32_t uid, const Brood__Assignment *assignment);
+/* Returns the required owner of that directory. */
+struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);
+/* Whether the directory exists and needs an owner_change before the start. After
+ * launch_set_secured, only the workload that has left the files gets them. Brings back a key's
+ * directory that was set aside. */
+bool launch_needs_owner_change(const struct launch *launch, const Brood__Assignment *assignment,
+                               const struct account *account);
+
+/* Fills `request`, for launch_request_clear, and makes the child's directory. `status` gives
+ * incarnation and ports; `account` may be NULL for the agent's user. Any thread. */
+bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
+                    const Brood__ChildStatus *status, const struct account *account,
+                    struct launch_request *request, struct start_failure *failure);
+/* The same for a command beside a child. It has no channel, but may import the child's libraries.
+ */
+bool launch_prepare_command(struct launch *launch, const Brood__Assignment *assignment,
+                            const Brood__ChildStatus *status, const struct account *account,
+                            bool with_libraries, struct launch_request *request,
+                            struct start_failure *failure);
+/* Fills in the fields that depend only on the spec: umask, stop, channel and limits. */
+void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec);
+/* Looks up the agent's user, unless an earlier call has found it. The account has no supplementary
+ * groups, and belongs to `launch`. Returns NULL with `failure`. May block. Any thread. */
+const struct account *launch_find_default(struct launch *launch, struct start_failure *failure);
+/* Returns that account, or NULL if it has not been found yet. Never blocks. */
+const struct account *launch_known_default(const struct launch *launch);
+void launch_request_clear(struct launch_request *request);
+
+/* Describes a limit that this node cannot grant, such as a limits.nofile above fs.nr_open. For
+ * g_free; NULL if no cause is found. Accepts NULL. Reads a file; any thread. */
+char *launch_find_refused_limit(const Brood__Limits *limits);
+
+#endif

@@ -1,0 +1,445 @@
+/* copy_start.c — the blocking steps that verify, replace and remove a copy. See copy_job.h.
+ *
+ * The agent may die between any two changes. A directory is therefore moved as a whole, and its
+ * record exists before it does: a record without a directory is harmless. */
+#include "agent/saves/copy_job.h"
+#include "agent/saves/file_restore.h"
+#include "agent/launch/launch.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
+#include "lib/base/files/folder.h"
+#include "lib/base/files/tenancy.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/manifest/key_files.h"
+#include "lib/model/spec/parameters.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* What cannot be read counts as filled, so that it is never deleted as empty. */
+static enum copy_directory examine(const char *path)
+{
+    if (directory_has_files(AT_FDCWD, path)) return COPY_DIRECTORY_FILLED;
+    if (access(path, R_OK) == 0) return COPY_DIRECTORY_EMPTY;
+    return errno == ENOENT ? COPY_DIRECTORY_MISSING : COPY_DIRECTORY_FILLED;
+}
+
+/* Reads every file. False also if that fails. */
+static bool equals_index(const char *path, struct file_index *index)
+{
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return false;
+    const struct capture_options options = {.max_bytes = LIMIT_FILES_BYTES, .is_thorough = true};
+    bool differs = true;
+    bool is_checked = file_check(index, directory, &options, &differs, NULL);
+    close(directory);
+    return is_checked && !differs;
+}
+
+/* The same for a version, which may be NULL. */
+static bool equals_version(struct copy_job *job, const Brood__FilesVersion *version)
+{
+    g_autofree char *path = copy_job_directory(job);
+    g_autofree char *index_path = copy_job_index_path(job);
+    if (version == NULL) {
+        /* It may contain what is never saved, such as a socket. */
+        struct file_index *empty = file_index_new();
+        bool is_empty = equals_index(path, empty);
+        file_index_free(empty);
+        return is_empty;
+    }
+    if (job->memory.index == NULL) job->memory.index = file_index_read(index_path, NULL);
+    struct file_index *index = job->memory.index;
+    return index != NULL && file_index_describes(index, version) && equals_index(path, index);
+}
+
+/* ---------------------------------------------------------------- removal */
+
+/* Returns the path of a new, empty directory, for g_free; or NULL. */
+static char *make_temporary(const struct copy_job *job, GError **error)
+{
+    if (!copy_job_make_scratch(job, error)) return NULL;
+    g_autofree char *path = g_build_filename(job->node->scratch, "XXXXXX", NULL);
+    if (g_mkdtemp(path) != NULL) return g_steal_pointer(&path);
+    fail_errno(error, "create a directory in", job->node->scratch);
+    return NULL;
+}
+
+/* Renames it first, so that no child starts with half of its files. That needs no space. */
+static bool delete_directory(const struct copy_job *job, GError **error)
+{
+    g_autofree char *path = copy_job_directory(job);
+    g_autofree char *entry = g_path_get_basename(path);
+    g_autofree char *deleted =
+        g_strconcat(job->node->data_dir, "/data/" DELETED_DATA_PREFIX, entry, NULL);
+    if (rmdir(path) == 0 || errno == ENOENT) return true;
+    folder_remove(deleted, NULL);
+    if (rename(path, deleted) != 0) return fail_errno(error, "remove", path);
+    folder_remove(deleted, NULL); /* the sweep tries again */
+    return true;
+}
+
+static bool drop_record(struct copy_job *job, GError **error)
+{
+    g_autofree char *index_path = copy_job_index_path(job);
+    copy_memory_clear(&job->memory);
+    if (job->record == NULL) return true;
+    unlink(index_path);
+    return copy_job_replace_record(job, NULL, error);
+}
+
+/* A directory without a record is attributed to the child that displaces it. */
+static Brood__CopyRecord *aside_record_new(const struct copy_job *job)
+{
+    Brood__CopyRecord *record = NULL;
+    if (job->record != NULL) {
+        record = message_copy(&job->record->base);
+    } else {
+        record = message_new(&brood__copy_record__descriptor);
+        record->boot_id = g_strdup(job->node->boot_id);
+        record->copy = message_new(&brood__files_copy__descriptor);
+        record->copy->name = g_strdup(job->name);
+        record->copy->files_id = job->assignment->files->files_id;
+    }
+    record->state = COPY_STATE(IN_USE);
+    record->has_is_local = record->is_local = false;
+    g_clear_pointer(&record->copy->error, g_free);
+    MESSAGE_SET(record->copy, set_aside, true);
+    return record;
+}
+
+/* The number is not the index at which the key was created, which names its files in use. */
+static bool set_aside(struct copy_job *job, GError **error)
+{
+    message_autofree Brood__CopyRecord *record = aside_record_new(job);
+    g_autofree char *path = copy_job_directory(job);
+    g_autofree char *aside = NULL;
+    uint64_t number = MAX(record->copy->epoch, record->copy->files_id);
+    number = MAX(number, job->assignment->key_index);
+    do {
+        g_free(aside);
+        aside = g_strdup_printf("%s@%" PRIu64, path, ++number);
+    } while (access(aside, F_OK) == 0);
+    g_autofree char *entry = g_path_get_basename(aside);
+    g_autofree char *name = files_name_of_entry(entry);
+    if (!copy_records_write(job->node->records, name, record, false, error)) return false;
+    if (rename(path, aside) != 0) {
+        fail_errno(error, "set aside", path);
+        copy_records_write(job->node->records, name, NULL, false, NULL);
+        return false;
+    }
+    g_warning("files with unsaved changes were set aside name=%s path=%s", job->name, aside);
+    g_free(job->aside_name);
+    message_free(job->aside_record);
+    job->aside_name = g_steal_pointer(&name);
+    job->aside_record = g_steal_pointer(&record);
+    return true;
+}
+
+/* Afterwards there is neither a directory nor a record. */
+static bool dispose(struct copy_job *job, GError **error)
+{
+    const Brood__FilesAssignment *files = job->assignment->files;
+    g_autofree char *path = copy_job_directory(job);
+    enum copy_disposal disposal = COPY_DELETE;
+    if (examine(path) == COPY_DIRECTORY_FILLED)
+        disposal =
+            copy_plan_disposal(job->record, job->node->boot_id, files != NULL ? files->files_id : 0,
+                               files != NULL ? files->version : NULL);
+    if (disposal == COPY_COMPARE)
+        disposal = equals_version(job, job->record->copy->version) ? COPY_DELETE : COPY_SET_ASIDE;
+    bool is_gone = false;
+    if (disposal == COPY_DELETE) is_gone = delete_directory(job, error);
+    else is_gone = set_aside(job, error);
+    if (!is_gone) return false;
+    return drop_record(job, error);
+}
+
+static void finish_removal(struct copy_job *job, bool is_removed)
+{
+    job->outcome = is_removed ? OUTCOME_DONE : OUTCOME_FAILED;
+    if (!is_removed) return;
+    g_autofree char *path = copy_job_directory(job);
+    g_autofree char *mark = launch_owner_mark(path);
+    unlink(mark);
+    tenancy_forget(path);
+}
+
+void copy_job_dispose(void *data)
+{
+    struct copy_job *job = data;
+    finish_removal(job, dispose(job, &job->error));
+}
+
+void copy_job_erase(void *data)
+{
+    struct copy_job *job = data;
+    bool is_removed = delete_directory(job, &job->error);
+    if (is_removed) is_removed = drop_record(job, &job->error);
+    finish_removal(job, is_removed);
+}
+
+/* ---------------------------------------------------------------- restoring */
+
+/* Borrows from the job. */
+static Brood__FilesCopy assigned_copy(const struct copy_job *job)
+{
+    Brood__FilesCopy copy = BROOD__FILES_COPY__INIT;
+    copy.name = job->name;
+    copy.epoch = job->record != NULL ? job->record->copy->epoch : job->assignment->epoch;
+    copy.files_id = job->assignment->files->files_id;
+    copy.copy_epoch = job->assignment->files->copy_epoch;
+    return copy;
+}
+
+/* Returns an unnamed file with the object, or -1. */
+static int download(struct copy_job *job, uint64_t object_id, GError **error)
+{
+    g_autofree char *path = g_build_filename(job->node->scratch, "XXXXXX", NULL);
+    int file = g_mkstemp_full(path, O_RDWR | O_CLOEXEC, 0600);
+    if (file < 0) {
+        fail_errno(error, "create a file in", job->node->scratch);
+        return -1;
+    }
+    unlink(path);
+    const Brood__FilesCopy copy = assigned_copy(job);
+    const struct save_request request = copy_job_request(job, &copy);
+    struct stat status;
+    if (!save_client_download(job->node->client, &request, object_id,
+                              job->assignment->files->version->size_bytes, file, error)) {
+        close(file);
+        return -1;
+    }
+    if (fstat(file, &status) == 0) job->transferred_bytes += (uint64_t)status.st_size;
+    return file;
+}
+
+static struct file_index *unpack(struct copy_job *job, const char *path, int base, int difference,
+                                 GError **error)
+{
+    const Brood__FilesVersion *version = job->assignment->files->version;
+    bool changes_owner = geteuid() == 0 && !job->ownership.takes_back;
+    const struct restore_options options = {.base = base,
+                                            .difference = difference,
+                                            .version = version,
+                                            .max_bytes = LIMIT_FILES_BYTES,
+                                            .owner = changes_owner ? &job->ownership : NULL,
+                                            .unpacker = job->node->unpacker,
+                                            .cancelled = &job->cancelled};
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) {
+        fail_errno(error, "open", path);
+        return NULL;
+    }
+    struct file_index *index = file_restore(directory, &options, error);
+    close(directory);
+    return index;
+}
+
+/* Returns the index of the assignment's version, which is then in `path`; or NULL. */
+static struct file_index *fill(struct copy_job *job, const char *path, GError **error)
+{
+    const Brood__FilesVersion *version = job->assignment->files->version;
+    int base = download(job, version->base_id, error);
+    if (base < 0) return NULL;
+    bool has_difference = version->difference_id != 0;
+    int difference = has_difference ? download(job, version->difference_id, error) : -1;
+    struct file_index *index = NULL;
+    if (!has_difference || difference >= 0) index = unpack(job, path, base, difference, error);
+    if (difference >= 0) close(difference);
+    close(base);
+    return index;
+}
+
+/* ---------------------------------------------------------------- starts */
+
+static bool record_use(struct copy_job *job, const struct copy_start *start, enum copy_plan plan,
+                       GError **error)
+{
+    const Brood__Assignment *assignment = job->assignment;
+    Brood__CopyRecord *record = copy_record_start(start, job->name, plan);
+    MESSAGE_SET(record, used_at, clock_wall_ms());
+    MESSAGE_SET(record, max_size_bytes, job->max_size_bytes);
+    PARAMETERS_SET(record->copy, PARAMETERS_OF(assignment));
+    if (assignment->has_key_index) MESSAGE_SET(record->copy, key_index, assignment->key_index);
+    if (assignment->dynamic_user != NULL && assignment->dynamic_user->has_key_number)
+        MESSAGE_SET(record->copy, key_number, assignment->dynamic_user->key_number);
+    /* A child that is bound to the node uses its files even after a loss of power, and a restore
+     * has not synced them. */
+    bool was_saved = job->record != NULL && (!job->record->is_local || plan == COPY_REPLACE);
+    if (start->is_local ? was_saved : plan == COPY_REPLACE && start->files->unsaved)
+        copy_job_flush_directory(job, false);
+    return copy_job_replace_record(job, record, error);
+}
+
+static bool move_into_place(struct copy_job *job, const struct copy_start *start,
+                            const char *temporary, GError **error)
+{
+    g_autofree char *path = copy_job_directory(job);
+    Brood__CopyRecord *record = copy_record_start(start, job->name, COPY_REPLACE);
+    record->state = COPY_STATE(RESTORING);
+    if (!copy_job_replace_record(job, record, error)) return false;
+    if (rename(temporary, path) != 0) return fail_errno(error, "create", path);
+    return record_use(job, start, COPY_REPLACE, error);
+}
+
+/* The old copy stays until the version has arrived, because it is the last resort if that is lost.
+ * Only a disk that is too small for both makes it give way first. */
+static bool restore(struct copy_job *job, const struct copy_start *start, GError **error)
+{
+    g_autofree char *temporary = make_temporary(job, error);
+    if (temporary == NULL) return false;
+    g_autoptr(GError) failure = NULL;
+    struct file_index *index = fill(job, temporary, &failure);
+    bool is_restored = index != NULL;
+    if (is_restored) is_restored = dispose(job, &failure);
+    if (is_restored) is_restored = move_into_place(job, start, temporary, &failure);
+    if (is_restored) {
+        job->memory = (struct copy_memory){.index = index, .has_unstored_index = true};
+        job->has_restored = true;
+        copy_job_store_index(job);
+        return true;
+    }
+    file_index_free(index);
+    folder_remove(temporary, NULL);
+    if (error_is(failure, ERROR_NO_SPACE)) dispose(job, NULL);
+    g_propagate_prefixed_error(
+        error, g_steal_pointer(&failure),
+        "cannot restore version %" PRIu64 " of its files: ", start->files->version->number);
+    return false;
+}
+
+/* Replaces the version in the job's assignment. Sets the outcome if the copy is fenced. */
+static bool ask_for_newest(struct copy_job *job, GError **error)
+{
+    const Brood__FilesCopy copy = assigned_copy(job);
+    const struct save_request request = copy_job_request(job, &copy);
+    message_autofree Brood__SaveResponse *response =
+        save_client_ask(job->node->client, &request, error);
+    if (response == NULL) {
+        g_prefix_error(error, "cannot find the newest version of its files: ");
+        return false;
+    }
+    if (response->result == BROOD__SAVE_RESPONSE__RESULT__FENCED) {
+        job->outcome = OUTCOME_FENCED;
+        return error_set(error, ERROR_AGAIN, "its files belong to another node now");
+    }
+    Brood__FilesAssignment *files = job->assignment->files;
+    /* A save since the assignment has covered what was only on this node. */
+    if (!copy_versions_equal(files->version, response->version))
+        files->unsaved = files->adopts_directory = false;
+    if (response->unsaved) MESSAGE_SET(files, unsaved, true);
+    message_free(files->version);
+    files->version = g_steal_pointer(&response->version);
+    return true;
+}
+
+/* Disposes of the copy of a removed child of the same name, and brings back this key's own
+ * directory if it was set aside. */
+static bool claim_directory(struct copy_job *job, const char *path, GError **error)
+{
+    const Brood__Assignment *assignment = job->assignment;
+    uint64_t files_id =
+        assignment->files != NULL ? assignment->files->files_id : assignment->key_index;
+    if (job->record != NULL && files_id != 0 && job->record->copy->files_id != files_id) {
+        bool is_done = job->record->is_local ? drop_record(job, error) : dispose(job, error);
+        if (!is_done) return false;
+    }
+    struct start_failure failure;
+    if (launch_claim_for_key(path, assignment->key_index, &failure)) return true;
+    return error_set(error, ERROR_FAILED, "%s", failure.reason);
+}
+
+/* COPY_VERIFY then means that the copy equals the newest version. */
+static enum copy_plan plan_and_verify(struct copy_job *job, const struct copy_start *start)
+{
+    const Brood__FilesVersion *newest = start->files->version;
+    enum copy_plan plan = copy_plan_start(start);
+    if (plan != COPY_VERIFY || equals_version(job, newest)) return plan;
+    bool is_intact =
+        copy_is_ahead(job->record, newest) && equals_version(job, job->record->copy->version);
+    return is_intact ? COPY_USE : COPY_REPLACE;
+}
+
+static bool carry_out(struct copy_job *job, const struct copy_start *start, GError **error)
+{
+    enum copy_plan plan = plan_and_verify(job, start);
+    switch (plan) {
+    case COPY_WAIT:
+        return error_set(error, ERROR_NOT_FOUND,
+                         "its files had unsaved changes on this node, but are missing there");
+    case COPY_ADOPT:
+        if (!drop_record(job, error)) return false;
+        break;
+    case COPY_REPLACE:
+        if (start->files->version != NULL) return restore(job, start, error);
+        if (!dispose(job, error)) return false;
+        break;
+    case COPY_USE:
+    case COPY_VERIFY: break;
+    }
+    return record_use(job, start, plan, error);
+}
+
+static bool prepare(struct copy_job *job, GError **error)
+{
+    const Brood__Assignment *assignment = job->assignment;
+    g_autofree char *path = copy_job_directory(job);
+    if (!claim_directory(job, path, error)) return false;
+    if (assignment->files == NULL) return drop_record(job, error);
+    struct copy_start start = {.record = job->record,
+                               .directory = examine(path),
+                               .boot_id = job->node->boot_id,
+                               .files = assignment->files,
+                               .epoch = assignment->epoch,
+                               .is_restart = job->is_restart,
+                               .is_local = job->is_local};
+    if (job->guards_owner && job->record == NULL && start.directory == COPY_DIRECTORY_FILLED &&
+        launch_is_foreign(path, job->ownership.uid, assignment))
+        return error_set(error, ERROR_INVALID,
+                         "data directory '%s' contains files of another user: move it away", path);
+    if (copy_must_ask(&start)) {
+        if (!ask_for_newest(job, error)) return false;
+        start.has_asked = true;
+    }
+    return carry_out(job, &start, error);
+}
+
+void copy_job_prepare(void *data)
+{
+    struct copy_job *job = data;
+    job->outcome = prepare(job, &job->error) ? OUTCOME_DONE : OUTCOME_FAILED;
+}
+
+static bool settle(struct copy_job *job, GError **error)
+{
+    if (!ask_for_newest(job, error)) return false;
+    g_autofree char *path = copy_job_directory(job);
+    const struct copy_start start = {.record = job->record,
+                                     .directory = examine(path),
+                                     .boot_id = job->node->boot_id,
+                                     .files = job->assignment->files,
+                                     .has_asked = true};
+    const Brood__FilesVersion *newest = start.files->version;
+    enum copy_plan plan = plan_and_verify(job, &start);
+    if (plan == COPY_REPLACE || plan == COPY_WAIT) return dispose(job, error);
+    Brood__CopyRecord *record = message_copy(&job->record->base);
+    g_free(record->boot_id);
+    record->boot_id = g_strdup(job->node->boot_id);
+    if (plan == COPY_VERIFY) copy_record_saved(record, newest, true);
+    else if (!copy_versions_equal(record->copy->version, newest)) copy_record_doubt(record, newest);
+    return copy_job_replace_record(job, record, error);
+}
+
+void copy_job_settle(void *data)
+{
+    struct copy_job *job = data;
+    job->outcome = OUTCOME_FAILED;
+    if (settle(job, &job->error)) job->outcome = OUTCOME_DONE;
+}

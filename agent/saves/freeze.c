@@ -1,0 +1,245 @@
+#include "agent/saves/freeze.h"
+#include "agent/agent_internal.h"
+#include "agent/processes/process_owner.h"
+#include "agent/helpers/warden/kernel/process_tag.h"
+#include "lib/base/proc/proc.h"
+#include "lib/model/spec/spec.h"
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#define ATTEMPTS_MAX 5 /* of a freeze that is interrupted before it is complete */
+
+enum freeze_step { STEP_WAITING, STEP_FREEZING, STEP_FROZEN, STEP_THAWING };
+
+struct freeze {
+    struct agent *agent;
+    char *name;
+    enum freeze_step step;
+    unsigned attempts;
+    freeze_done *done; /* of the current step */
+    void *data;
+};
+
+struct freezes {
+    GHashTable *active; /* name → struct freeze that the warden knows of */
+    GQueue waiting;
+};
+
+/* ---------------------------------------------------------------- freezes */
+
+static void freeze_free(void *data)
+{
+    struct freeze *freeze = data;
+    g_free(freeze->name);
+    g_free(freeze);
+}
+
+struct freezes *freezes_new(void)
+{
+    struct freezes *freezes = g_new0(struct freezes, 1);
+    freezes->active = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, freeze_free);
+    return freezes;
+}
+
+void freezes_free(struct freezes *freezes)
+{
+    if (freezes == NULL) return;
+    g_hash_table_unref(freezes->active);
+    g_queue_clear_full(&freezes->waiting, freeze_free);
+    g_free(freezes);
+}
+
+/* Sending fails only if the warden has died, and the agent then ends too. */
+static void send_request(const struct freeze *freeze, enum warden_message_kind kind)
+{
+    struct warden_link *link = freeze->agent->link;
+    if (link != NULL) warden_link_freeze(link, kind, freeze->name, NULL);
+}
+
+static void begin_waiting(struct freezes *freezes)
+{
+    GList *next = freezes->waiting.head;
+    while (next != NULL && g_hash_table_size(freezes->active) < WARDEN_FREEZES_MAX) {
+        GList *link = next;
+        struct freeze *freeze = link->data;
+        next = link->next;
+        if (g_hash_table_contains(freezes->active, freeze->name)) continue;
+        g_queue_delete_link(&freezes->waiting, link);
+        g_hash_table_insert(freezes->active, freeze->name, freeze);
+        freeze->step = STEP_FREEZING;
+        child_checks_set_frozen(freeze->agent->checks, freeze->name, true);
+        send_request(freeze, WARDEN_FREEZE);
+    }
+}
+
+struct freeze *freeze_begin(struct agent *agent, const char *name, freeze_done *frozen, void *data)
+{
+    struct freeze *freeze = g_new(struct freeze, 1);
+    *freeze = (struct freeze){.agent = agent, .name = g_strdup(name), .done = frozen, .data = data};
+    g_queue_push_tail(&agent->freezes->waiting, freeze);
+    if (agent->link != NULL) begin_waiting(agent->freezes); /* otherwise the agent is closing */
+    return freeze;
+}
+
+void freeze_end(struct freeze *freeze, freeze_done *thawed, void *data)
+{
+    g_assert(freeze->step == STEP_FROZEN);
+    freeze->step = STEP_THAWING;
+    freeze->done = thawed;
+    freeze->data = data;
+    send_request(freeze, WARDEN_THAW);
+}
+
+static const char *error_of(uint32_t result)
+{
+    switch (result) {
+    case WARDEN_FREEZE_OK: return NULL;
+    case WARDEN_FREEZE_INTERRUPTED: return "a process ran while its files were being read";
+    case WARDEN_FREEZE_EXPIRED: return "reading its files took too long";
+    case WARDEN_FREEZE_STUCK: return "one of its processes could not be paused in time";
+    default: return "its processes cannot be paused; see the agent's log";
+    }
+}
+
+static void finish(struct freeze *freeze, const char *error)
+{
+    struct freezes *freezes = freeze->agent->freezes;
+    child_checks_set_frozen(freeze->agent->checks, freeze->name, false);
+    g_hash_table_steal(freezes->active, freeze->name);
+    begin_waiting(freezes);
+    if (freeze->done != NULL) freeze->done(error, freeze->data);
+    freeze_free(freeze);
+}
+
+void freezes_on_response(const struct warden_freeze *message, void *data)
+{
+    struct agent *agent = data;
+    struct freeze *freeze = g_hash_table_lookup(agent->freezes->active, message->name);
+    enum freeze_step expected =
+        message->header.kind == WARDEN_FROZEN ? STEP_FREEZING : STEP_THAWING;
+    if (freeze == NULL || freeze->step != expected) {
+        g_warning("unexpected response to a freeze name=%s", message->name);
+        return;
+    }
+    freeze->attempts++;
+    if (freeze->step == STEP_FREEZING && message->result == WARDEN_FREEZE_OK) {
+        freeze->step = STEP_FROZEN;
+        freeze->done(NULL, freeze->data);
+    } else if (freeze->step == STEP_FREEZING && message->result == WARDEN_FREEZE_INTERRUPTED &&
+               freeze->attempts < ATTEMPTS_MAX) {
+        send_request(freeze, WARDEN_FREEZE);
+    } else {
+        finish(freeze, error_of(message->result));
+    }
+}
+
+/* ---------------------------------------------------------------- mappings */
+
+struct child_processes {
+    struct process_owner owner; /* borrows the next two */
+    char *name, *cgroup;
+};
+
+struct child_processes *child_processes_new(struct agent *agent, const char *name)
+{
+    const Brood__ChildStatus *status = manager_status(agent->manager, name);
+    const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
+    if (status == NULL || !manager_is_alive(agent->manager, name, status->epoch)) return NULL;
+    struct child_processes *processes = g_new(struct child_processes, 1);
+    processes->name = g_strdup(name);
+    processes->cgroup = agent->weak ? NULL : g_strdup(agent->cgroup);
+    processes->owner = (struct process_owner){
+        .cgroup = processes->cgroup,
+        .ends_with_lease = assignment == NULL || spec_ends_with_lease(assignment->spec),
+        .name = processes->name,
+        .epoch = status->epoch,
+        .incarnation = status->incarnation,
+        .pid = status->pid,
+    };
+    return processes;
+}
+
+void child_processes_free(struct child_processes *processes)
+{
+    if (processes == NULL) return;
+    g_free(processes->name);
+    g_free(processes->cgroup);
+    g_free(processes);
+}
+
+static void add_pid(pid_t pid, void *data)
+{
+    GArray *pids = data;
+    for (guint i = 0; i < pids->len; i++)
+        if (g_array_index(pids, pid_t, i) == pid) return;
+    g_array_append_val(pids, pid);
+}
+
+struct orphan_search {
+    uint64_t tag;
+    GArray *pids;
+};
+
+static void add_if_tagged(pid_t pid, void *data)
+{
+    const struct orphan_search *search = data;
+    if (process_tag_get(pid) == search->tag) add_pid(pid, search->pids);
+}
+
+/* Also finds descendants that have left the cgroup or the session. */
+static GArray *find_pids(const struct process_owner *owner)
+{
+    GArray *pids = process_owner_pids(owner);
+    if (owner->pid <= 0) return pids;
+    add_pid(owner->pid, pids);
+    struct orphan_search search = {.tag = process_tag_get(owner->pid), .pids = pids};
+    if (owner->cgroup == NULL && search.tag != 0 && search.tag != process_tag_get(getpid()))
+        proc_each_child(proc_parent(owner->pid), add_if_tagged, &search);
+    for (guint i = 0; i < pids->len; i++)
+        proc_each_child(g_array_index(pids, pid_t, i), add_pid, pids);
+    return pids;
+}
+
+struct mapping_search {
+    GArray *inodes;
+    bool has_read;  /* the mappings of the current process */
+    bool is_hidden; /* those of any process */
+};
+
+/* All threads have the same mappings, but one that has exited shows none. */
+static void read_mappings(pid_t thread, void *data)
+{
+    struct mapping_search *search = data;
+    struct lines lines;
+    if (search->has_read) return;
+    if (!proc_open_lines(thread, "maps", &lines)) {
+        if (errno != ENOENT && errno != ESRCH) search->is_hidden = true;
+        return;
+    }
+    char line[128], mode[8], digits[24];
+    while (lines_next(&lines, line, sizeof line)) {
+        enum { MODE_FIELD = 1, INODE_FIELD = 4 };
+        search->has_read = true;
+        if (!line_field(line, MODE_FIELD, mode, sizeof mode)) continue;
+        if (strchr(mode, 'w') == NULL || strchr(mode, 's') == NULL) continue;
+        if (!line_field(line, INODE_FIELD, digits, sizeof digits)) continue;
+        uint64_t inode = g_ascii_strtoull(digits, NULL, 10);
+        g_array_append_val(search->inodes, inode);
+    }
+    lines_close(&lines);
+}
+
+bool child_processes_list_mapped(const struct child_processes *processes, GArray *inodes)
+{
+    if (processes == NULL) return true;
+    g_autoptr(GArray) pids = find_pids(&processes->owner);
+    struct mapping_search search = {.inodes = inodes};
+    for (guint i = 0; i < pids->len; i++) {
+        pid_t pid = g_array_index(pids, pid_t, i);
+        search.has_read = false;
+        read_mappings(pid, &search);
+        if (!search.has_read) proc_each_thread(pid, read_mappings, &search);
+    }
+    return !search.is_hidden;
+}

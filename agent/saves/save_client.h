@@ -1,0 +1,43 @@
+/* save_client.h — uploads and downloads the objects of saved files, over connections that are kept
+ * open. All functions block; any thread.
+ *
+ * A request tries each server once. ERROR_AGAIN means that a later attempt may succeed, and leaves
+ * it unknown whether an upload was committed. The messages are for users. */
+#ifndef BROOD_AGENT_SAVES_SAVE_CLIENT_H
+#define BROOD_AGENT_SAVES_SAVE_CLIENT_H
+
+#include "agent/saves/file_capture.h"
+#include "lib/model/schema/agent.pb-c.h"
+#include "lib/tls/watch.h"
+
+struct save_client;
+/* Copies the name of the node, and borrows `tls`, which may be NULL. */
+struct save_client *save_client_new(const char *node, struct tls_watch *tls);
+void save_client_free(struct save_client *client);
+
+/* Everything is borrowed for the duration of a call. */
+struct save_request {
+    char *const *servers;   /* URLs without a path; NULL-terminated */
+    const char *cluster_id; /* may be NULL */
+    uint64_t era_id;
+    const Brood__FilesCopy *copy; /* a save follows its version */
+    unsigned failures;            /* of earlier attempts; they extend the time limits */
+    const atomic_bool *cancelled; /* ends the request within about a second */
+};
+
+/* Asks the leader to commit `object` as the next version. `is_final` is as in CommitSave. Returns
+ * the response, for message_free, or NULL. */
+Brood__SaveResponse *save_client_upload(struct save_client *client,
+                                        const struct save_request *request,
+                                        const struct capture_object *object, bool is_final,
+                                        GError **error);
+/* Asks the leader for the newest version, and changes nothing. The result of the response is
+ * FENCED or OUT_OF_SEQUENCE. */
+Brood__SaveResponse *save_client_ask(struct save_client *client, const struct save_request *request,
+                                     GError **error);
+/* Writes an object of about `size_bytes` to the open `file`, and rewinds that. Fails with
+ * ERROR_NOT_FOUND if the object is missing or damaged. */
+bool save_client_download(struct save_client *client, const struct save_request *request,
+                          uint64_t object_id, uint64_t size_bytes, int file, GError **error);
+
+#endif

@@ -1,0 +1,160 @@
+/* saves_internal.h — what the files behind agent/saves/saves.h share. Loop thread only.
+ *
+ * A copy has at most one operation, whose job holds the record and the index meanwhile. Whatever
+ * happens to a copy only changes its fields and its due time; copy_operations.c then chooses the
+ * next operation. */
+#ifndef BROOD_AGENT_SAVES_SAVES_INTERNAL_H
+#define BROOD_AGENT_SAVES_SAVES_INTERNAL_H
+
+#include "agent/agent_internal.h"
+#include "agent/saves/copy_job.h"
+#include "agent/saves/saves.h"
+
+#define COPY_NOT_DUE UINT64_MAX
+
+/* Large directories have threads of their own, so that small ones never wait for them. */
+enum copy_lane { LANE_SMALL, LANE_LARGE, LANES };
+
+struct save_waiter {
+    saves_done *done;
+    void *data;
+};
+
+struct start_wait {
+    void (*ready)(void *data);
+    void *data;
+    struct ownership ownership;
+    bool has_job; /* the copy's job was begun for this start */
+    struct copy_failures failures;
+    char *error; /* of the last attempt */
+};
+
+struct copy {
+    struct saves *saves;
+    char *name;                /* of its record */
+    Brood__CopyRecord *record; /* as of the last operation; NULL: there is none */
+    struct copy_memory memory;
+    enum copy_phase phase;
+    struct copy_job *job;  /* NULL in COPY_IDLE */
+    enum copy_lane lane;   /* of that job, or of the last one */
+    struct freeze *freeze; /* from COPY_FREEZING to COPY_CAPTURING */
+    uint64_t frozen_us;    /* when that was requested */
+    uint64_t due_ms;       /* in COPY_IDLE; see copy_set_due */
+    uint64_t retry_ms;     /* in COPY_FLUSHING: when the failed save is repeated */
+    GList queue_link;      /* in COPY_QUEUED */
+    GList cache_link;      /* in saves->cached while `data` is set */
+
+    struct start_wait *start;    /* NULL: no start is waiting */
+    GSList *waiters;             /* struct save_waiter that need a later look at the directory */
+    GSList *served;              /* those whom the current save will satisfy */
+    enum copy_action removal;    /* COPY_KEEP, or what to do instead of a save */
+    Brood__FilesVersion *newest; /* with COPY_DISPOSE; may be NULL */
+    struct copy_failures failures;
+    uint64_t started_ms; /* of the epoch's first start */
+    uint64_t check_ms;   /* when the next periodic check is due; 0: not chosen yet */
+    unsigned checks;     /* since the last start */
+    char *set_aside;     /* what a start has displaced */
+
+    bool is_fenced;   /* the last save was refused for its token */
+    bool needs_doubt; /* the servers may have lost its version */
+    bool hides_aside; /* `set_aside` has a former child's files, which may have been deleted */
+    bool holds_end;   /* a report waits for the final save */
+    bool owes_sweep;  /* it must be reported once its child has left the node */
+};
+
+struct save_lane {
+    struct job_pool *checks, *restores;
+    GQueue queued;   /* struct copy in COPY_QUEUED */
+    unsigned saving; /* copies from COPY_FREEZING to COPY_UPLOADING */
+};
+
+struct save_counts {
+    uint64_t saves, save_failures, saved_bytes;
+    uint64_t freezes, frozen_us;
+    uint64_t restores, restore_failures, restored_bytes;
+    uint64_t evictions;
+};
+
+enum saves_stage {
+    SAVES_LOADED, /* it is not known yet which processes are alive */
+    SAVES_WORKING,
+    SAVES_CUT_OFF, /* a leave has taken too long: copies are only flushed */
+    SAVES_CLOSED,
+};
+
+/* Whether the servers have been told in this session that all copies were reported. */
+enum sweep_completion { SWEEP_COMPLETE_NONE, SWEEP_COMPLETE_OWED, SWEEP_COMPLETE_SENT };
+
+struct saves {
+    struct agent *agent;
+    struct copy_node *node;
+    enum saves_stage stage;
+    GHashTable *copies; /* name, borrowed from the value → struct copy */
+    GTree *due;         /* struct copy, earliest first */
+    GQueue cached;      /* struct copy that are saved, the least recently used first */
+    GSList *refused;    /* struct save_waiter for whom there is no copy */
+    size_t in_use;      /* copies that a leave waits for */
+    unsigned removals;  /* in progress */
+    struct deadline timer, leave_limit;
+    /* While the timer fires: the earliest time to set it to. Set to now, it starves the loop. */
+    uint64_t next_turn_ms;
+    uint64_t leave_began_ms; /* 0: no leave is waiting */
+    uint64_t era_id;         /* in which the records' versions were committed */
+    struct job_pool *starts, *uploads, *removers;
+    struct save_lane lanes[LANES];
+    struct save_counts counts;
+    struct {
+        struct deadline next;
+        GHashTable *names; /* of the copies to report */
+        GPtrArray *sent;   /* struct swept, of the request in flight; else NULL */
+        enum sweep_completion completes;
+        bool is_for_recovery;   /* until then, the sweeps list everything: see `wants_files` */
+        unsigned listings;      /* of the keys' directories, in progress */
+        GPtrArray *directories; /* Brood__FilesCopy that those have found; not reported yet */
+        guint directories_sent; /* the first ones are in the request in flight */
+        uint64_t all_due_ms;    /* when to report all again */
+        uint64_t all_ms;        /* when that was last begun */
+        uint64_t index;         /* the last sweep_index */
+    } sweep;
+};
+
+/* copy_table.c */
+/* Takes ownership of `record`, which may be NULL. The name must be new. */
+struct copy *copy_add(struct saves *saves, const char *name, Brood__CopyRecord *record);
+/* Frees an idle copy without a record. */
+void copy_remove(struct copy *copy);
+void copy_free(void *copy);
+/* Takes ownership of `record`, which may be NULL. */
+void copy_set_record(struct copy *copy, Brood__CopyRecord *record);
+/* Takes it out of saves->cached, until its record is set again. */
+void copy_uncache(struct copy *copy);
+void copy_set_due(struct copy *copy, uint64_t due_ms);
+/* Makes an idle copy due now. One that is not idle is reviewed when its operation ends. */
+void copy_wake(struct copy *copy);
+int copy_compare_due(const void *one, const void *other);
+/* Sets the timer for the copy that is due first. */
+void saves_set_timer(struct saves *saves);
+/* Whether it may have changes that the agent should save. */
+bool copy_is_unsaved(const struct copy *copy);
+/* Whether the epoch that has last used it cannot have another process. */
+bool copy_is_over(const struct copy *copy);
+/* Whether the end of that epoch must wait for it. */
+bool copy_awaits_final_save(const struct copy *copy);
+/* Calls and frees a list of struct save_waiter. */
+void save_waiters_finish(GSList *waiters, const char *error);
+
+/* copy_sweep.c */
+void sweep_open(struct saves *saves);
+void sweep_close(struct saves *saves);
+/* Schedules the periodic sweep, which pauses while the node has no copies. */
+void sweep_resume(struct saves *saves);
+/* Reports the copy soon, or else when its child has left the node. */
+void sweep_add(struct copy *copy);
+
+/* copy_operations.c */
+/* Begins the next operation of an idle copy that is due, or sets its due time. May free it. */
+void copy_advance(struct copy *copy);
+/* Makes the current operation end soon. */
+void copy_interrupt(struct copy *copy);
+
+#endif

@@ -1,0 +1,44 @@
+/* eviction.h — the unused workers of this node, in the order in which they give way to others
+ * (docs/design/workers.md#the-cache). The leader chooses among those of all nodes. The agent
+ * chooses by itself only when the machine runs out of memory. Loop thread only. */
+#ifndef BROOD_AGENT_SLEEP_EVICTION_H
+#define BROOD_AGENT_SLEEP_EVICTION_H
+
+#include "agent/messages/states.h"
+#include "lib/model/json/json_text.h"
+
+struct eviction_hooks {
+    void *data;
+    /* Since when the worker has been unused (clock_boot_ms); UINT64_MAX if it cannot sleep now. */
+    uint64_t (*unused_since_ms)(const char *name, void *data);
+    /* Begins an idle stop, which may still be declined. Returns false if it has not begun. */
+    bool (*begin_sleep)(const char *name, void *data);
+};
+
+struct eviction;
+/* Borrows `manager` and `states`. */
+struct eviction *eviction_open(uv_loop_t *loop, const struct manager *manager,
+                               const struct states *states, const struct eviction_hooks *hooks);
+/* Freed by the loop's next turn. Accepts NULL. */
+void eviction_close(struct eviction *eviction);
+
+/* Call when a child's status changes. Ignores NULL, and any child but a worker. */
+void eviction_track(struct eviction *eviction, const Brood__Assignment *assignment);
+/* A call or a visitor has reached the child. Like the next two, this ignores any but a worker. */
+void eviction_record_request(struct eviction *eviction, const char *name);
+/* The child may be in use for `duration_ms` in a way that the agent cannot see. */
+void eviction_protect(struct eviction *eviction, const char *name, uint64_t duration_ms);
+/* The child's assignment has ended. */
+void eviction_forget(struct eviction *eviction, const char *name);
+/* Compares the machine's available memory with its reserve soon, and then for as long as workers
+ * give way because of it. Call it when the use of memory may have grown. */
+void eviction_review_memory(struct eviction *eviction);
+
+/* Returns the UnusedWorkers for an UnusedQuery, both in JSON, for g_free. An invalid query gets an
+ * empty list. For the cost, see use_order_find. */
+char *eviction_list_unused(struct eviction *eviction, struct json_text query);
+/* Begins to put this epoch of a worker to sleep, unless that has begun. Returns false if it cannot
+ * give way now, or has just declined to. */
+bool eviction_evict(struct eviction *eviction, const char *name, uint64_t epoch);
+
+#endif

@@ -1,0 +1,63 @@
+#include "agent/users/decide/user_report.h"
+#include "lib/base/each.h"
+#include "lib/model/spec/isolation.h"
+#include "lib/model/spec/spec.h"
+#include <string.h>
+
+#define FIRST_UNPRIVILEGED_PORT 1024
+
+static bool mentions_permission(const char *text)
+{
+    static const char *const phrases[] = {"permission", "denied", "not permitted", "EACCES",
+                                          "EPERM"};
+    for (size_t i = 0; i < G_N_ELEMENTS(phrases); i++)
+        if (strcasestr(text, phrases[i]) != NULL) return true;
+    return false;
+}
+
+static bool may_be_due_to_isolation(const char *text, const Brood__ChildSpec *spec)
+{
+    return spec_is_isolated(spec) &&
+           (strcasestr(text, "read-only file") != NULL || strstr(text, "/tmp/") != NULL);
+}
+
+static bool lacks_port_capability(const Brood__ChildSpec *spec)
+{
+    if (spec_process(spec)->n_ambient_capabilities > 0) return false;
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (port->value != 0 && port->value < FIRST_UNPRIVILEGED_PORT) return true;
+    return false;
+}
+
+/* Without `always`, only a text that mentions a permission is changed. */
+static void name_user(char **text, bool always, const char *user, const Brood__ChildSpec *spec,
+                      GPtrArray *texts)
+{
+    if (*text == NULL) return;
+    if (!always && !mentions_permission(*text)) return;
+    const char *advice = "";
+    if (lacks_port_capability(spec))
+        advice =
+            "; a port below 1024 may need CAP_NET_BIND_SERVICE in process.ambient_capabilities";
+    else if (may_be_due_to_isolation(*text, spec))
+        advice = "; an isolated child has its own /tmp, and keeps its files in BROOD_DATA_DIR";
+    *text = g_strdup_printf("%s (the child's user is '%s'%s)", *text, user, advice);
+    g_ptr_array_add(texts, *text);
+}
+
+void user_report_fill(Brood__ChildStatus *report, const Brood__ChildSpec *spec,
+                      const char *own_user, bool is_dynamic, GPtrArray *texts)
+{
+    const char *user = report->user;
+    if (user == NULL) return;
+    if (spec->user != NULL || strcmp(user, own_user) == 0) report->user = NULL;
+    if (strcmp(user, "root") == 0) return;
+    /* A program may describe its error in other words, or only in its log. If its author has not
+     * chosen the user, that user is a likely cause of any error exit. */
+    bool is_suspect = is_dynamic && report->last_exit != NULL && report->last_exit->code > 0;
+    bool has_crashed = report->failure == BROOD__CHILD_STATUS__FAILURE__CRASH;
+    name_user(&report->reason, is_suspect && has_crashed, user, spec, texts);
+    name_user(&report->last_failure, is_suspect, user, spec, texts);
+    name_user(&report->reload_error, false, user, spec, texts);
+    name_user(&report->stop_error, false, user, spec, texts);
+}

@@ -1,0 +1,512 @@
+/* The writer of a stored state, against a leader that loses requests and responses. */
+#include "agent/messages/decide/state_writer.h"
+#include "lib/base/message.h"
+#include "lib/model/state_patch.h"
+#include "tests/unit/agent/suites.h"
+#include <stdlib.h>
+#include <string.h>
+
+static struct state_writer *writer;
+static struct stored_state *stored; /* at the leader */
+static uint64_t last_id, date_ms;
+
+static void set_up(void)
+{
+    writer = state_writer_new(true);
+    date_ms = 1000000;
+    last_id = 1;
+    state_writer_load(writer, &(Brood__StoredState)BROOD__STORED_STATE__INIT);
+    state_writer_begin_process(writer, MARK_NEW);
+}
+
+static void tear_down(void)
+{
+    state_writer_free(writer);
+    g_clear_pointer(&stored, stored_state_unref);
+}
+
+/* `text` has single quotes, and a role for each object. */
+static enum write_outcome take_line(const char *text, const enum line_role *roles)
+{
+    g_autofree char *json = g_strdelimit(g_strdup(text), "'", '"');
+    g_autoptr(GArray) lines = channel_line_parse(json, strlen(json), NULL);
+    for (guint i = 0; i < lines->len; i++)
+        g_array_index(lines, struct channel_line, i).role = roles[i];
+    return state_writer_take_lines(writer, lines, &(struct line_context){.date_ms = date_ms});
+}
+#define TAKE(text, ...) take_line(text, (const enum line_role[]){__VA_ARGS__})
+
+static enum write_outcome take(enum line_role role, const char *members)
+{
+    g_autofree char *text =
+        g_strdup_printf("{'type':'any','id':%" G_GUINT64_FORMAT ",%s}", last_id, members);
+    return TAKE(text, role);
+}
+
+/* Does what the leader does with a request. */
+static void apply(const Brood__StateRequest *request, Brood__StateResponse *response)
+{
+    Brood__StoredState change = *request->change;
+    g_autofree char *patched = NULL;
+    if (request->patch != NULL && stored->index != request->patch->base_index) {
+        response->refusal = BROOD__STATE_RESPONSE__REFUSAL__STALE_PATCH;
+        return;
+    }
+    if (request->patch != NULL)
+        change.text = patched = state_patch_apply(
+            (struct json_text){stored_state_text(stored), stored->text_size}, request->patch);
+    MESSAGE_SET(&change, index, (stored != NULL ? stored->index : 0) + 1);
+    MESSAGE_SET(response, index, change.index);
+    stored_state_update(&stored, &change);
+}
+
+static void finish_request(Brood__StateRequest *request, bool is_applied, bool is_answered)
+{
+    g_assert(request->change != NULL ? stored_state_check(request->change, NULL)
+                                     : request->has_served);
+    g_assert(brood__state_request__get_packed_size(request) < LIMIT_COMMAND_BYTES / 2);
+    Brood__StateResponse response = BROOD__STATE_RESPONSE__INIT;
+    if (is_applied && request->change != NULL) apply(request, &response);
+    if (is_applied && is_answered) state_writer_end_request(writer, &response);
+    else state_writer_fail_request(writer, !is_answered);
+    message_free(request);
+}
+
+static void commit(void)
+{
+    finish_request(state_writer_begin_request(writer), true, true);
+}
+
+static enum receipt_kind replayed; /* by the last call with ADMISSION_REPLAY */
+
+/* A call with the key `number`. If it is delivered, it has the id `last_id`. */
+static enum admission begin_call(int number, uint32_t since_s)
+{
+    char id[RECEIPT_ID_SIZE + 1];
+    g_snprintf(id, sizeof id, "%08x%024d", (unsigned)number * 2654435761u, 0);
+    struct call_receipt receipt;
+    struct arrival arrival = {.receipt_id = id, .since_s = since_s, .date_ms = date_ms};
+    enum admission admission = state_writer_admit(writer, &arrival, &receipt);
+    if (admission == ADMISSION_REPLAY) {
+        g_assert(stored_state_find_receipt(stored, id).kind != RECEIPT_NONE);
+        replayed = receipt.kind;
+    }
+    if (admission != ADMISSION_DELIVER) return admission;
+    last_id += 2;
+    state_writer_begin_call(writer, last_id, id, 0);
+    return admission;
+}
+
+/* A counter's call. Its reply is padded to `reply_size` bytes. */
+static enum admission increment(int number, int *total, int reply_size)
+{
+    enum admission admission = begin_call(number, 0);
+    if (admission != ADMISSION_DELIVER) return admission;
+    *total += 1;
+    g_autofree char *members =
+        g_strdup_printf("'state':%d,'body':'%*s'", *total, reply_size - 2, "");
+    g_assert(take(LINE_REPLY, members) == WRITE_PENDING);
+    return admission;
+}
+
+static int number_in(const char *text)
+{
+    return text != NULL ? atoi(text) : 0;
+}
+
+START_TEST(each_key_counts_once_and_a_clean_process_has_the_stored_state)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    Brood__StateRequest *request = NULL;
+    int total = 0;
+    for (int step = 0; step < 2000; step++) {
+        int choice = g_rand_int_range(random, 0, 10);
+        if (choice < 4) {
+            increment(g_rand_int_range(random, 0, 300), &total, 2);
+        } else if (choice == 4) {
+            state_writer_begin_process(writer, MARK_NEW);
+            total = number_in(state_writer_text(writer));
+            state_writer_set_delivered(writer);
+        } else if (choice == 5 && state_writer_timeout_ms(writer) != UINT64_MAX) {
+            state_writer_time_out(writer);
+        } else if (request != NULL) {
+            finish_request(g_steal_pointer(&request), choice % 2 == 0, choice > 7);
+        } else if (state_writer_has_request(writer)) {
+            request = state_writer_begin_request(writer);
+        } else {
+            state_writer_resynchronize(writer);
+        }
+        int stored_total = number_in(stored_state_text(stored));
+        g_assert_cmpint(stored_total, ==, stored != NULL ? stored->receipt_count : 0);
+        if (state_writer_mark(writer) == MARK_CLEAN) g_assert_cmpint(total, ==, stored_total);
+    }
+    message_free(request);
+    ck_assert_int_gt(total, 50);
+    ck_assert_int_le(total, 300);
+}
+END_TEST
+
+static void increment_all(int first, int count, int reply_size)
+{
+    for (int key = first, total = first; key < first + count; key++) {
+        g_assert(increment(key, &total, reply_size) == ADMISSION_DELIVER);
+        if (key % 100 == 0) commit();
+    }
+    if (state_writer_has_request(writer)) commit();
+}
+
+START_TEST(a_key_outlasts_its_reply_and_is_forgotten_only_after_its_time)
+{
+    int count = _i == 0 ? 5000 : 100;
+    increment_all(0, count, _i == 0 ? 2 : 4096);
+    for (int key = 0; key < count; key++)
+        g_assert(begin_call(key, 0) == ADMISSION_REPLAY);
+    ck_assert_int_eq(replayed, RECEIPT_REPLY);
+    begin_call(0, 0);
+    ck_assert_int_eq(replayed, RECEIPT_NO_REPLY);
+    ck_assert_uint_eq(stored_state_size(stored), strlen(stored_state_text(stored)));
+
+    uint32_t first_s = (uint32_t)(date_ms / 1000);
+    date_ms += LIMIT_RECEIPT_S * 1000;
+    increment_all(count, 2000, 2);
+    ck_assert_int_eq(begin_call(0, 0), ADMISSION_REPLAY);
+    date_ms += 1000;
+    increment_all(count + 2000, 2000, 2);
+    ck_assert_int_eq(begin_call(0, first_s), ADMISSION_FORGOTTEN);
+    ck_assert_int_eq(begin_call(0, 0), ADMISSION_DELIVER);
+}
+END_TEST
+
+START_TEST(too_many_keys_refuse_calls_and_all_of_them_return_after_a_restore)
+{
+    increment_all(0, LIMIT_CURRENT_RECEIPTS, 2);
+    ck_assert_int_eq(begin_call(LIMIT_CURRENT_RECEIPTS, 0), ADMISSION_TOO_MANY_KEYS);
+    g_clear_pointer(&stored, stored_state_unref);
+    state_writer_resynchronize(writer);
+    while (state_writer_has_request(writer))
+        commit();
+    ck_assert_uint_eq(stored_state_count_receipts(stored), LIMIT_CURRENT_RECEIPTS);
+    date_ms += (LIMIT_RECEIPT_S + 1) * 1000;
+    ck_assert_int_eq(begin_call(LIMIT_CURRENT_RECEIPTS, 0), ADMISSION_DELIVER);
+}
+END_TEST
+
+START_TEST(a_call_with_a_stored_part_is_never_repeated)
+{
+    static const struct {
+        const char *line;
+        enum line_role role;
+        enum admission of_first, of_second;
+    } rows[] = {
+        {"{'type':'save','state':1}", LINE_SAVE, ADMISSION_REPLAY, ADMISSION_REPLAY},
+        {"{'type':'save','state':1,'calls':[3]}", LINE_SAVE, ADMISSION_REPLAY, ADMISSION_DELIVER},
+        {"{'type':'send','to':'a','body':1}", LINE_SEND, ADMISSION_REPLAY, ADMISSION_REPLAY},
+        {"{'type':'call','to':'a','body':1}", LINE_CALL, ADMISSION_REPLAY, ADMISSION_REPLAY},
+        {"{'type':'reply','id':3}", LINE_REPLY, ADMISSION_REPLAY, ADMISSION_DELIVER},
+        {"{'type':'reply','id':3,'error':'no'}", LINE_REPLY, ADMISSION_REPLAY, ADMISSION_DELIVER},
+        {"{'type':'reply','id':3,'error':{'code':'exception'}}", LINE_REPLY, ADMISSION_DELIVER,
+         ADMISSION_DELIVER},
+    };
+    begin_call(1, 0);
+    begin_call(2, 0);
+    TAKE(rows[_i].line, rows[_i].role);
+    if (state_writer_has_request(writer)) commit();
+    ck_assert_int_eq(begin_call(2, 0), ADMISSION_IN_PROGRESS);
+    state_writer_begin_process(writer, MARK_NEW);
+    state_writer_set_delivered(writer);
+    ck_assert_int_eq(begin_call(1, 0), rows[_i].of_first);
+    ck_assert_int_eq(begin_call(2, 0), rows[_i].of_second);
+}
+END_TEST
+
+START_TEST(a_new_agent_refuses_a_save_that_may_belong_to_a_call_of_the_previous_one)
+{
+    begin_call(1, 0);
+    ck_assert_int_eq(state_writer_mark(writer), MARK_IN_CALL);
+    state_writer_begin_process(writer, MARK_IN_CALL);
+    ck_assert_int_eq(TAKE("{'type':'save','state':1,'calls':[]}", LINE_SAVE), WRITE_PENDING);
+    ck_assert_int_eq(TAKE("{'type':'save','state':2}", LINE_SAVE), WRITE_DISCARDED);
+    ck_assert_str_eq(state_writer_text(writer), "1");
+}
+END_TEST
+
+START_TEST(a_group_is_stored_whole_or_not_at_all)
+{
+    ck_assert_int_eq(
+        TAKE("[{'type':'save','state':1},{'type':'send','body':1}]", LINE_SAVE, LINE_SEND),
+        WRITE_INVALID);
+    ck_assert(!state_writer_has_request(writer));
+}
+END_TEST
+
+/* Returns the last character of each deliverable message's body. Ends the first one. */
+static char *deliver_first(void)
+{
+    g_autoptr(GArray) messages = state_writer_review_outbox(writer);
+    GString *bodies = g_string_new(NULL);
+    for (guint i = 0; messages != NULL && i < messages->len; i++) {
+        struct json_text line = g_array_index(messages, struct outbox_message, i).line;
+        g_string_append_c(bodies, line.text[line.size - 2]);
+    }
+    if (bodies->len > 0)
+        state_writer_end_send(writer, g_array_index(messages, struct outbox_message, 0).id);
+    return g_string_free(bodies, FALSE);
+}
+
+START_TEST(messages_leave_after_their_commit_and_in_order_for_each_recipient)
+{
+    static const char *const expected[] = {"", "134", "234", "34", "4", ""};
+    TAKE("[{'type':'send','to':'a','body':1},{'type':'send','to':'a','body':2},"
+         "{'type':'send','to':'a','key':'b','body':3},{'type':'send','id':1,'to':'a','body':4}]",
+         LINE_SEND, LINE_SEND, LINE_SEND, LINE_SEND);
+    for (size_t i = 0; i < G_N_ELEMENTS(expected); i++) {
+        g_autofree char *bodies = deliver_first();
+        ck_assert_str_eq(bodies, expected[i]);
+        if (i > 0) continue;
+        commit();
+        ck_assert_uint_eq(stored_state_due_ms(stored), date_ms);
+    }
+    commit();
+    ck_assert_uint_eq(stored_state_due_ms(stored), 0);
+}
+END_TEST
+
+static uint32_t review_since_s(void)
+{
+    g_autoptr(GArray) messages = state_writer_review_outbox(writer);
+    return g_array_index(messages, struct outbox_message, 0).since_s;
+}
+
+START_TEST(a_parked_message_and_those_behind_it_need_a_commit_before_an_attempt)
+{
+    TAKE("[{'type':'send','to':'a','body':1},{'type':'send','to':'a','body':2}]", LINE_SEND,
+         LINE_SEND);
+    commit();
+    g_autoptr(GArray) messages = state_writer_review_outbox(writer);
+    struct outbox_message first = g_array_index(messages, struct outbox_message, 0);
+    ck_assert_uint_eq(first.since_s, date_ms / 1000);
+    state_writer_set_send_since(writer, first.id, 0);
+    commit();
+    state_writer_set_send_since(writer, first.id, 5000);
+    ck_assert_uint_eq(review_since_s(), 0);
+    commit();
+    ck_assert_uint_eq(review_since_s(), 5000);
+    state_writer_end_send(writer, first.id);
+    ck_assert_uint_eq(review_since_s(), 0);
+}
+END_TEST
+
+START_TEST(an_old_receipt_still_says_how_its_call_has_ended)
+{
+    begin_call(-1, 0);
+    take(LINE_REPLY, "'error':'no'");
+    begin_call(-2, 0);
+    take(LINE_SAVE, "'state':0");
+    state_writer_begin_process(writer, MARK_CLEAN);
+    increment_all(0, _i == 0 ? 2000 : 100, _i == 0 ? 2 : 4096);
+    begin_call(-1, 0);
+    ck_assert_int_eq(replayed, RECEIPT_NO_ERROR);
+    begin_call(-2, 0);
+    ck_assert_int_eq(replayed, RECEIPT_BEGUN);
+}
+END_TEST
+
+START_TEST(a_small_change_is_sent_as_a_patch_unless_the_base_is_in_doubt)
+{
+    static const struct {
+        bool is_patch, is_answered, loses_base;
+    } steps[] = {{false, true, false}, {true, true, false}, {true, false, false},
+                 {false, true, false}, {true, true, true},  {false, true, false}};
+    for (size_t i = 0; i < G_N_ELEMENTS(steps); i++) {
+        g_autofree char *members = g_strdup_printf("'state':[%zu,'%30000s']", i, "");
+        take(LINE_SAVE, members);
+        Brood__StateRequest *request = state_writer_begin_request(writer);
+        ck_assert_int_eq(brood__state_request__get_packed_size(request) < 100, steps[i].is_patch);
+        if (steps[i].loses_base) stored->index = 1;
+        finish_request(request, true, steps[i].is_answered);
+        ck_assert_int_eq(strcmp(stored_state_text(stored), state_writer_text(writer)) != 0,
+                         steps[i].loses_base);
+    }
+}
+END_TEST
+
+START_TEST(an_alarm_that_is_set_to_the_same_time_or_has_failed_remains)
+{
+    last_id = 2;
+    take(LINE_SAVE, "'alarm_at':5");
+    commit();
+    state_writer_begin_alarm(writer, last_id);
+    if (_i == 0) take(LINE_SAVE, "'alarm_at':5");
+    take(LINE_REPLY, (const char *[]){"'body':1", "'alarm_at':5", "'error':'later'"}[_i]);
+    ck_assert_uint_eq(state_writer_next_alarm_ms(writer), 5);
+}
+END_TEST
+
+START_TEST(the_reply_to_an_alarm_clears_only_that_alarm)
+{
+    last_id = 2;
+    take(LINE_SAVE, "\"alarm_at\":5");
+    ck_assert_uint_eq(state_writer_next_alarm_ms(writer), 0);
+    commit();
+    ck_assert_uint_eq(state_writer_next_alarm_ms(writer), 5);
+    state_writer_begin_alarm(writer, last_id);
+    take(LINE_SAVE, "\"alarm_at\":9");
+    take(LINE_REPLY, "\"body\":null");
+    commit();
+    ck_assert_uint_eq(stored->alarm_at_ms, 9);
+    state_writer_begin_alarm(writer, last_id);
+    take(LINE_REPLY, "\"body\":null");
+    commit();
+    ck_assert_uint_eq(stored->alarm_at_ms, 0);
+}
+END_TEST
+
+START_TEST(a_process_cannot_overwrite_a_state_that_it_has_not_been_sent)
+{
+    take(LINE_SAVE, "\"state\":7");
+    commit();
+    ck_assert_int_eq(take(LINE_SAVE, "\"state\":7"), WRITE_COMMITTED);
+    state_writer_begin_process(writer, MARK_NEW);
+    ck_assert_int_eq(take(LINE_SAVE, "\"state\":0"), WRITE_DISCARDED);
+    ck_assert(!state_writer_has_request(writer));
+}
+END_TEST
+
+static void refuse(Brood__StateResponse__Refusal refusal)
+{
+    Brood__StateResponse response = BROOD__STATE_RESPONSE__INIT;
+    response.refusal = refusal;
+    message_free(state_writer_begin_request(writer));
+    ck_assert_int_ne(state_writer_end_request(writer, &response), WRITE_COMMITTED);
+}
+
+START_TEST(a_save_outlasts_a_full_disk_and_a_restore_that_has_lost_the_child)
+{
+    take(LINE_SAVE, "\"state\":7");
+    refuse(BROOD__STATE_RESPONSE__REFUSAL__NO_SPACE);
+    commit();
+    g_clear_pointer(&stored, stored_state_unref);
+    state_writer_resynchronize(writer);
+    refuse(BROOD__STATE_RESPONSE__REFUSAL__NOT_ASSIGNED);
+    state_writer_resynchronize(writer);
+    commit();
+    ck_assert_str_eq(stored_state_text(stored), "7");
+    ck_assert_int_eq(state_writer_mark(writer), MARK_CLEAN);
+}
+END_TEST
+
+/* Commits the next request, and returns whether it has ended the trial. */
+static bool commit_ends_trial(void)
+{
+    Brood__StateRequest *request = state_writer_begin_request(writer);
+    bool has_served = request->has_served;
+    finish_request(request, true, true);
+    return has_served;
+}
+
+START_TEST(the_first_reply_of_a_trial_waits_until_the_servers_know_of_it)
+{
+    bool has_files = _i == 1;
+    last_id = 2;
+    state_writer_begin_trial(writer, has_files);
+    take(LINE_SAVE, has_files ? "\"alarm_at\":5" : "\"state\":7,\"alarm_at\":5");
+    ck_assert(!commit_ends_trial());
+    state_writer_begin_alarm(writer, last_id);
+    take(LINE_REPLY, "\"body\":null");
+    ck_assert(!commit_ends_trial());
+
+    last_id = 4;
+    ck_assert_int_eq(take(LINE_REPLY, "\"body\":7"), WRITE_PENDING);
+    finish_request(state_writer_begin_request(writer), false, true);
+    ck_assert_int_eq(state_writer_time_out(writer), WRITE_UNKNOWN);
+    ck_assert_int_eq(state_writer_mark(writer), MARK_DIRTY);
+    ck_assert(commit_ends_trial());
+    ck_assert_int_eq(state_writer_mark(writer), MARK_CLEAN);
+    ck_assert_int_eq(take(LINE_REPLY, "\"body\":7"), WRITE_COMMITTED);
+    ck_assert(!state_writer_has_request(writer));
+}
+END_TEST
+
+START_TEST(a_trial_without_data_replies_at_once_and_ends_even_if_its_write_is_dropped)
+{
+    last_id = 2;
+    state_writer_begin_trial(writer, false);
+    ck_assert_int_eq(take(LINE_REPLY, "\"body\":0"), WRITE_COMMITTED);
+    ck_assert_int_eq(take(LINE_REPLY, "\"state\":1"), WRITE_PENDING);
+    ck_assert_int_eq(state_writer_time_out(writer), WRITE_NO_QUORUM);
+    ck_assert(commit_ends_trial());
+    ck_assert_ptr_null(stored);
+}
+END_TEST
+
+START_TEST(a_message_that_has_taken_effect_is_never_returned)
+{
+    bool is_awaited = _i == 1;
+    struct send_failure failure = {
+        .code = "too_large", .is_delivered = true, .attempts = 9, .is_backed_up = true};
+    ck_assert_int_eq(outbox_step_after(&failure, is_awaited), SEND_AGAIN);
+    failure.was_too_large = true; /* so it was the state, and not the reply */
+    ck_assert_int_eq(outbox_step_after(&failure, is_awaited), SEND_REFUSED);
+    failure.code = "gone";
+    ck_assert_int_eq(outbox_step_after(&failure, is_awaited), SEND_DONE);
+}
+END_TEST
+
+START_TEST(a_message_is_repeated_while_its_recipient_fails_or_is_down)
+{
+    const struct send_failure raised = {
+        .code = "rejected", .is_transient_error = true, .attempts = 99};
+    const struct send_failure down = {.code = "unavailable", .attempts = 99, .is_backed_up = true};
+    ck_assert_int_eq(outbox_step_after(&raised, false), SEND_AGAIN);
+    ck_assert_int_eq(outbox_step_after(&raised, true), SEND_REFUSED);
+    ck_assert_int_eq(outbox_step_after(&down, false), SEND_AGAIN);
+}
+END_TEST
+
+START_TEST(receipts_expire_although_the_state_is_deleted_again_and_again)
+{
+    for (uint32_t life = 1; life <= 10; life++) {
+        g_autofree char *id = g_strnfill(RECEIPT_ID_SIZE, "0123456789a"[life]);
+        g_autoptr(GString) receipts = g_string_new(NULL);
+        receipt_lines_append(receipts, id, life * LIMIT_RECEIPT_S,
+                             (struct call_receipt){.kind = RECEIPT_NO_REPLY});
+        Brood__StoredState change = BROOD__STORED_STATE__INIT;
+        change.receipts = receipts->str;
+        MESSAGE_SET(&change, receipt_total, 1);
+        stored_state_update(&stored, &change);
+        g_autoptr(stored_state_scope) deleted = stored;
+        stored = stored_state_without_data(deleted);
+        ck_assert_uint_eq(stored_state_count_receipts(stored), MIN(life, 2));
+    }
+}
+END_TEST
+
+Suite *suite_state_writer(void)
+{
+    Suite *suite = suite_create("state_writer");
+    TCase *tests = tcase_create("state_writer");
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_loop_test(tests, each_key_counts_once_and_a_clean_process_has_the_stored_state, 0, 5);
+    tcase_set_timeout(tests, 300);
+    tcase_add_loop_test(tests, a_key_outlasts_its_reply_and_is_forgotten_only_after_its_time, 0, 2);
+    tcase_add_test(tests, too_many_keys_refuse_calls_and_all_of_them_return_after_a_restore);
+    tcase_add_loop_test(tests, a_call_with_a_stored_part_is_never_repeated, 0, 7);
+    tcase_add_test(tests, a_new_agent_refuses_a_save_that_may_belong_to_a_call_of_the_previous_one);
+    tcase_add_test(tests, a_group_is_stored_whole_or_not_at_all);
+    tcase_add_test(tests, messages_leave_after_their_commit_and_in_order_for_each_recipient);
+    tcase_add_test(tests, a_parked_message_and_those_behind_it_need_a_commit_before_an_attempt);
+    tcase_add_loop_test(tests, an_old_receipt_still_says_how_its_call_has_ended, 0, 2);
+    tcase_add_test(tests, a_small_change_is_sent_as_a_patch_unless_the_base_is_in_doubt);
+    tcase_add_loop_test(tests, an_alarm_that_is_set_to_the_same_time_or_has_failed_remains, 0, 3);
+    tcase_add_test(tests, the_reply_to_an_alarm_clears_only_that_alarm);
+    tcase_add_test(tests, a_process_cannot_overwrite_a_state_that_it_has_not_been_sent);
+    tcase_add_test(tests, a_save_outlasts_a_full_disk_and_a_restore_that_has_lost_the_child);
+    tcase_add_loop_test(tests, the_first_reply_of_a_trial_waits_until_the_servers_know_of_it, 0, 2);
+    tcase_add_test(tests,
+                   a_trial_without_data_replies_at_once_and_ends_even_if_its_write_is_dropped);
+    tcase_add_loop_test(tests, a_message_that_has_taken_effect_is_never_returned, 0, 2);
+    tcase_add_test(tests, a_message_is_repeated_while_its_recipient_fails_or_is_down);
+    tcase_add_test(tests, receipts_expire_although_the_state_is_deleted_again_and_again);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
