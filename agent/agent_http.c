@@ -1,9 +1,9 @@
 #include "agent/agent_http.h"
-#include "lib/base/quota.h"
 #include "agent/logs/log_request.h"
 #include "agent/messages/server_link.h"
 #include "lib/base/message.h"
 #include "lib/base/origin.h"
+#include "lib/base/quota.h"
 #include "lib/httpd/call_link.h"
 #include "lib/httpd/connections.h"
 #include "lib/httpd/driver.h"
@@ -246,7 +246,7 @@ static enum MHD_Result begin_exec(struct agent_http *http, struct MHD_Connection
     return MHD_YES;
 }
 
-static void on_files(const Brood__NodeData *list, const struct fault *fault, void *data)
+static void on_directories(const Brood__NodeData *list, const struct fault *fault, void *data)
 {
     struct pending *pending = data;
     g_autofree char *text = json_encode_text(&list->base, NULL);
@@ -256,8 +256,8 @@ static void on_files(const Brood__NodeData *list, const struct fault *fault, voi
     wake(pending->http);
 }
 
-static enum MHD_Result begin_files(struct agent_http *http, struct MHD_Connection *connection,
-                                   const char *method, void **slot)
+static enum MHD_Result begin_directories(struct agent_http *http, struct MHD_Connection *connection,
+                                         const char *method, void **slot)
 {
     const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "name");
     if (!knows_instance(http, connection))
@@ -268,7 +268,7 @@ static enum MHD_Result begin_files(struct agent_http *http, struct MHD_Connectio
         return respond_overloaded(connection);
     struct pending *pending = *slot =
         pending_open(http, connection, (struct pending){.http = http});
-    if (!child_directories_begin(http->hooks.files, name, on_files, pending))
+    if (!child_directories_begin(http->hooks.directories, name, on_directories, pending))
         return respond_problem(connection, FAULT_CONFLICT, "",
                                "the files are in use, or are already being deleted");
     pending->suspended = connection;
@@ -405,7 +405,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         *body_size = 0; /* no route accepts a body */
         return MHD_YES;
     }
-    if (strcmp(path, PATH_DATA) == 0) return begin_files(http, connection, method, slot);
+    if (strcmp(path, PATH_DATA) == 0) return begin_directories(http, connection, method, slot);
     if (strcmp(path, PATH_SAVE) == 0) return begin_save(http, connection, method, slot);
     bool is_live = strcmp(path, "/livez") == 0, is_usage = strcmp(path, PATH_USAGE) == 0;
     bool is_metrics = strcmp(path, PATH_METRICS) == 0;

@@ -5,10 +5,11 @@
  *     GET /v1/children/{name}/logs?stream=stdout|stderr|both&tail=100&follow&epoch=N&until=N
  *     GET /v1/children/{name}/exec?instance=ID&..., a WebSocket: see exec_session.h
  *     GET /v1/messages, which upgrades the connection: see server_link.h
- *     GET /v1/routes, likewise for a proxy, which has a ticket instead of a certificate: see
- * exposure.h GET /v1/usage?name=CHILD&history=0|1 GET /v1/data?instance=ID, and DELETE
- * /v1/data?instance=ID&name=CHILD POST /v1/save?instance=ID&name=CHILD&epoch=N, which responds once
- * its files are saved GET /metrics?workers GET /livez
+ *     GET /v1/routes, likewise for a proxy, which has a ticket: see exposure.h
+ *     GET /v1/usage?name=CHILD&history=0|1
+ *     GET /v1/data?instance=ID, and DELETE /v1/data?instance=ID&name=CHILD
+ *     POST /v1/save?instance=ID&name=CHILD&epoch=N, which responds once its files are saved
+ *     GET /metrics?workers, and GET /livez
  *
  * `until` leaves out later epochs. With it or `epoch`, what is followed ends when that epoch is
  * over.
@@ -18,13 +19,13 @@
 #ifndef BROOD_AGENT_AGENT_HTTP_H
 #define BROOD_AGENT_AGENT_HTTP_H
 
-#include "agent/local_data/child_directories.h"
-#include "agent/sleep/eviction.h"
 #include "agent/exec/exec_session.h"
 #include "agent/exposure/exposure.h"
+#include "agent/local_data/child_directories.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
 #include "agent/saves/saves.h"
+#include "agent/sleep/eviction.h"
 #include "agent/usage/usage.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
@@ -50,7 +51,7 @@ struct agent_http_hooks {
     struct usage *usage;
     const struct saves *saves;
     const char *instance; /* only its servers know it, which protects the data even without TLS */
-    struct child_directories *files; /* none of its callbacks may follow agent_http_close */
+    struct child_directories *directories; /* none of its callbacks may follow agent_http_close */
 };
 
 struct agent_http;

@@ -19,8 +19,7 @@
  * immediately, and with the old record the next agent would start it here too. */
 static bool may_report(struct agent *agent, const Brood__ChildStatus *status)
 {
-    if (!status->ended || !g_hash_table_contains(agent->unsaved, status->name)) return true;
-    return agent_save_or_retry(agent, status->name);
+    return !status->ended || child_records_flush(agent->records, status->name);
 }
 
 /* The limit is also the likely cause of a crash. New strings are added to `texts`. */
@@ -122,11 +121,13 @@ static uint64_t choose_report_wait_ms(struct agent *agent, const Brood__ChildSta
 static bool is_redundant(const struct agent *agent, const Brood__ChildStatus *status)
 {
     enum start_state start = starts_state(agent->starts, status->name);
-    return agent->in_burst && status->incarnation == 1 && start_state_is_queued(start);
+    return starts_are_in_burst(agent->starts) && status->incarnation == 1 &&
+           start_state_is_queued(start);
 }
 
-void agent_report(struct agent *agent, const char *name)
+void agent_report(const char *name, void *data)
 {
+    struct agent *agent = data;
     const Brood__ChildStatus *status = manager_status(agent->manager, name);
     if (status == NULL || is_redundant(agent, status)) return;
     const char *state = json_enum_name(&brood__child_state__descriptor, (int)status->state);
@@ -153,20 +154,9 @@ void agent_report_unwanted(struct agent *agent, const char *name, uint64_t epoch
     session_report(agent->session, 0);
 }
 
-void agent_save_again(void *data)
+void agent_on_record_written(const Brood__ChildStatus *status, void *agent)
 {
-    struct agent *agent = data;
-    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    EACH_HASH_KEY (const char, name, agent->unsaved)
-        g_ptr_array_add(names, g_strdup(name));
-    agent->records_stale = false;
-    EACH_POINTER (const char, saved, names) {
-        const Brood__ChildStatus *status = manager_status(agent->manager, saved);
-        if (status == NULL) agent_forget_record(agent, saved);
-        else if (agent_save_or_retry(agent, saved)) put_recorded_report(agent, status);
-    }
-    renewer_set_records_stale(session_renewer(agent->session), agent->records_stale);
-    session_report(agent->session, 0);
+    put_recorded_report(agent, status);
 }
 
 void agent_report_all(struct agent *agent)

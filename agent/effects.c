@@ -2,11 +2,9 @@
  * Whatever may block (a name service, a file server) runs in another thread. */
 #include "agent/agent_internal.h"
 #include "agent/life/decide/assignment_events.h"
-#include "agent/launch/runner_request.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
-#include "lib/model/spec/spec.h"
 #include <inttypes.h>
 
 #define FAILED_STARTS_MS 50 /* time limit for handling failed starts in one iteration */
@@ -20,35 +18,12 @@ static struct warden_identity identity_of(const struct manager_effect *effect)
 
 /* ---------------------------------------------------------------- effects */
 
-static void postpone_leave_limit(struct agent *agent, uint64_t wait_ms)
-{
-    uint64_t end_ms = clock_boot_ms() + wait_ms + LEAVE_SLACK_MS;
-    if (end_ms > agent->leave_limit.due_ms) deadline_set(&agent->leave_limit, end_ms);
-}
-
-/* An agent that is leaving waits for this stop, and for hooks.after_stop. */
-static void await_stop(struct agent *agent, const struct manager_effect *effect)
-{
-    if (!agent->stops_all || agent->reporting_leave) return;
-    const Brood__Assignment *assignment = manager_assignment(agent->manager, effect->name);
-    int64_t limit_ms = effect->kill_after_ms;
-    if (limit_ms < 0) limit_ms = agent->options->stop_within_ms;
-    else if (limit_ms > 0 && assignment != NULL && spec_needs_runner(assignment->spec))
-        limit_ms += runner_cleanup_ms(assignment->spec);
-    postpone_leave_limit(agent, (uint64_t)limit_ms);
-}
-
-/* The manager times the delay. During a leave, neither the agent nor the warden may time out
- * before the delay ends. */
+/* The manager times the delay. */
 static void carry_out_delay(struct agent *agent, const struct manager_effect *effect)
 {
-    g_autoptr(GError) error = NULL;
     g_message("stop delayed name=%s epoch=%" PRIu64 " ms=%u", effect->name, effect->epoch,
               effect->delay_ms);
-    if (!agent->stops_all) return;
-    postpone_leave_limit(agent, effect->delay_ms);
-    if (!warden_link_delay_leave(agent->link, effect->delay_ms, &error))
-        g_warning("cannot delay the stop name=%s error=%s", effect->name, error->message);
+    leave_await(&agent->leave, effect);
 }
 
 static void carry_out_stop(struct agent *agent, const struct manager_effect *effect)
@@ -58,9 +33,10 @@ static void carry_out_stop(struct agent *agent, const struct manager_effect *eff
     g_message("stop name=%s epoch=%" PRIu64 " signal=%d within_ms=%" PRId64, effect->name,
               effect->epoch, effect->signal, effect->kill_after_ms);
     if (starts_cancel(agent->starts, effect->name)) return;
-    if (!warden_link_stop(agent->link, &identity, effect->signal, effect->kill_after_ms, &error))
+    if (!warden_link_stop(agent->warden.link, &identity, effect->signal, effect->kill_after_ms,
+                          &error))
         g_warning("cannot stop the child name=%s error=%s", effect->name, error->message);
-    await_stop(agent, effect);
+    leave_await(&agent->leave, effect);
 }
 
 static void carry_out_extend(struct agent *agent, const struct manager_effect *effect)
@@ -68,9 +44,9 @@ static void carry_out_extend(struct agent *agent, const struct manager_effect *e
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
     g_message("stop timeout extended name=%s ms=%" PRId64, effect->name, effect->kill_after_ms);
-    if (!warden_link_extend(agent->link, &identity, effect->kill_after_ms, &error))
+    if (!warden_link_extend(agent->warden.link, &identity, effect->kill_after_ms, &error))
         g_warning("cannot extend the stop timeout name=%s error=%s", effect->name, error->message);
-    await_stop(agent, effect);
+    leave_await(&agent->leave, effect);
 }
 
 static void carry_out_signal(struct agent *agent, const struct manager_effect *effect)
@@ -78,7 +54,7 @@ static void carry_out_signal(struct agent *agent, const struct manager_effect *e
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
     g_message("signal name=%s signal=%d", effect->name, effect->signal);
-    if (!warden_link_signal(agent->link, &identity, effect->signal, &error))
+    if (!warden_link_signal(agent->warden.link, &identity, effect->signal, &error))
         g_warning("cannot signal the child name=%s error=%s", effect->name, error->message);
 }
 
@@ -86,22 +62,23 @@ static void carry_out_runner_request(struct agent *agent, const struct manager_e
 {
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
-    if (!warden_link_runner_request(agent->link, &identity, effect->request, effect->value, &error))
+    if (!warden_link_runner_request(agent->warden.link, &identity, effect->request, effect->value,
+                                    &error))
         g_warning("cannot send a request to the runner name=%s error=%s", effect->name,
                   error->message);
 }
 
-static void carry_out_save(struct agent *agent, const char *name, enum manager_event_kind cause)
+static void carry_out_record(struct agent *agent, const char *name, enum manager_event_kind cause)
 {
     const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
     if (assignment != NULL) logs_set_limits(agent->logs, name, assignment->spec->logs);
     artifact_refs_update(agent->artifacts, name);
-    /* The warden would tell the next agent about the exec, so this save can wait for the next
+    /* The warden would tell the next agent about the exec, so this write can wait for the next
      * batch, or until a worker is ready. */
     bool is_worker = assignment != NULL && assignment->key != NULL;
     bool may_wait = is_worker || starts_have_batch(agent->starts);
-    if (cause == EVENT_STARTED && may_wait) agent_save_later(agent, name);
-    else agent_save_or_retry(agent, name);
+    if (cause == EVENT_STARTED && may_wait) child_records_write_later(agent->records, name);
+    else child_records_write_or_retry(agent->records, name);
 }
 
 static void carry_out_forget(struct agent *agent, const char *name, uint64_t epoch)
@@ -110,14 +87,14 @@ static void carry_out_forget(struct agent *agent, const char *name, uint64_t epo
     eviction_forget(agent->eviction, name);
     launch_return_ports(agent->launch, name);
     port_filter_remove(agent->port_filter, name);
-    g_hash_table_remove(agent->worker_uses, name);
+    idle_forget(agent->idle, name);
     api_files_forget(agent->api_files, name);
     data_watch_forget(agent->data_watch, name);
     exceeded_limits_forget(agent->exceeded_limits, name);
     saves_forget_child(agent->saves, name);
-    child_directories_sweep_soon(agent->files);
+    child_directories_sweep_soon(agent->directories);
     artifact_refs_update(agent->artifacts, name);
-    agent_forget_record(agent, name);
+    child_records_forget(agent->records, name);
 }
 
 static void carry_out_report(struct agent *agent, const char *name)
@@ -125,7 +102,7 @@ static void carry_out_report(struct agent *agent, const char *name)
     const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
     eviction_track(agent->eviction, assignment);
     if (assignment != NULL && assignment->key != NULL) eviction_review_memory(agent->eviction);
-    agent_report(agent, name);
+    agent_report(name, agent);
 }
 
 static void carry_out(struct agent *agent, const struct manager_effect *effect,
@@ -143,7 +120,7 @@ static void carry_out(struct agent *agent, const struct manager_effect *effect,
     case EFFECT_HANDOFF_REQUEST: handoffs_request_state(agent->handoffs, effect); break;
     case EFFECT_CONFLICT_REQUEST: handoffs_resolve_conflict(agent->handoffs, effect); break;
     case EFFECT_CONFLICT_DELIVER: handoffs_deliver_conflict(agent->handoffs, effect); break;
-    case EFFECT_SAVE: carry_out_save(agent, effect->name, cause); break;
+    case EFFECT_RECORD: carry_out_record(agent, effect->name, cause); break;
     case EFFECT_FORGET: carry_out_forget(agent, effect->name, effect->epoch); break;
     case EFFECT_REPORT: carry_out_report(agent, effect->name); break;
     case EFFECT_REPORT_DEAD: agent_report_unwanted(agent, effect->name, effect->epoch, true); break;
@@ -172,12 +149,13 @@ static void feed_one(struct agent *agent, const struct manager_event *event)
         g_message("event ignored: %s", error->message);
     if (event->name != NULL) exposure_review(agent->exposure, event->name);
     /* One event can cause a burst too: a lease releases all starts that have waited for it. */
-    bool was_in_burst = agent->in_burst;
-    if (count_first_starts(agent->effects.items) > STARTS_PER_BATCH) agent->in_burst = true;
+    bool was_in_burst = starts_are_in_burst(agent->starts);
+    if (count_first_starts(agent->effects.items) > STARTS_PER_BATCH)
+        starts_set_burst(agent->starts, true);
     for (guint i = 0; i < agent->effects.items->len; i++)
         carry_out(agent, &g_array_index(agent->effects.items, struct manager_effect, i),
                   event->kind);
-    agent->in_burst = was_in_burst;
+    starts_set_burst(agent->starts, was_in_burst);
 }
 
 /* A failed start may be retried and fail again at once, so limit the time that this takes. */
@@ -199,8 +177,9 @@ static void feed_failed_starts(struct agent *agent)
     }
 }
 
-void agent_finish_turn(struct agent *agent)
+void agent_finish_turn(void *data)
 {
+    struct agent *agent = data;
     starts_send_batch(agent->starts);
     feed_failed_starts(agent);
     uint64_t due_ms = manager_deadline_ms(agent->manager);
@@ -210,17 +189,12 @@ void agent_finish_turn(struct agent *agent)
     deadline_set(&agent->timer, due_ms);
 }
 
-void agent_feed(struct agent *agent, const struct manager_event *event)
+void agent_feed(const struct manager_event *event, void *data)
 {
-    if (agent->warden_lost) return; /* left to the next agent */
+    struct agent *agent = data;
+    if (agent->warden.is_lost) return; /* left to the next agent */
     feed_one(agent, event);
     agent_finish_turn(agent);
-}
-
-bool agent_begin_sleep(struct agent *agent, const char *name)
-{
-    agent_feed(agent, &(struct manager_event){.kind = EVENT_SLEEP, .name = name});
-    return manager_falls_asleep(agent->manager, name);
 }
 
 /* ---------------------------------------------------------------- the previous agent's children */
@@ -235,13 +209,15 @@ static void recall_one(const Brood__AgentRecord *record, void *data)
 
 bool agent_recall(struct agent *agent, GError **error)
 {
-    agent->unsaved = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    agent->worker_uses = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     if (!store_each(agent->store, recall_one, agent, error)) return false;
     EACH_LOCAL_CHILD (view, agent->manager) {
-        agent_record_use(agent, view->name); /* the previous agent may just have granted a lease */
-        if (view->spec != NULL && view->spec->expose != NULL)
-            agent_await_proxies_of_predecessor(agent, view->name);
+        idle_record_use(agent->idle,
+                        view->name); /* the previous agent may just have granted a lease */
+        if (view->spec != NULL && view->spec->expose != NULL) {
+            /* A stop must wait for the requests of its proxies too. */
+            agent->proxies_return_ms = clock_boot_ms() + PROXY_RETURN_MS;
+            idle_await_proxy(agent->idle, view->name);
+        }
         if (view->status == NULL) continue;
         launch_recall_ports(agent->launch, view->status);
         if (view->spec != NULL) port_filter_add(agent->port_filter, view->spec, view->status);
@@ -255,11 +231,11 @@ bool agent_recall(struct agent *agent, GError **error)
 
 static void feed_all(struct agent *agent, const struct assignment_events *batch)
 {
-    agent->in_burst = batch->events->len > STARTS_PER_BATCH;
+    starts_set_burst(agent->starts, batch->events->len > STARTS_PER_BATCH);
     for (guint i = 0; i < batch->events->len; i++)
-        agent_feed(agent, &g_array_index(batch->events, struct manager_event, i));
-    agent->in_burst = false;
-    if (starts_have_batch(agent->starts) && !agent->warden_lost) agent_finish_turn(agent);
+        agent_feed(&g_array_index(batch->events, struct manager_event, i), agent);
+    starts_set_burst(agent->starts, false);
+    if (starts_have_batch(agent->starts) && !agent->warden.is_lost) agent_finish_turn(agent);
 }
 
 void agent_on_registered(const Brood__AgentRegistered *response, void *data)

@@ -6,6 +6,7 @@ agent_libagent_a_SOURCES = \
 	agent/agent_internal.h \
 	agent/child_reports.c \
 	agent/effects.c \
+	agent/registration.c \
 	agent/reload_check.c \
 	agent/warden_events.c \
 	agent/artifacts/artifact_refs.c agent/artifacts/artifact_refs.h \
@@ -48,9 +49,11 @@ agent_libagent_a_SOURCES = \
 	agent/lease/decide/vouch_log.c agent/lease/decide/vouch_log.h \
 	agent/lease/decide/vouches.c agent/lease/decide/vouches.h \
 	agent/lease/decide/witness_packet.c agent/lease/decide/witness_packet.h \
-	agent/leave/leave.c \
+	agent/leave/leave.c agent/leave/leave.h \
 	agent/leave/stop_signal.c agent/leave/stop_signal.h \
-	agent/life/child_records.c \
+	agent/leave/decide/leave_state.c agent/leave/decide/leave_state.h \
+	agent/life/child_records.c agent/life/child_records.h \
+	agent/life/leftovers.c agent/life/leftovers.h \
 	agent/life/decide/assignment_events.c agent/life/decide/assignment_events.h \
 	agent/life/decide/child_exit.c agent/life/decide/child_exit.h \
 	agent/life/decide/exit_reason.c agent/life/decide/exit_reason.h \
@@ -70,6 +73,7 @@ agent_libagent_a_SOURCES = \
 	agent/life/decide/manager_transition.c \
 	agent/life/decide/start_failure.c agent/life/decide/start_failure.h \
 	agent/local_data/child_directories.c agent/local_data/child_directories.h \
+	agent/local_data/data_directory.c agent/local_data/data_directory.h \
 	agent/local_data/data_watch.c agent/local_data/data_watch.h \
 	agent/local_data/owner_change.c agent/local_data/owner_change.h \
 	agent/local_data/tree.c agent/local_data/tree.h \
@@ -125,13 +129,14 @@ agent_libagent_a_SOURCES = \
 	agent/saves/saves_internal.h \
 	agent/saves/decide/copy_rules.c agent/saves/decide/copy_rules.h \
 	agent/session/certificate.c agent/session/certificate.h \
+	agent/session/home_cluster.c agent/session/home_cluster.h \
 	agent/session/loop_thread.c agent/session/loop_thread.h \
 	agent/session/renewer.c agent/session/renewer.h \
 	agent/session/request_slot.c agent/session/request_slot.h \
 	agent/session/session.c agent/session/session.h \
 	agent/session/decide/reports.c agent/session/decide/reports.h \
 	agent/sleep/eviction.c agent/sleep/eviction.h \
-	agent/sleep/idle.c \
+	agent/sleep/idle.c agent/sleep/idle.h \
 	agent/sleep/decide/use_order.c agent/sleep/decide/use_order.h \
 	agent/start/starts.c agent/start/starts.h \
 	agent/status/status_socket.c agent/status/status_socket.h \

@@ -2,9 +2,9 @@
  */
 #include "agent/agent_internal.h"
 #include "agent/isolation/decide/gateway_program.h"
-#include "agent/session/request_slot.h"
 #include "agent/launch/runner_request.h"
 #include "agent/records/store.h"
+#include "agent/session/request_slot.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"

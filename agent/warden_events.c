@@ -1,24 +1,15 @@
-/* warden_events.c — turns the warden's messages into events for the manager, and cleans up
- * after a warden that has died. */
+/* warden_events.c — turns the warden's messages into events for the manager. */
 #include "agent/agent_internal.h"
 #include "agent/life/decide/exit_reason.h"
-#include "agent/saves/freeze.h"
 #include "lib/base/clock.h"
-#include "lib/base/files/directory_files.h"
 #include "lib/base/files/interpreter.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <string.h>
-#include <unistd.h>
 
-#define EMPTY_LIMIT_MS 5000
-#define EMPTY_STEP_MS 10
-#define CGROUP_DEPTH 16
 #define TAKEN_PORT_MS 10000
 
 /* ---------------------------------------------------------------- the warden's messages */
@@ -27,19 +18,19 @@ static void on_hello(const struct warden_hello *message, void *data)
 {
     struct agent *agent = data;
     g_autoptr(GError) error = NULL;
-    agent->weak = message->weak != 0;
-    g_strlcpy(agent->cgroup, message->cgroup, sizeof agent->cgroup);
-    const char *cgroup = agent->weak ? NULL : agent->cgroup;
+    agent->warden.weak = message->weak != 0;
+    g_strlcpy(agent->warden.cgroup, message->cgroup, sizeof agent->warden.cgroup);
+    const char *cgroup = agent->warden.weak ? NULL : agent->warden.cgroup;
     child_checks_set_cgroup(agent->checks, cgroup);
     exec_sessions_set_cgroup(agent->execs, cgroup);
     port_filter_start(agent->port_filter, cgroup);
     usage_start(agent->usage, cgroup);
     process_watch_start(agent->process_watch, cgroup);
-    /* A new warden has no lease. Give it the one that was saved when the previous warden died. */
+    /* A new warden has no lease. Give it the one that was stored when the previous warden died. */
     struct warden_lease *lease = &agent->inherited_lease;
-    bool has_saved_lease = store_take_lease(agent->store, lease);
-    if (!has_saved_lease || message->lease.end_ms != 0) *lease = message->lease;
-    else if (!warden_link_lease(agent->link, lease, &error))
+    bool has_stored_lease = store_take_lease(agent->store, lease);
+    if (!has_stored_lease || message->lease.end_ms != 0) *lease = message->lease;
+    else if (!warden_link_lease(agent->warden.link, lease, &error))
         g_warning("cannot send the lease to the warden: %s", error->message);
     /* Stale records may name children that run elsewhere by now: register before starting any. */
     message_autofree Brood__LeaseNote *note = lease_note_unpack(lease);
@@ -47,7 +38,7 @@ static void on_hello(const struct warden_hello *message, void *data)
     uint64_t end_ms = lease->end_ms;
     g_message("connected to the warden children=%u containment=%s agent_starts=%u "
               "lease_left_ms=%" PRId64,
-              message->child_count, agent->weak ? "weak" : "cgroup", message->agent_starts,
+              message->child_count, agent->warden.weak ? "weak" : "cgroup", message->agent_starts,
               end_ms > clock_boot_ms() ? (int64_t)(end_ms - clock_boot_ms()) : 0);
 }
 
@@ -103,23 +94,24 @@ static void on_child(const struct warden_child *message, const int output[2], in
     event.started_ms = message->started_ms;
     memcpy(event.limits, message->limits, sizeof event.limits);
     attach(agent, &message->identity, output, channel, true);
-    agent_feed(agent, &event);
+    agent_feed(&event, agent);
 }
 
 static void on_ready(void *data)
 {
     struct agent *agent = data;
-    if (agent->ready) return;
-    agent->ready = true;
-    agent_feed(agent, &(struct manager_event){.kind = EVENT_LEASE,
-                                              .lease = lease_of_message(&agent->inherited_lease)});
-    cleanups_begin(agent->cleanups, agent->link, agent->weak);
-    agent_feed(agent, &(struct manager_event){.kind = EVENT_LISTED});
+    if (agent->warden.has_listed) return;
+    agent->warden.has_listed = true;
+    agent_feed(&(struct manager_event){.kind = EVENT_LEASE,
+                                       .lease = lease_of_message(&agent->inherited_lease)},
+               agent);
+    cleanups_begin(agent->cleanups, agent->warden.link, agent->warden.weak);
+    agent_feed(&(struct manager_event){.kind = EVENT_LISTED}, agent);
     saves_begin(agent->saves);
     session_raise_era(agent->session, store_identity(agent->store)->era_id);
     session_start(agent->session, store_identity(agent->store)->cluster_id, &agent->inherited_lease,
                   agent_http_address(agent->http), agent->options->advertise);
-    if (agent->leaving) agent_leave_begin(agent);
+    leave_begin_if_requested(&agent->leave);
 }
 
 static void on_started(const struct warden_started *message, const int output[2], int channel,
@@ -134,7 +126,7 @@ static void on_started(const struct warden_started *message, const int output[2]
     event.pid = message->pid;
     memcpy(event.limits, message->limits, sizeof event.limits);
     attach(agent, &message->identity, output, channel, false);
-    agent_feed(agent, &event);
+    agent_feed(&event, agent);
 }
 
 /* Lets the warden drop the ended entry. A new start of the name does that implicitly. */
@@ -144,10 +136,11 @@ static void forget_end(struct agent *agent, const struct warden_identity *identi
     const Brood__ChildStatus *status = manager_status(agent->manager, identity->name);
     bool started_again = status != NULL && (status->epoch != identity->epoch ||
                                             status->incarnation != identity->incarnation);
-    if (!started_again && !agent->warden_lost && !warden_link_forget(agent->link, identity, &error))
+    if (!started_again && !agent->warden.is_lost &&
+        !warden_link_forget(agent->warden.link, identity, &error))
         g_warning("cannot acknowledge the exit to the warden name=%s error=%s", identity->name,
                   error->message);
-    if (agent->leaving) agent_leave_check(agent);
+    leave_review(&agent->leave);
 }
 
 void agent_on_cleaned(const struct manager_event *event, void *data)
@@ -157,13 +150,13 @@ void agent_on_cleaned(const struct manager_event *event, void *data)
     struct warden_identity process = {.epoch = event->epoch,
                                       .incarnation = event->incarnation | WARDEN_CLEANUP};
     g_strlcpy(process.name, event->name, sizeof process.name);
-    if (!warden_link_forget(agent->link, &process, &error))
+    if (!warden_link_forget(agent->warden.link, &process, &error))
         g_warning("cannot acknowledge the exit to the warden name=%s error=%s", event->name,
                   error->message);
     /* If a start is waiting, the manager has already handled this exit or never knew of it. */
-    if (!starts_resume(agent->starts, event->name)) agent_feed(agent, event);
+    if (!starts_resume(agent->starts, event->name)) agent_feed(event, agent);
     logs_notify(agent->logs, event->name);
-    if (agent->leaving) agent_leave_check(agent);
+    leave_review(&agent->leave);
 }
 
 /* `missing`: the result of interpreter_find_missing, or NULL. */
@@ -188,7 +181,7 @@ static void feed_not_started(struct agent *agent, const struct warden_not_starte
         if (refused != NULL)
             event.failure = start_failure_of(event.failure.class, false, "%s", refused);
     }
-    agent_feed(agent, &event);
+    agent_feed(&event, agent);
     forget_end(agent, &message->identity);
 }
 
@@ -210,7 +203,7 @@ static void on_searched(uv_work_t *work, int status)
 {
     struct search *search = work->data;
     (void)status;
-    if (search->agent->link != NULL)
+    if (search->agent->warden.link != NULL)
         feed_not_started(search->agent, &search->message, search->missing);
     g_free(search->directory);
     g_free(search->command);
@@ -283,7 +276,7 @@ static void on_exited(const struct warden_exited *message, void *data)
     child_checks_drain(agent->checks, &message->identity);
     channels_end(agent->channels, message->identity.name, message->identity.epoch,
                  message->identity.incarnation);
-    agent_feed(agent, &event);
+    agent_feed(&event, agent);
 }
 
 /* A child that fails soon after its start may have found its port taken. */
@@ -305,7 +298,7 @@ static void refresh_data_mark(struct agent *agent, const struct warden_exited *m
         status->incarnation != identity->incarnation)
         return;
     bool ended_well = message->stopped || message->code == 0;
-    agent_refresh_data_mark(agent, identity->name,
+    data_watch_refresh_mark(agent->data_watch, identity->name,
                             ended_well && !status_has_runner_process(status));
 }
 
@@ -328,7 +321,7 @@ static void on_empty(const struct warden_exited *message, void *data)
     event.exit.taken_port = taken_port;
     refresh_data_mark(agent, message);
     if (cleanups_hold_end(agent->cleanups, &event)) return;
-    agent_feed(agent, &event);
+    agent_feed(&event, agent);
     logs_notify(agent->logs, message->identity.name); /* live readers of its log may be done */
     forget_end(agent, &message->identity);
 }
@@ -346,7 +339,7 @@ static void on_unkillable(const struct warden_unkillable *message, void *data)
         cleanups_on_unkillable(agent->cleanups, &message->identity);
     struct manager_event event = event_about(EVENT_UNKILLABLE, &message->identity);
     g_warning("unkillable name=%s epoch=%" PRIu64, message->identity.name, message->identity.epoch);
-    agent_feed(agent, &event);
+    agent_feed(&event, agent);
 }
 
 static void on_output_lost(const struct warden_lost *message, void *data)
@@ -375,11 +368,17 @@ static void on_watchdog(const struct warden_watchdog *message, void *data)
     agent->watchdog = *message;
 }
 
+static void on_freeze(const struct warden_freeze *message, void *data)
+{
+    const struct agent *agent = data;
+    freezes_on_response(agent->freezes, message);
+}
+
 static void on_lost(void *data)
 {
     struct agent *agent = data;
     g_warning("the warden has exited");
-    agent->warden_lost = true;
+    agent->warden.is_lost = true;
     uv_stop(&agent->loop);
 }
 
@@ -398,59 +397,6 @@ const struct warden_link_hooks agent_warden_hooks = {
     .notify = on_notify,
     .connected = on_connected,
     .watchdog = on_watchdog,
-    .freeze = freezes_on_response,
+    .freeze = on_freeze,
     .lost = on_lost,
 };
-
-/* ---------------------------------------------------------------- after the warden's death */
-
-static bool kill_cgroup(const char *path)
-{
-    g_autofree char *kill_path = g_build_filename(path, "cgroup.kill", NULL);
-    int fd = open(kill_path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0) return errno == ENOENT;
-    bool written = write(fd, "1", 1) == 1;
-    close(fd);
-    return written;
-}
-
-/* Kills and removes the cgroups below `base`, to `depth` levels (the next warden does the rest).
- * Returns how many are left. */
-static unsigned empty_cgroups(const char *base, unsigned depth)
-{
-    unsigned left = 0;
-    g_autoptr(GDir) directory = g_dir_open(base, 0, NULL);
-    EACH_FILE_NAME (entry, directory) {
-        g_autofree char *path = g_build_filename(base, entry, NULL);
-        if (!g_file_test(path, G_FILE_TEST_IS_DIR)) continue;
-        kill_cgroup(path);
-        if (depth > 0) empty_cgroups(path, depth - 1);
-        if (rmdir(path) != 0 && errno != ENOENT) left += 1;
-    }
-    return left;
-}
-
-/* Without cgroups: each child led a process group of its own, whose number is its pid. */
-static unsigned kill_groups(const struct manager *manager)
-{
-    unsigned left = 0;
-    EACH_LOCAL_CHILD (view, manager) {
-        if (view->status == NULL || !view->status->has_pid || view->status->pid <= 1) continue;
-        if (kill(-view->status->pid, SIGKILL) == 0) left++;
-    }
-    return left;
-}
-
-bool agent_empty_leftovers(struct agent *agent)
-{
-    uint64_t end_ms = clock_boot_ms() + EMPTY_LIMIT_MS;
-    for (;;) {
-        unsigned left = 0;
-        if (!agent->weak && agent->cgroup[0] != '\0')
-            left = empty_cgroups(agent->cgroup, CGROUP_DEPTH);
-        else left = kill_groups(agent->manager);
-        if (left == 0) return true;
-        if (clock_boot_ms() >= end_ms) return false;
-        g_usleep(EMPTY_STEP_MS * 1000);
-    }
-}

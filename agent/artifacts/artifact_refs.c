@@ -27,7 +27,8 @@ struct need {
 
 struct artifact_refs {
     uv_loop_t *loop;
-    const struct agent_options *options;
+    struct artifact_cache_options options;
+    struct tls_watch *tls;
     const struct manager *manager;
     struct artifact_refs_hooks hooks;
     struct artifact_cache *cache; /* NULL until a child has artifacts */
@@ -91,7 +92,7 @@ static struct artifact_wait *fetch(struct artifact_refs *refs, Brood__Artifact *
     for (size_t i = 0; i < count; i++)
         g_ptr_array_add(request->artifacts, message_copy(&artifacts[i]->base));
     request->blob_urls = refs->hooks.blob_urls(refs->hooks.data);
-    request->credentials.tls = refs->options->tls;
+    request->credentials.tls = refs->tls;
     return artifact_cache_fetch(refs->cache, request, done, data);
 }
 
@@ -138,19 +139,9 @@ static void list_needed(GHashTable *folders, void *data)
             g_hash_table_add(folders, folder);
 }
 
-static void open_cache(struct artifact_refs *refs)
-{
-    struct artifact_cache_options options = {.data_dir = refs->options->data_dir,
-                                             .unpacker = refs->options->unpacker,
-                                             .bytes_max = refs->options->artifact_cache_bytes,
-                                             .list_needed = list_needed,
-                                             .data = refs};
-    refs->cache = artifact_cache_open(refs->loop, &options);
-}
-
 static struct need *need_add(struct artifact_refs *refs, const char *name)
 {
-    if (refs->cache == NULL) open_cache(refs);
+    if (refs->cache == NULL) refs->cache = artifact_cache_open(refs->loop, &refs->options);
     struct need *need = g_new(struct need, 1);
     *need = (struct need){.refs = refs, .name = g_strdup(name), .due_ms = NEVER};
     need->folders = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -199,7 +190,7 @@ void artifact_refs_update(struct artifact_refs *refs, const char *name)
 
 void artifact_refs_evict(struct artifact_refs *refs)
 {
-    if (refs->cache == NULL) open_cache(refs);
+    if (refs->cache == NULL) refs->cache = artifact_cache_open(refs->loop, &refs->options);
     artifact_cache_evict(refs->cache);
 }
 
@@ -220,13 +211,15 @@ void artifact_refs_show(const struct artifact_refs *refs, Brood__ChildStatus *st
     status->fetch_error = need->error_text;
 }
 
-struct artifact_refs *artifact_refs_open(uv_loop_t *loop, const struct agent_options *options,
-                                         const struct manager *manager,
+struct artifact_refs *artifact_refs_open(uv_loop_t *loop, struct artifact_cache_options options,
+                                         struct tls_watch *tls, const struct manager *manager,
                                          const struct artifact_refs_hooks *hooks)
 {
     struct artifact_refs *refs = g_new(struct artifact_refs, 1);
     *refs = (struct artifact_refs){
-        .loop = loop, .options = options, .manager = manager, .hooks = *hooks};
+        .loop = loop, .options = options, .tls = tls, .manager = manager, .hooks = *hooks};
+    refs->options.list_needed = list_needed;
+    refs->options.data = refs;
     refs->due = g_tree_new(compare_due);
     refs->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, need_free);
     deadline_open(&refs->timer, loop, on_timer, refs);

@@ -5,9 +5,9 @@
 #ifndef BROOD_AGENT_ARTIFACTS_ARTIFACT_REFS_H
 #define BROOD_AGENT_ARTIFACTS_ARTIFACT_REFS_H
 
-#include "agent/agent.h"
 #include "agent/artifacts/cache.h"
 #include "agent/life/decide/manager.h"
+#include "lib/tls/watch.h"
 
 struct artifact_refs_hooks {
     void *data;
@@ -18,10 +18,10 @@ struct artifact_refs_hooks {
 };
 
 struct artifact_refs;
-/* Borrows `options` and `manager`, and copies `hooks`. The cache is opened when the first child
- * has artifacts. */
-struct artifact_refs *artifact_refs_open(uv_loop_t *loop, const struct agent_options *options,
-                                         const struct manager *manager,
+/* Borrows `tls` and `manager`, and copies `hooks`. `options` needs no `list_needed`. The cache is
+ * opened when the first child has artifacts. */
+struct artifact_refs *artifact_refs_open(uv_loop_t *loop, struct artifact_cache_options options,
+                                         struct tls_watch *tls, const struct manager *manager,
                                          const struct artifact_refs_hooks *hooks);
 /* Freed by the loop's next turn. */
 void artifact_refs_close(struct artifact_refs *refs);

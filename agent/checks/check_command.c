@@ -1,6 +1,6 @@
 #include "agent/checks/check_command.h"
-#include "agent/logs/decide/error_line.h"
 #include "agent/launch/command_spawn.h"
+#include "agent/logs/decide/error_line.h"
 #include "lib/base/deadline.h"
 #include "lib/base/exit_text.h"
 #include "lib/model/spec/signals.h"

@@ -3,8 +3,8 @@
 #ifndef BROOD_AGENT_CHECKS_CHECKS_H
 #define BROOD_AGENT_CHECKS_CHECKS_H
 
-#include "agent/life/decide/manager.h"
 #include "agent/launch/launch.h"
+#include "agent/life/decide/manager.h"
 #include <uv.h>
 
 struct child_checks_hooks {

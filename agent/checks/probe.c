@@ -1,6 +1,6 @@
 #include "agent/checks/probe.h"
-#include "agent/processes/port_listener.h"
 #include "agent/checks/decide/http_response.h"
+#include "agent/processes/port_listener.h"
 #include "lib/base/deadline.h"
 #include "lib/base/threads/resolver.h"
 #include <errno.h>

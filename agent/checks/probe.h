@@ -2,8 +2,8 @@
 #ifndef BROOD_AGENT_CHECKS_PROBE_H
 #define BROOD_AGENT_CHECKS_PROBE_H
 
-#include "agent/processes/process_owner.h"
 #include "agent/processes/port_owner.h"
+#include "agent/processes/process_owner.h"
 #include "lib/model/schema/spec.pb-c.h"
 #include <stdbool.h>
 #include <stdint.h>

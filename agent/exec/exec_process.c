@@ -1,6 +1,6 @@
 #include "agent/exec/exec_process.h"
-#include "agent/launch/decide/runner_program.h"
 #include "agent/launch/command_spawn.h"
+#include "agent/launch/decide/runner_program.h"
 #include "lib/base/proc/proc.h"
 #include <errno.h>
 #include <fcntl.h>

@@ -7,8 +7,8 @@
 #ifndef BROOD_AGENT_EXEC_EXEC_SESSION_H
 #define BROOD_AGENT_EXEC_EXEC_SESSION_H
 
-#include "agent/life/decide/manager.h"
 #include "agent/launch/launch.h"
+#include "agent/life/decide/manager.h"
 #include "lib/httpd/problem.h"
 #include <microhttpd.h>
 

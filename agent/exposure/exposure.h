@@ -5,7 +5,6 @@
 #define BROOD_AGENT_EXPOSURE_EXPOSURE_H
 
 #include "agent/life/decide/manager.h"
-#include "agent/saves/saves.h"
 #include "lib/httpd/stream.h"
 #include "lib/model/fault.h"
 
@@ -25,8 +24,8 @@ struct exposure_options {
     bool (*has_lost_state)(const char *name, void *data);
     /* Calls `done`, possibly at once, when what that process has written so far may be revealed:
      * its state is committed, and, with durable responses, its files are saved. */
-    void (*await_output)(const char *name, uint64_t epoch, uint32_t incarnation, saves_done *done,
-                         void *done_data, void *data);
+    void (*await_output)(const char *name, uint64_t epoch, uint32_t incarnation,
+                         void (*done)(const char *error, void *data), void *done_data, void *data);
 };
 
 struct exposed_ports;

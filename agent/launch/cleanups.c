@@ -1,7 +1,7 @@
 #include "agent/launch/cleanups.h"
-#include "agent/life/decide/exit_reason.h"
 #include "agent/launch/launch.h"
 #include "agent/launch/runner_request.h"
+#include "agent/life/decide/exit_reason.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
@@ -265,7 +265,7 @@ bool cleanups_record(struct cleanups *cleanups, const struct launch_request *req
     message_autofree Brood__OwedCleanup *owed = runner_request_owed_cleanup(request, spec);
     *file = NULL;
     if (owed == NULL) return true;
-    if (!store_save_cleanup(cleanups->store, owed, error)) return false;
+    if (!store_write_cleanup(cleanups->store, owed, error)) return false;
     struct cleanup *cleanup =
         add(cleanups, spec->name, owed->epoch, owed->incarnation, CLEANUP_OWED);
     cleanup->owed = g_steal_pointer(&owed);

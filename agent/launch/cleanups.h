@@ -9,8 +9,8 @@
 
 #include "agent/life/decide/manager.h"
 #include "agent/logs/logs.h"
-#include "agent/records/store.h"
 #include "agent/processes/warden_link.h"
+#include "agent/records/store.h"
 
 /* Events are borrowed for the call. */
 struct cleanups_hooks {

@@ -1,6 +1,6 @@
 #include "agent/launch/command_launch.h"
-#include "agent/life/decide/manager_child.h"
 #include "agent/launch/runner_request.h"
+#include "agent/life/decide/manager_child.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 

@@ -1,38 +1,30 @@
 #include "agent/launch/launch.h"
-#include "agent/checks/decide/check_policy.h"
-#include "agent/launch/decide/environment.h"
-#include "agent/life/decide/manager.h"
-#include "agent/users/account.h"
 #include "agent/launch/api_files.h"
+#include "agent/launch/decide/environment.h"
 #include "agent/launch/notify_path.h"
-#include "agent/processes/port_owner.h"
 #include "agent/launch/worker_libraries.h"
+#include "agent/life/decide/manager.h"
+#include "agent/local_data/data_directory.h"
+#include "agent/processes/port_owner.h"
+#include "agent/users/account.h"
 #include "lib/base/clock.h"
-#include "lib/base/files/tenancy.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/auth/secrets.h"
-#include "lib/model/file_name.h"
 #include "lib/model/manifest/worker_key.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
-#include <errno.h>
-#include <fcntl.h>
+#include "lib/model/spec/spec_checks.h"
 #include <inttypes.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/un.h>
-#include <sys/xattr.h>
 #include <unistd.h>
-
-#define BAD_DIRECTORY BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY
-/* Of a data directory: the create_index of the workload or key that last started with it. */
-#define WORKLOAD_ATTRIBUTE "trusted.brood.workload"
 
 struct launch {
     char *node, *address, *data_dir, *runtime_dir, *program_dir, *libraries_dir;
@@ -80,6 +72,11 @@ void launch_set_secured(struct launch *launch)
     launch->secured = true;
 }
 
+const char *launch_agent_directory(const struct launch *launch)
+{
+    return launch->data_dir;
+}
+
 const char *launch_own_user(const struct launch *launch)
 {
     return launch->own_name;
@@ -87,7 +84,8 @@ const char *launch_own_user(const struct launch *launch)
 
 bool launch_has_dynamic_user(const struct launch *launch, const Brood__ChildSpec *spec)
 {
-    return spec->user == NULL && (spec_is_isolated(spec) || launch_guards_owners(launch));
+    if (spec->user != NULL) return false;
+    return spec_is_isolated(spec) || (launch->secured && geteuid() == 0);
 }
 
 bool launch_keeps_own_user(const struct launch *launch, const Brood__ChildSpec *spec)
@@ -219,194 +217,6 @@ void launch_return_ports(struct launch *launch, const char *name)
 {
     g_autofree char *prefix = g_strconcat(name, PORT_SEPARATOR, NULL);
     port_pool_return(launch->ports, prefix);
-}
-
-/* ---------------------------------------------------------------- a child's BROOD_DATA_DIR */
-
-const char *launch_agent_directory(const struct launch *launch)
-{
-    return launch->data_dir;
-}
-
-char *launch_data_directory(const struct launch *launch, const char *name)
-{
-    return g_build_filename(launch->data_dir, "data", file_name_of(name).text, NULL);
-}
-
-struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account)
-{
-    struct ownership wanted = {.takes_back = true};
-    if (account->uid != 0 || (spec->user != NULL && account->gid != 0))
-        wanted = (struct ownership){.uid = account->uid, .gid = account->gid};
-    g_strlcpy(wanted.holder, file_name_of(spec->name).text, sizeof wanted.holder);
-    return wanted;
-}
-
-/* Records the change, so that it can be reverted. The caller's chown reports any error. */
-static void give_empty_directory(const char *path, const struct warden_start *start)
-{
-    struct ownership wanted = {.uid = start->uid, .gid = start->gid};
-    g_strlcpy(wanted.holder, file_name_of(start->identity.name).text, sizeof wanted.holder);
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return;
-    ownership_give_empty(directory, &wanted);
-    close(directory);
-}
-
-static bool fail_directory(const char *path, struct start_failure *failure)
-{
-    *failure = start_failure_of(BAD_DIRECTORY, true, "cannot prepare the data directory '%s': %s",
-                                path, g_strerror(errno));
-    return false;
-}
-
-/* A child that starts as root may change the owner of its directory itself, as many databases do. A
- * mark therefore records the directories whose owner the agent has changed. It cannot collide with
- * a child, because no name begins with a dot. */
-char *launch_owner_mark(const char *path)
-{
-    g_autofree char *parent = g_path_get_dirname(path), *name = g_path_get_basename(path);
-    return g_build_filename(parent, ".given", name, NULL);
-}
-
-/* Nearly every first start makes a mark, and allocating an inode is slow. Marks are therefore hard
- * links to one empty file, as far as the file system allows. */
-static bool make_mark(const char *mark)
-{
-    g_autofree char *parent = g_path_get_dirname(mark);
-    g_autofree char *original = g_build_filename(parent, ".empty", NULL);
-    if (link(original, mark) == 0 || errno == EEXIST) return true;
-    if (g_mkdir_with_parents(parent, 0711) != 0) return false;
-    mknod(original, S_IFREG | 0600, 0); /* for later marks */
-    return mknod(mark, S_IFREG | 0600, 0) == 0;
-}
-
-/* The directory outlives its child, and any token can reuse a free name. So this fails if the
- * directory holds files of a user other than the user of `start`, who could read those files or be
- * misled by them. */
-static bool data_directory_claim(const char *path, const struct warden_start *start,
-                                 struct start_failure *failure)
-{
-    if (geteuid() != 0) return true; /* all children have the agent's user */
-    uid_t user = start->set_user ? start->uid : 0;
-    g_autofree char *mark = launch_owner_mark(path);
-    bool gives = user != 0, was_given = access(mark, F_OK) == 0;
-    struct stat status;
-    bool foreign = (gives || was_given) && stat(path, &status) == 0 && status.st_uid != user;
-    if (foreign && rmdir(path) != 0) {
-        *failure = start_failure_of(
-            BAD_DIRECTORY, true,
-            "data directory '%s' contains files of another user (uid %u): if they "
-            "belong to this child, run 'chown -R %u' on the directory; otherwise move "
-            "the directory away",
-            path, status.st_uid, user);
-        return false;
-    }
-    if (gives == was_given) return true;
-    bool done;
-    if (gives) done = make_mark(mark);
-    else done = unlink(mark) == 0;
-    if (!done) return fail_directory(path, failure);
-    return true;
-}
-
-static bool make_with_parents(const char *path)
-{
-    if (mkdir(path, 0700) == 0) return true;
-    if (errno != ENOENT) return false;
-    g_autofree char *parent = g_path_get_dirname(path);
-    if (g_mkdir_with_parents(parent, 0711) != 0) return false;
-    return mkdir(path, 0700) == 0;
-}
-
-bool launch_claim_for_key(const char *path, uint64_t key_index, struct start_failure *failure)
-{
-    if (key_index == 0) return true;
-    g_autofree char *parent = g_path_get_dirname(path);
-    if (access(parent, F_OK) != 0)
-        g_mkdir_with_parents(parent, 0711); /* the claim reports errors */
-    g_autofree char *worker = g_path_get_basename(path);
-    if (!tenancy_claim(AT_FDCWD, path, worker, key_index)) return fail_directory(path, failure);
-    return true;
-}
-
-static bool is_of_workload(const char *path, const Brood__Assignment *assignment)
-{
-    char text[24] = "";
-    if (getxattr(path, WORKLOAD_ATTRIBUTE, text, sizeof text - 1) <= 0) return false;
-    return g_ascii_strtoull(text, NULL, 10) == assignment->create_index;
-}
-
-bool launch_guards_owners(const struct launch *launch)
-{
-    return launch->secured && geteuid() == 0;
-}
-
-bool launch_is_foreign(const char *path, uint32_t uid, const Brood__Assignment *assignment)
-{
-    struct stat status;
-    if (uid == 0 || stat(path, &status) != 0) return false;
-    return status.st_uid != uid && !is_of_workload(path, assignment);
-}
-
-/* If this fails, data_directory_claim refuses a later change of user, and says what to do. */
-static void record_workload(const char *path, const Brood__Assignment *assignment)
-{
-    if (assignment->create_index == 0 || is_of_workload(path, assignment)) return;
-    g_autofree char *text = g_strdup_printf("%" PRIu64, assignment->create_index);
-    setxattr(path, WORKLOAD_ATTRIBUTE, text, strlen(text), 0);
-}
-
-bool launch_needs_owner_change(const struct launch *launch, const Brood__Assignment *assignment,
-                               const struct account *account)
-{
-    if (geteuid() != 0) return false;
-    g_autofree char *path = launch_data_directory(launch, assignment->spec->name);
-    if (assignment->key_index != 0) {
-        /* The files of a deleted key must keep their owner, and this key's may be set aside. */
-        g_autofree char *own = tenancy_find(path, assignment->key_index);
-        if (own == NULL) return false;
-        struct start_failure failure; /* launch_prepare reports it */
-        if (!launch_claim_for_key(path, assignment->key_index, &failure)) return false;
-    }
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return false;
-    struct ownership wanted = launch_ownership(assignment->spec, account);
-    bool differs = ownership_differs(directory, &wanted);
-    close(directory);
-    /* A token can change a workload only if it may use both users. Anyone can reuse a name. */
-    return differs && (!launch->secured || is_of_workload(path, assignment));
-}
-
-/* Makes the directory if it is missing, and gives it to the user of `start`. */
-static bool data_directory_make(const char *path, const struct warden_start *start,
-                                struct start_failure *failure)
-{
-    struct stat status;
-    /* stat first: mkdir can block on a frozen disk even if the directory exists. */
-    bool there = stat(path, &status) == 0;
-    int cause = ENOTDIR; /* if the path exists, but is not a directory */
-    if (!there) {
-        if (make_with_parents(path)) {
-            if (!start->set_user) return true;
-            give_empty_directory(path, start);
-        } else {
-            cause = errno;
-        }
-        there = stat(path, &status) == 0;
-    }
-    if (!there || !S_ISDIR(status.st_mode)) {
-        *failure =
-            start_failure_of(BAD_DIRECTORY, true, "cannot create the data directory '%s': %s", path,
-                             g_strerror(cause));
-        return false;
-    }
-    if (start->uid == 0 && start->gid == 0) return true; /* see launch_owner_mark */
-    bool is_own = status.st_uid == start->uid && status.st_gid == start->gid;
-    if (!start->set_user || is_own) return true;
-    if (chown(path, start->uid, start->gid) != 0 && errno != EPERM)
-        return fail_directory(path, failure);
-    return true;
 }
 
 /* ---------------------------------------------------------------- the launch request */
@@ -551,7 +361,7 @@ bool launch_prepare_command(struct launch *launch, const Brood__Assignment *assi
     if (!check_key(assignment, failure)) return false;
     if (account == NULL) account = launch_find_default(launch, failure);
     if (account == NULL) return false;
-    g_autofree char *data_dir = launch_data_directory(launch, spec->name);
+    g_autofree char *data_dir = data_directory_path(launch->data_dir, spec->name);
     g_autofree char *notify_socket = spec_uses_notify(spec) ? notify_path_new() : NULL;
     g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
     g_autofree char *artifacts =
@@ -584,7 +394,7 @@ bool launch_prepare_command(struct launch *launch, const Brood__Assignment *assi
         .home = account->home != NULL ? account->home : data_dir,
         .shell = account->shell,
         .notify_socket = notify_socket,
-        .watchdog_usec = check_watchdog_usec(spec),
+        .watchdog_usec = spec_watchdog_usec(spec),
     };
     *request = (struct launch_request){.key_index = assignment->key_index,
                                        .create_index = assignment->create_index};
@@ -597,17 +407,12 @@ bool launch_prepare_command(struct launch *launch, const Brood__Assignment *assi
     request->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
     if (launch_has_dynamic_user(launch, spec) || is_another(spec->user, account))
         copy_account(start, account);
-    if (!launch_claim_for_key(data_dir, assignment->key_index, failure)) return false;
-    bool made = true;
-    if (launch->secured) made = data_directory_claim(data_dir, start, failure);
-    if (made) made = data_directory_make(data_dir, start, failure);
-    if (made) {
-        if (launch->secured) record_workload(data_dir, assignment);
-        request->variables = environment_variables(spec, &facts);
-        request->arguments = environment_arguments(spec, request->variables);
-        request->directory = environment_directory(spec, request->variables);
-    }
-    return made;
+    if (!data_directory_prepare(data_dir, assignment, start, launch->secured, failure))
+        return false;
+    request->variables = environment_variables(spec, &facts);
+    request->arguments = environment_arguments(spec, request->variables);
+    request->directory = environment_directory(spec, request->variables);
+    return true;
 }
 
 void launch_request_clear(struct launch_request *request)

@@ -5,15 +5,11 @@
 
 #include "agent/launch/decide/port_pool.h"
 #include "agent/life/decide/start_failure.h"
-#include "agent/users/account.h"
 #include "agent/processes/warden_link.h"
-#include "lib/base/files/ownership.h"
+#include "agent/users/account.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
-
-/* Precedes the name of a data directory whose deletion has begun. */
-#define DELETED_DATA_PREFIX ".deleted-"
 
 struct launch;
 /* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. `ports` is the range of
@@ -30,6 +26,8 @@ void launch_set_secured(struct launch *launch);
 /* Gives children with a channel the libraries of worker_libraries.h. Call it once, when the agent
  * holds its data directory, and before the first start. */
 void launch_provide_libraries(struct launch *launch);
+/* The agent's own data directory, borrowed. */
+const char *launch_agent_directory(const struct launch *launch);
 /* Returns a borrowed name or number for the agent's user, without consulting the name service. */
 const char *launch_own_user(const struct launch *launch);
 /* A child runs as the user that its spec names, as a dynamic user, or else as the agent's user.
@@ -51,27 +49,6 @@ char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *st
 void launch_recall_ports(struct launch *launch, const Brood__ChildStatus *status);
 /* Releases the ports of a child that has left the node. */
 void launch_return_ports(struct launch *launch, const char *name);
-
-/* The child's BROOD_DATA_DIR, for g_free. */
-char *launch_data_directory(const struct launch *launch, const char *name);
-/* The agent's own data directory, borrowed. */
-const char *launch_agent_directory(const struct launch *launch);
-/* The file that records a change of owner of the data directory `path`. For g_free. */
-char *launch_owner_mark(const char *path);
-/* Sets aside the files of a deleted key in the data directory `path`, and brings back those of this
- * one. `key_index` is 0 unless the child is a worker. Any thread. */
-bool launch_claim_for_key(const char *path, uint64_t key_index, struct start_failure *failure);
-/* Whether a child must be kept from the files that another one has left under its name. */
-bool launch_guards_owners(const struct launch *launch);
-/* Whether the data directory `path` is such a one, for a child of the user `uid`. Any thread. */
-bool launch_is_foreign(const char *path, uint32_t uid, const Brood__Assignment *assignment);
-/* Returns the required owner of that directory. */
-struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);
-/* Whether the directory exists and needs an owner_change before the start. After
- * launch_set_secured, only the workload that has left the files gets them. Brings back a key's
- * directory that was set aside. */
-bool launch_needs_owner_change(const struct launch *launch, const Brood__Assignment *assignment,
-                               const struct account *account);
 
 /* Fills `request`, for launch_request_clear, and makes the child's directory. `status` gives
  * incarnation and ports; `account` may be NULL for the agent's user. Any thread. */

@@ -1,6 +1,6 @@
 #include "agent/launch/runner_request.h"
-#include "agent/launch/decide/runner_program.h"
 #include "agent/isolation/syscall_filter.h"
+#include "agent/launch/decide/runner_program.h"
 #include "agent/launch/launch.h"
 #include "agent/launch/notify_path.h"
 #include "lib/base/message.h"

@@ -1,5 +1,5 @@
-/* runner_request.h — rewrites a finished launch_request so that it starts a runner (agent/helpers/runner/),
- * which then starts the command. Any thread; nothing blocks. */
+/* runner_request.h — rewrites a finished launch_request so that it starts a runner
+ * (agent/helpers/runner/), which then starts the command. Any thread; nothing blocks. */
 #ifndef BROOD_AGENT_LAUNCH_RUNNER_REQUEST_H
 #define BROOD_AGENT_LAUNCH_RUNNER_REQUEST_H
 

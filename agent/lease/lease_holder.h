@@ -4,9 +4,9 @@
 #ifndef BROOD_AGENT_LEASE_LEASE_HOLDER_H
 #define BROOD_AGENT_LEASE_LEASE_HOLDER_H
 
+#include "agent/helpers/warden/protocol.h"
 #include "agent/lease/decide/vouches.h"
 #include "agent/lease/witness_socket.h"
-#include "agent/helpers/warden/protocol.h"
 #include <stdatomic.h>
 
 /* The lease as other threads see it. A plain value. */

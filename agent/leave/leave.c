@@ -1,113 +1,236 @@
-/* leave.c — a node's clean leave. The agent announces the leave, so that the children are removed
- * from discovery. It then stops them, saves their files, hands over the witness role, releases the
- * lease, reports to the servers, and lets the warden exit. */
-#include "agent/agent_internal.h"
+#include "agent/leave/leave.h"
+#include "agent/launch/runner_request.h"
 #include "lib/base/clock.h"
+#include "lib/model/spec/spec.h"
+#include <unistd.h>
 
-#define ANNOUNCE_MS 1000 /* how long the stops wait for a server at most */
+#define ANNOUNCE_MS 1000     /* how long the stops wait for a server at most */
+#define SLACK_MS 1000        /* added to the children's time limits, for the final kills */
+#define SAVES_MS 45000       /* after the last process has ended */
+#define SAVES_FLUSH_MS 10000 /* then, for the copies that could not be saved */
+#define NOTICE_MS 2000
 #define HANDOVER_MS 8000 /* up to three renewals and four commits; the warden waits 15 s in all */
 #define REPORT_MS 3000   /* for the last report to reach a server */
 #define REPORT_STATES_MS 10000 /* the same, if states would be lost: enough for an election */
 #define FLUSH_MS 50            /* for the last message to reach the warden */
+/* A service manager may signal all our processes at once: wait for the warden's request to leave.
+ */
+#define RESTART_MS 500
+/* Before a restart the agent waits for a moment without calls. If none comes, it holds new calls
+ * back, but for less than their default timeout. The warden's limit is longer (reload.c). */
+#define DRAIN_REFUSE_MS 5000
+#define DRAIN_END_MS 8000
+#define DRAIN_POLL_MS 5
 
-static void finish(struct agent *agent)
+static void enter(struct leave *leave, enum leave_state next)
+{
+    g_assert(leave_state_may_follow(leave->state, next));
+    g_assert(leave_state_is_possible(next, leave->options.warden->has_listed,
+                                     manager_any_alive(leave->options.manager)));
+    leave->state = next;
+    leave->since_ms = clock_boot_ms();
+}
+
+static void finish(struct leave *leave, enum leave_state last)
 {
     g_autoptr(GError) error = NULL;
-    if (agent->finished) return;
-    agent->finished = true;
-    if (!warden_link_shutdown(agent->link, &error))
+    enter(leave, last);
+    if (!warden_link_shutdown(leave->options.warden->link, &error))
         g_warning("cannot request the warden's shutdown: %s", error->message);
-    deadline_set(&agent->exit_soon, clock_boot_ms() + FLUSH_MS);
+    deadline_set(&leave->exit, clock_boot_ms() + FLUSH_MS);
 }
 
-void agent_on_left(bool reported, void *data)
+/* ---------------------------------------------------------------- stopping and saving */
+
+/* Returns false if the saves are complete, or have had their time. */
+static bool await_saves(struct leave *leave)
 {
-    struct agent *agent = data;
-    g_message("left node=%s reported=%d", agent->options->name, reported);
-    finish(agent);
+    if (saves_are_complete(leave->options.saves)) return false;
+    if (leave->state != LEAVE_SAVING) enter(leave, LEAVE_SAVING);
+    if (clock_boot_ms() >= leave->since_ms + SAVES_MS + SAVES_FLUSH_MS) return false;
+    if (leave->notice.due_ms == UINT64_MAX) {
+        warden_link_delay_leave(leave->options.warden->link, NOTICE_MS, NULL);
+        deadline_set(&leave->notice, clock_boot_ms() + NOTICE_MS);
+    }
+    return true;
 }
 
-void agent_leave_check(struct agent *agent)
+static bool awaits_children(const struct leave *leave)
 {
+    return leave->state == LEAVE_STOPPING || leave->state == LEAVE_SAVING;
+}
+
+void leave_review(struct leave *leave)
+{
+    const struct leave_options *options = &leave->options;
+    if (leave->state < LEAVE_REQUESTED) return;
     /* Without a sign of progress, the warden would stop the waiting children itself. */
-    if (manager_awaits_dependents(agent->manager)) warden_link_delay_leave(agent->link, 0, NULL);
-    if (!agent->stops_all || agent->finished || agent->reporting_leave ||
-        manager_any_alive(agent->manager) || cleanups_are_running(agent->cleanups))
+    if (manager_awaits_dependents(options->manager))
+        warden_link_delay_leave(options->warden->link, 0, NULL);
+    if (!awaits_children(leave) || manager_any_alive(options->manager) ||
+        cleanups_are_running(options->cleanups))
         return;
-    if (saves_delay_leave(agent->saves)) return;
-    agent->reporting_leave = true;
-    deadline_set(&agent->leave_limit, UINT64_MAX);
-    session_hand_over(agent->session, HANDOVER_MS);
+    if (await_saves(leave)) return;
+    enter(leave, LEAVE_HANDING_OVER);
+    deadline_set(&leave->stop_limit, UINT64_MAX);
+    session_hand_over(options->session, HANDOVER_MS);
 }
 
-void agent_on_handed_over(void *data)
+static void on_notice(void *data)
 {
-    struct agent *agent = data;
-    g_message("all children have stopped; releasing the lease");
-    bool has_states = states_are_busy(agent->states);
-    bool waits = has_states && warden_link_delay_leave(agent->link, REPORT_STATES_MS, NULL);
-    session_leave(agent->session, waits ? REPORT_STATES_MS : REPORT_MS);
+    struct leave *leave = data;
+    if (leave->state != LEAVE_SAVING || saves_are_complete(leave->options.saves)) return;
+    if (clock_boot_ms() >= leave->since_ms + SAVES_MS) saves_cut_off(leave->options.saves);
+    leave_review(leave);
 }
 
-void agent_leave(struct agent *agent)
+static void on_stop_limit(void *data)
 {
-    if (agent->leaving) return;
-    agent->leaving = true;
-    agent->restarting = false;
-    deadline_set(&agent->exit_soon, UINT64_MAX);
-    g_message("leaving node=%s children=%zu", agent->options->name, manager_count(agent->manager));
-    if (agent->ready) agent_leave_begin(agent);
-}
-
-/* At least half of the time limit remains for the stops. */
-static uint64_t surge_limit_ms(const struct agent *agent)
-{
-    return (uint64_t)agent->options->stop_within_ms / 2;
-}
-
-void agent_on_awaits_surge(void *data)
-{
-    struct agent *agent = data;
-    if (agent->surge_since_ms == 0) {
-        g_message("waiting for surge replicas on other nodes before stopping the children");
-        agent->surge_since_ms = clock_boot_ms();
-    }
-    warden_link_delay_leave(agent->link, 0, NULL);
-}
-
-void agent_leave_begin(struct agent *agent)
-{
-    agent_feed(agent, &(struct manager_event){.kind = EVENT_PREPARE_LEAVE});
-    if (manager_any_alive(agent->manager))
-        session_announce_leave(agent->session, ANNOUNCE_MS, surge_limit_ms(agent));
-    else agent_stop_all(agent);
-}
-
-void agent_stop_all(void *data)
-{
-    struct agent *agent = data;
-    int64_t limit_ms = agent->options->stop_within_ms;
-    if (agent->surge_since_ms != 0) {
-        uint64_t waited_ms = clock_boot_ms() - agent->surge_since_ms;
-        limit_ms -= (int64_t)MIN(waited_ms, surge_limit_ms(agent));
-    }
-    agent->stops_all = true;
-    deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
-    agent_feed(agent, &(struct manager_event){.kind = EVENT_LEAVE, .limit_ms = limit_ms});
-    agent_leave_check(agent);
-}
-
-void agent_on_leave_limit(void *data)
-{
-    struct agent *agent = data;
+    struct leave *leave = data;
+    const struct leave_options *options = &leave->options;
+    if (!awaits_children(leave)) return;
     /* All have time limits of their own. */
-    if (cleanups_are_running(agent->cleanups) || manager_awaits_dependents(agent->manager) ||
-        !manager_any_alive(agent->manager)) {
-        agent_leave_check(agent);
-        if (agent->reporting_leave) return;
-        deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
+    if (cleanups_are_running(options->cleanups) || manager_awaits_dependents(options->manager) ||
+        !manager_any_alive(options->manager)) {
+        leave_review(leave);
+        if (awaits_children(leave)) deadline_set(&leave->stop_limit, clock_boot_ms() + SLACK_MS);
         return;
     }
     g_warning("some children did not stop in time; the warden will kill them");
-    finish(agent);
+    finish(leave, LEAVE_TIMED_OUT);
+}
+
+/* That of a stop includes hooks.after_stop. */
+static int64_t duration_ms(const struct leave_options *options, const struct manager_effect *effect)
+{
+    if (effect->kind == EFFECT_DELAY) return effect->delay_ms;
+    if (effect->kill_after_ms < 0) return options->stop_within_ms;
+    const Brood__Assignment *assignment = manager_assignment(options->manager, effect->name);
+    if (effect->kill_after_ms == 0 || assignment == NULL || !spec_needs_runner(assignment->spec))
+        return effect->kill_after_ms;
+    return effect->kill_after_ms + runner_cleanup_ms(assignment->spec);
+}
+
+void leave_await(struct leave *leave, const struct manager_effect *effect)
+{
+    g_autoptr(GError) error = NULL;
+    if (!awaits_children(leave)) return;
+    uint64_t end_ms = clock_boot_ms() + (uint64_t)duration_ms(&leave->options, effect) + SLACK_MS;
+    if (end_ms > leave->stop_limit.due_ms) deadline_set(&leave->stop_limit, end_ms);
+    /* The manager times a delay, so the warden must be told of it. */
+    if (effect->kind == EFFECT_DELAY &&
+        !warden_link_delay_leave(leave->options.warden->link, effect->delay_ms, &error))
+        g_warning("cannot delay the stop name=%s error=%s", effect->name, error->message);
+}
+
+/* At least half of the time limit remains for the stops. */
+static uint64_t surge_limit_ms(const struct leave *leave)
+{
+    return (uint64_t)leave->options.stop_within_ms / 2;
+}
+
+static void stop_children(struct leave *leave)
+{
+    struct manager_event event = {.kind = EVENT_LEAVE, .limit_ms = leave->options.stop_within_ms};
+    if (leave->state == LEAVE_AWAITING_SURGE)
+        event.limit_ms -= (int64_t)MIN(clock_boot_ms() - leave->since_ms, surge_limit_ms(leave));
+    enter(leave, LEAVE_STOPPING);
+    deadline_set(&leave->stop_limit, clock_boot_ms() + SLACK_MS);
+    leave->options.feed(&event, leave->options.data);
+    leave_review(leave);
+}
+
+/* ---------------------------------------------------------------- the servers */
+
+static void await_surge(struct leave *leave)
+{
+    if (leave->state != LEAVE_AWAITING_SURGE) {
+        g_message("waiting for surge replicas on other nodes before stopping the children");
+        enter(leave, LEAVE_AWAITING_SURGE);
+    }
+    warden_link_delay_leave(leave->options.warden->link, 0, NULL);
+}
+
+static void report(struct leave *leave)
+{
+    const struct leave_options *options = &leave->options;
+    enter(leave, LEAVE_REPORTING);
+    g_message("all children have stopped; releasing the lease");
+    bool has_states = states_are_busy(options->states);
+    bool waits =
+        has_states && warden_link_delay_leave(options->warden->link, REPORT_STATES_MS, NULL);
+    session_leave(options->session, waits ? REPORT_STATES_MS : REPORT_MS);
+}
+
+void leave_on_session(struct leave *leave, enum session_progress progress)
+{
+    switch (progress) {
+    case SESSION_AWAITS_SURGE: await_surge(leave); break;
+    case SESSION_ANNOUNCED: stop_children(leave); break;
+    case SESSION_HANDED_OVER: report(leave); break;
+    case SESSION_LEFT:
+    case SESSION_LEFT_UNREPORTED:
+        g_message("left node=%s reported=%d", leave->options.node, progress == SESSION_LEFT);
+        finish(leave, LEAVE_DONE);
+        break;
+    }
+}
+
+/* ---------------------------------------------------------------- beginning and exiting */
+
+void leave_begin_if_requested(struct leave *leave)
+{
+    const struct leave_options *options = &leave->options;
+    if (leave->state != LEAVE_REQUESTED || !options->warden->has_listed) return;
+    options->feed(&(struct manager_event){.kind = EVENT_PREPARE_LEAVE}, options->data);
+    if (!manager_any_alive(options->manager)) {
+        stop_children(leave);
+        return;
+    }
+    enter(leave, LEAVE_ANNOUNCING);
+    session_announce_leave(options->session, ANNOUNCE_MS, surge_limit_ms(leave));
+}
+
+void leave_on_signal(bool from_warden, void *data)
+{
+    struct leave *leave = data;
+    if (from_warden && leave->state < LEAVE_REQUESTED) {
+        enter(leave, LEAVE_REQUESTED);
+        deadline_set(&leave->exit, UINT64_MAX);
+        g_message("leaving node=%s children=%zu", leave->options.node,
+                  manager_count(leave->options.manager));
+        leave_begin_if_requested(leave);
+    } else if (!from_warden && leave->state == LEAVE_STAYING) {
+        g_message("stop signal received: the warden will start a new agent and the children "
+                  "keep running; to stop the children too, signal the warden (pid %d)",
+                  (int)getppid());
+        enter(leave, LEAVE_RESTARTING);
+        deadline_set(&leave->exit, clock_boot_ms() + RESTART_MS);
+    }
+}
+
+static void on_exit_due(void *data)
+{
+    struct leave *leave = data;
+    uint64_t now_ms = clock_boot_ms(), waited_ms = now_ms - leave->since_ms;
+    if (leave->state == LEAVE_RESTARTING && waited_ms < DRAIN_END_MS &&
+        !leave->options.drain(waited_ms >= DRAIN_REFUSE_MS, leave->options.data))
+        deadline_set(&leave->exit, now_ms + DRAIN_POLL_MS);
+    else uv_stop(leave->options.loop);
+}
+
+void leave_open(struct leave *leave, struct leave_options options)
+{
+    *leave = (struct leave){.options = options, .state = LEAVE_STAYING};
+    deadline_open(&leave->stop_limit, options.loop, on_stop_limit, leave);
+    deadline_open(&leave->notice, options.loop, on_notice, leave);
+    deadline_open(&leave->exit, options.loop, on_exit_due, leave);
+}
+
+void leave_close(struct leave *leave)
+{
+    if (leave->options.loop == NULL) return;
+    deadline_close(&leave->stop_limit);
+    deadline_close(&leave->notice);
+    deadline_close(&leave->exit);
 }

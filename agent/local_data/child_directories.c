@@ -1,7 +1,10 @@
-#include "agent/agent_internal.h"
+#include "agent/local_data/child_directories.h"
+#include "agent/local_data/data_directory.h"
 #include "agent/local_data/tree.h"
 #include "agent/logs/log_file.h"
 #include "lib/base/clock.h"
+#include "lib/base/deadline.h"
+#include "lib/base/each.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
@@ -25,7 +28,7 @@
 #define THREADS 4
 
 struct child_directories {
-    struct agent *agent;
+    struct child_directories_options options;
     struct job_pool *readers, *removers; /* separate, so that no start waits for a listing */
     GHashTable *busy;                    /* names, borrowed from their jobs */
     struct deadline sweep;
@@ -36,7 +39,7 @@ struct child_directories {
 
 /* It may outlive the agent, so its thread uses only copies. */
 struct job {
-    struct child_directories *files;
+    struct child_directories *directories;
     child_directories_done *done; /* NULL: it is part of a sweep */
     void *data;
     char *top, *name;   /* without a name it is a listing */
@@ -77,10 +80,10 @@ static void scan_key_directories(struct job *job, uint64_t until_ms)
         uint64_t key_index;
         g_autofree char *stem = g_strndup(entry, strcspn(entry, "+"));
         g_autofree char *name = files_name_of_entry(stem);
-        g_autofree char *worker = name != NULL ? key_files_parse(name, &key_index) : NULL;
+        g_autofree char *key_name = name != NULL ? key_files_parse(name, &key_index) : NULL;
         g_autofree char *link = g_build_filename(inventory, entry, NULL);
         g_autofree char *declared = g_file_read_link(link, NULL);
-        if (worker == NULL || declared == NULL) continue;
+        if (key_name == NULL || declared == NULL) continue;
         g_autofree char *path = tenancy_find(declared, key_index);
         if (path != NULL && job->done != NULL) {
             Brood__DataItem *item = add_item(job, name, "directory", path, until_ms);
@@ -88,7 +91,7 @@ static void scan_key_directories(struct job *job, uint64_t until_ms)
         } else if (path == NULL && job->done == NULL) {
             /* A worker's data directory exists throughout its start, which must keep its stamp. */
             g_autofree char *data =
-                g_build_filename(job->top, "data", file_name_of(worker).text, NULL);
+                g_build_filename(job->top, "data", file_name_of(key_name).text, NULL);
             if (access(data, F_OK) == 0) continue;
             tenancy_forget(declared);
             unlink(link);
@@ -130,7 +133,7 @@ static void remove_directories(void *argument)
     g_autofree char *data = g_build_filename(job->top, "data", entry, NULL);
     g_autofree char *logs = g_build_filename(job->top, "logs", entry, NULL);
     g_autofree char *deleted = g_strconcat(job->top, "/data/" DELETED_DATA_PREFIX, entry, NULL);
-    g_autofree char *mark = launch_owner_mark(data);
+    g_autofree char *mark = data_directory_owner_mark(data);
     g_autoptr(GError) error = NULL;
     if (job->done == NULL) {
         if (rmdir(data) == 0) unlink(mark);
@@ -150,35 +153,31 @@ static void remove_directories(void *argument)
     if (error != NULL) fault_set(&job->fault, FAULT_INTERNAL, "", "%s", error->message);
 }
 
-static bool may_be_on_node(const struct agent *agent, const char *name)
-{
-    return !agent->ready || manager_has_child(agent->manager, name) ||
-           cleanups_is_pending(agent->cleanups, name);
-}
-
 /* After a failure, the next sweep asks again. */
-static void on_permitted(struct call_response *response, void *files)
+static void on_permitted(struct call_response *response, void *directories)
 {
     const Brood__Sweep *permitted = response->message;
     if (permitted == NULL) return;
     EACH_REPEATED (const char, name, permitted, names)
-        child_directories_begin(files, name, NULL, NULL);
+        child_directories_begin(directories, name, NULL, NULL);
 }
 
 /* Only the servers know whether a child that is not running still exists. */
-static void ask_servers(struct child_directories *files, const Brood__NodeData *list)
+static void ask_servers(struct child_directories *directories, const Brood__NodeData *list)
 {
-    struct call_request request = {"POST", .path = "/sweep", .data = files, .done = on_permitted};
+    const struct child_directories_options *options = &directories->options;
+    struct call_request request = {"POST", .path = "/sweep", .data = directories,
+                                   .done = on_permitted};
     request.response_type = &brood__sweep__descriptor;
     request.timeout_ms = SWEEP_MS;
     for (size_t i = 0; i < list->n_items;) {
         message_autofree Brood__Sweep *sweep = message_new(&brood__sweep__descriptor);
         MESSAGE_SET(sweep, sent_at, clock_wall_ms());
         for (; i < list->n_items && sweep->n_names < SWEEP_BATCH; i++)
-            if (!may_be_on_node(files->agent, list->items[i]->name))
+            if (!options->may_be_on_node(list->items[i]->name, options->data))
                 MESSAGE_APPEND(sweep, names, g_strdup(list->items[i]->name));
         request.message = &sweep->base;
-        if (sweep->n_names > 0) session_send(files->agent->session, request);
+        if (sweep->n_names > 0) session_send(options->session, request);
     }
 }
 
@@ -189,14 +188,14 @@ static void on_finished(void *data, bool abandoned)
         if (job->done != NULL) job->done(job->list, &job->fault, job->data);
         else if (job->fault.code != FAULT_NONE) g_warning("%s", job->fault.detail);
         if (job->name != NULL) {
-            g_hash_table_remove(job->files->busy, job->name);
-            if (job->done != NULL && job->fault.code == FAULT_NONE)
-                saves_forget_directory(job->files->agent->saves, job->name);
-            starts_resume(job->files->agent->starts, job->name);
+            g_hash_table_remove(job->directories->busy, job->name);
+            const struct child_directories_options *options = &job->directories->options;
+            options->removed(job->name, job->done != NULL && job->fault.code == FAULT_NONE,
+                             options->data);
         } else if (job->done == NULL) {
-            job->files->is_scanning = false;
-            job->files->pause_ms = job->scanned * SWEEP_PAUSE_MS;
-            ask_servers(job->files, job->list);
+            job->directories->is_scanning = false;
+            job->directories->pause_ms = job->scanned * SWEEP_PAUSE_MS;
+            ask_servers(job->directories, job->list);
         }
     }
     message_free(job->list);
@@ -207,74 +206,77 @@ static void on_finished(void *data, bool abandoned)
 
 /* The date up to which output has expired. A clock that jumps ahead is accepted only after one
  * retention period, when all output from before the jump has expired anyway. */
-static int64_t advance_expiry(struct child_directories *files)
+static int64_t advance_expiry(struct child_directories *directories)
 {
-    int64_t retention_ms = files->agent->options->log_retention_ms;
+    int64_t retention_ms = directories->options.log_retention_ms;
     int64_t now_ms = (int64_t)clock_boot_ms(), boot_date_ms = (int64_t)clock_wall_ms() - now_ms;
-    if (files->agreed_ms == 0 || boot_date_ms < files->boot_date_ms + STEP_MS ||
-        now_ms - files->agreed_ms >= retention_ms) {
-        files->boot_date_ms = boot_date_ms;
-        files->agreed_ms = now_ms;
+    if (directories->agreed_ms == 0 || boot_date_ms < directories->boot_date_ms + STEP_MS ||
+        now_ms - directories->agreed_ms >= retention_ms) {
+        directories->boot_date_ms = boot_date_ms;
+        directories->agreed_ms = now_ms;
     }
-    return files->boot_date_ms + now_ms - retention_ms;
+    return directories->boot_date_ms + now_ms - retention_ms;
 }
 
-bool child_directories_begin(struct child_directories *files, const char *name,
+bool child_directories_begin(struct child_directories *directories, const char *name,
                              child_directories_done *done, void *data)
 {
+    const struct child_directories_options *options = &directories->options;
     if (name != NULL &&
-        (!files_name_is_valid(name) || may_be_on_node(files->agent, name) ||
-         child_directories_are_busy(files, name) || saves_are_busy(files->agent->saves, name)))
+        (!files_name_is_valid(name) || options->may_be_on_node(name, options->data) ||
+         child_directories_are_busy(directories, name) || options->is_in_use(name, options->data)))
         return false;
-    const struct agent_options *options = files->agent->options;
     struct job *job = g_new(struct job, 1);
-    *job = (struct job){files, done, data, g_strdup(options->data_dir), .name = g_strdup(name)};
-    job->expired_ms = advance_expiry(files);
+    *job =
+        (struct job){directories, done, data, g_strdup(options->data_dir), .name = g_strdup(name)};
+    job->expired_ms = advance_expiry(directories);
     job->list = message_new(&brood__node_data__descriptor);
-    if (name != NULL) g_hash_table_add(files->busy, job->name);
-    if (name != NULL) job_pool_submit(files->removers, remove_directories, on_finished, job);
-    else job_pool_submit(files->readers, scan, on_finished, job);
+    if (name != NULL) g_hash_table_add(directories->busy, job->name);
+    if (name != NULL) job_pool_submit(directories->removers, remove_directories, on_finished, job);
+    else job_pool_submit(directories->readers, scan, on_finished, job);
     return true;
 }
 
-bool child_directories_are_busy(const struct child_directories *files, const char *name)
+bool child_directories_are_busy(const struct child_directories *directories, const char *name)
 {
-    return g_hash_table_contains(files->busy, name);
+    return g_hash_table_contains(directories->busy, name);
 }
 
 static void on_sweep(void *data)
 {
-    struct child_directories *files = data;
-    int64_t interval_ms = CLAMP(files->agent->options->log_retention_ms, 1000, SWEEP_MS);
-    deadline_set(&files->sweep, clock_boot_ms() + (uint64_t)interval_ms + files->pause_ms);
-    if (!files->is_scanning) files->is_scanning = child_directories_begin(files, NULL, NULL, NULL);
+    struct child_directories *directories = data;
+    int64_t interval_ms = CLAMP(directories->options.log_retention_ms, 1000, SWEEP_MS);
+    deadline_set(&directories->sweep,
+                 clock_boot_ms() + (uint64_t)interval_ms + directories->pause_ms);
+    if (!directories->is_scanning)
+        directories->is_scanning = child_directories_begin(directories, NULL, NULL, NULL);
 }
 
-void child_directories_sweep_soon(struct child_directories *files)
+void child_directories_sweep_soon(struct child_directories *directories)
 {
-    uint64_t due_ms = clock_boot_ms() + SWEEP_SOON_MS + files->pause_ms;
-    if (due_ms < files->sweep.due_ms) deadline_set(&files->sweep, due_ms);
+    uint64_t due_ms = clock_boot_ms() + SWEEP_SOON_MS + directories->pause_ms;
+    if (due_ms < directories->sweep.due_ms) deadline_set(&directories->sweep, due_ms);
 }
 
-struct child_directories *child_directories_open(struct agent *agent)
+struct child_directories *child_directories_open(struct child_directories_options options)
 {
-    struct child_directories *files = g_new0(struct child_directories, 1);
-    files->agent = agent;
-    advance_expiry(files);
-    files->readers = job_pool_open(&agent->loop, THREADS);
-    files->removers = job_pool_open(&agent->loop, THREADS);
-    files->busy = g_hash_table_new(g_str_hash, g_str_equal);
-    deadline_open(&files->sweep, &agent->loop, on_sweep, files);
-    deadline_set(&files->sweep, clock_boot_ms() + (uint64_t)CLAMP(agent->options->log_retention_ms,
-                                                                  0, SWEEP_SOON_MS));
-    return files;
+    struct child_directories *directories = g_new0(struct child_directories, 1);
+    directories->options = options;
+    advance_expiry(directories);
+    directories->readers = job_pool_open(options.loop, THREADS);
+    directories->removers = job_pool_open(options.loop, THREADS);
+    directories->busy = g_hash_table_new(g_str_hash, g_str_equal);
+    deadline_open(&directories->sweep, options.loop, on_sweep, directories);
+    deadline_set(&directories->sweep,
+                 clock_boot_ms() + (uint64_t)CLAMP(options.log_retention_ms, 0, SWEEP_SOON_MS));
+    return directories;
 }
 
-void child_directories_close(struct child_directories *files)
+void child_directories_close(struct child_directories *directories)
 {
-    if (files == NULL) return;
-    job_pool_close(files->readers);
-    job_pool_close(files->removers);
-    g_hash_table_unref(files->busy);
-    deadline_close_and_free(&files->sweep);
+    if (directories == NULL) return;
+    job_pool_close(directories->readers);
+    job_pool_close(directories->removers);
+    g_hash_table_unref(directories->busy);
+    deadline_close_and_free(&directories->sweep);
 }

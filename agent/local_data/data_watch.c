@@ -1,18 +1,20 @@
 #include "agent/local_data/data_watch.h"
 #include "lib/base/each.h"
 #include "lib/base/files/directory_files.h"
+#include "lib/base/files/directory_mark.h"
 #include "lib/base/handles.h"
 #include "lib/model/file_name.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
 #include <fcntl.h>
+#include <unistd.h>
 
 #define SWEEP_MS 2000
 #define SWEEP_CHILDREN 64 /* so that an idle agent stays idle, however many children it has */
 
 struct data_watch {
     char *directory; /* the parent of all data directories */
-    const struct manager *manager;
+    struct manager *manager;
     void (*found)(const char *name, void *data);
     void *data;
     GHashTable *with_files; /* names */
@@ -133,8 +135,7 @@ static void on_timer(uv_timer_t *timer)
     else uv_queue_work(timer->loop, &watch->work, sweep, on_swept);
 }
 
-struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
-                                   const struct manager *manager,
+struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir, struct manager *manager,
                                    void (*found)(const char *name, void *data), void *data)
 {
     struct data_watch *watch = g_new0(struct data_watch, 1);
@@ -161,6 +162,25 @@ bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *st
 {
     if (status->ended) return read_directory(watch, status->name);
     return g_hash_table_contains(watch->with_files, status->name);
+}
+
+bool data_watch_refresh_mark(struct data_watch *watch, const char *name, bool may_be_emptied)
+{
+    const Brood__ChildStatus *status = manager_status(watch->manager, name);
+    if (status == NULL || status->runner == NULL || status->runner->main_pid == 0) return false;
+    const Brood__DataMark *mark =
+        data_marks_find(status->marks, status->n_marks, data_marks_hash_of_data_dir());
+    if (mark == NULL || (mark->filled && !may_be_emptied)) return false;
+    g_autofree char *path = g_build_filename(watch->directory, file_name_of(name).text, NULL);
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return false;
+    bool filled = mark->filled;
+    if (directory_has_mark(directory, mark->mark)) filled = directory_has_files(directory, ".");
+    close(directory);
+    if (filled == (mark->filled != 0)) return false;
+    manager_set_data_filled(watch->manager, name, filled);
+    if (!filled) data_watch_forget(watch, name);
+    return true;
 }
 
 void data_watch_forget(struct data_watch *watch, const char *name)

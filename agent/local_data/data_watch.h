@@ -11,8 +11,7 @@
 struct data_watch;
 /* `data_dir` is the agent's. Borrows the manager until the close. `found` is called when a child
  * is first seen to have files. */
-struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
-                                   const struct manager *manager,
+struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir, struct manager *manager,
                                    void (*found)(const char *name, void *data), void *data);
 /* The loop must run afterwards. Accepts NULL. */
 void data_watch_close(struct data_watch *watch);
@@ -23,6 +22,10 @@ bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *st
 /* Call it when the status has changed. While a running child's data mark does not say that there
  * are files, their loss would go unnoticed, so such children have batches of their own. */
 void data_watch_review(struct data_watch *watch, const Brood__ChildStatus *status);
+/* Updates the child's record in memory with whether BROOD_DATA_DIR has files, if the program has
+ * run with a mark there. `may_be_emptied` is as in state_marks.h. Returns whether that has changed.
+ */
+bool data_watch_refresh_mark(struct data_watch *watch, const char *name, bool may_be_emptied);
 /* The child has left the node. */
 void data_watch_forget(struct data_watch *watch, const char *name);
 

@@ -33,14 +33,14 @@ static void on_done(void *data, bool abandoned)
     g_free(change);
 }
 
-struct owner_change *owner_change_begin(struct job_pool *pool, const struct launch *launch,
+struct owner_change *owner_change_begin(struct job_pool *pool, const char *path,
                                         const Brood__ChildSpec *spec, const struct account *account,
                                         void (*done)(const struct account *account, void *data),
                                         void *data)
 {
     struct owner_change *change = g_new(struct owner_change, 1);
-    *change = (struct owner_change){.path = launch_data_directory(launch, spec->name),
-                                    .wanted = launch_ownership(spec, account),
+    *change = (struct owner_change){.path = g_strdup(path),
+                                    .wanted = data_directory_ownership(spec, account),
                                     .done = done,
                                     .data = data};
     account_copy(&change->account, account);

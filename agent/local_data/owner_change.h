@@ -3,13 +3,13 @@
 #ifndef BROOD_AGENT_LOCAL_DATA_OWNER_CHANGE_H
 #define BROOD_AGENT_LOCAL_DATA_OWNER_CHANGE_H
 
-#include "agent/launch/launch.h"
+#include "agent/local_data/data_directory.h"
 
 struct owner_change;
 /* Calls `done` once, with a copy of `account`, unless the pool is closed first. An error is logged,
  * and the child is started regardless. The pool must have one thread, so that two changes of one
  * directory never overlap. */
-struct owner_change *owner_change_begin(struct job_pool *pool, const struct launch *launch,
+struct owner_change *owner_change_begin(struct job_pool *pool, const char *path,
                                         const Brood__ChildSpec *spec, const struct account *account,
                                         void (*done)(const struct account *account, void *data),
                                         void *data);

@@ -1,10 +1,10 @@
 #include "agent/logs/log_writer.h"
 #include "agent/logs/decide/log_line.h"
 #include "agent/logs/log_file.h"
-#include "lib/base/threads/waits.h"
 #include "lib/base/clock.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/threads/background.h"
+#include "lib/base/threads/waits.h"
 #include "lib/model/file_name.h"
 #include "lib/model/limits.h"
 #include <errno.h>

@@ -336,7 +336,7 @@ static enum line_role role_of(const struct channel_line *line, const struct chan
     if (strcmp(line->type, "reply") == 0) return LINE_LATE_REPLY;
     if (strcmp(line->type, "call") == 0) return LINE_CALL;
     if (strcmp(line->type, "send") == 0) return LINE_SEND;
-    return strcmp(line->type, "save") == 0 ? LINE_SAVE : LINE_OTHER;
+    return strcmp(line->type, "save") == 0 ? LINE_WRITE : LINE_OTHER;
 }
 
 static void observe(const struct connection *connection, const GArray *lines)
@@ -870,7 +870,7 @@ void channel_return(struct channels *channels, const struct channel_origin *orig
     enqueue(connection, "result", channel_line_make("result", origin->id, key, value));
 }
 
-void channel_confirm_save(struct channels *channels, const struct channel_origin *origin)
+void channel_confirm_write(struct channels *channels, const struct channel_origin *origin)
 {
     struct connection *connection =
         connection_of(channels, origin->name, origin->epoch, origin->incarnation);

@@ -167,7 +167,7 @@ bool channel_expect_result(struct channels *channels, const struct channel_origi
 void channel_return(struct channels *channels, const struct channel_origin *origin, const char *key,
                     struct json_text value);
 /* Queues the line "saved", unless the process has ended or does not read its lines. */
-void channel_confirm_save(struct channels *channels, const struct channel_origin *origin);
+void channel_confirm_write(struct channels *channels, const struct channel_origin *origin);
 
 struct channel_observer {
     void *data;

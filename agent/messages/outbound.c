@@ -136,18 +136,16 @@ static void on_call(const struct channel_origin *origin, const struct channel_li
     if (fault.code != FAULT_NONE) fail(relay, fault.code, fault.detail, DELIVERED_NO);
 }
 
-struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *options,
+struct outbound *outbound_open(uv_loop_t *loop, const char *node, struct tls_watch *tls,
                                const struct session *session, struct channels *channels,
                                struct states *states, GError **error)
 {
     struct client *client = client_open(loop, error);
     if (client == NULL) return NULL;
-    client_set_tls(client, options->tls);
+    client_set_tls(client, tls);
     struct outbound *outbound = g_new(struct outbound, 1);
-    *outbound = (struct outbound){.caller = {options->name, session, client},
-                                  .loop = loop,
-                                  .channels = channels,
-                                  .states = states};
+    *outbound = (struct outbound){
+        .caller = {node, session, client}, .loop = loop, .channels = channels, .states = states};
     outbound->sender = outbox_sender_open(loop, &outbound->caller, channels, states);
     outbound->relays = g_hash_table_new_full(NULL, NULL, relay_free, NULL);
     channels_set_relay(channels, on_call, outbound);

@@ -3,8 +3,8 @@
 #ifndef BROOD_AGENT_MESSAGES_SERVER_LINK_H
 #define BROOD_AGENT_MESSAGES_SERVER_LINK_H
 
-#include "agent/sleep/eviction.h"
 #include "agent/messages/states.h"
+#include "agent/sleep/eviction.h"
 #include "lib/httpd/call_link.h"
 #include <microhttpd.h>
 

@@ -302,7 +302,7 @@ struct save {
 static void finish_save(enum write_outcome outcome, void *data)
 {
     g_autofree struct save *save = data;
-    if (outcome == WRITE_COMMITTED) channel_confirm_save(save->channels, &save->origin);
+    if (outcome == WRITE_COMMITTED) channel_confirm_write(save->channels, &save->origin);
 }
 
 static void begin_save(struct entry *entry, const struct channel_origin *origin, uint64_t id)
@@ -669,7 +669,7 @@ static void on_lines(const struct channel_origin *origin, const GArray *lines, v
         entry->state_save = entry->save_needed;
     }
     EACH_ELEMENT (const struct channel_line, line, lines)
-        if (line->role == LINE_SAVE && line->id != 0) begin_save(entry, origin, line->id);
+        if (line->role == LINE_WRITE && line->id != 0) begin_save(entry, origin, line->id);
     if (entry->line_outcome == WRITE_COMMITTED && !state_writer_has_request(entry->writer) &&
         state_writer_mark(entry->writer) == mark)
         return; /* nothing has changed */
@@ -750,8 +750,9 @@ bool states_outbox_is_backed_up(const struct states *states, const char *name)
 
 /* ------------------------------------------------------------------ reports */
 
-bool states_have_requests(const struct states *states)
+static bool are_waiting(void *data)
 {
+    const struct states *states = data;
     return states->unsent.length > 0;
 }
 
@@ -784,8 +785,9 @@ static bool add_requests(struct states *states, bool only_urgent, size_t *bytes)
     return true;
 }
 
-bool states_begin_report(struct states *states, Brood__AgentReport *report)
+static bool begin_report(Brood__AgentReport *report, void *data)
 {
+    struct states *states = data;
     g_assert(states->requests->len == 0);
     size_t bytes = 0;
     bool allows_statuses = add_requests(states, true, &bytes);
@@ -803,11 +805,29 @@ static struct entry *end_flight(struct states *states, const Brood__StateRequest
     return entry;
 }
 
-void states_end_report(struct states *states, const Brood__ReportResponse *response)
+static void fail_report(bool may_be_applied, void *data)
 {
+    struct states *states = data;
+    states->has_leader = false;
+    EACH_POINTER (const Brood__StateRequest, request, states->requests) {
+        struct entry *entry = end_flight(states, request);
+        if (entry == NULL) continue;
+        state_writer_fail_request(entry->writer, may_be_applied);
+        set_unsent(entry, true);
+    }
+    g_ptr_array_set_size(states->requests, 0);
+    for (GList *link = states->unsent.head, *next = NULL; link != NULL; link = next) {
+        next = link->next;
+        update(link->data);
+    }
+}
+
+static void end_report(const Brood__ReportResponse *response, void *data)
+{
+    struct states *states = data;
     /* The servers have ignored the report, because a copy of it had already arrived. */
     if (response->n_states != states->requests->len) {
-        states_fail_report(states, true);
+        fail_report(true, states);
         return;
     }
     states->has_leader = true;
@@ -824,22 +844,6 @@ void states_end_report(struct states *states, const Brood__ReportResponse *respo
     g_ptr_array_set_size(states->requests, 0);
 }
 
-void states_fail_report(struct states *states, bool may_be_applied)
-{
-    states->has_leader = false;
-    EACH_POINTER (const Brood__StateRequest, request, states->requests) {
-        struct entry *entry = end_flight(states, request);
-        if (entry == NULL) continue;
-        state_writer_fail_request(entry->writer, may_be_applied);
-        set_unsent(entry, true);
-    }
-    g_ptr_array_set_size(states->requests, 0);
-    for (GList *link = states->unsent.head, *next = NULL; link != NULL; link = next) {
-        next = link->next;
-        update(link->data);
-    }
-}
-
 static gboolean resynchronize_or_drop(void *name, void *value, void *data)
 {
     struct entry *entry = value;
@@ -850,10 +854,17 @@ static gboolean resynchronize_or_drop(void *name, void *value, void *data)
     return FALSE;
 }
 
-void states_begin_session(struct states *states)
+static void begin_session(void *data)
 {
+    struct states *states = data;
     states->has_leader = true;
     g_hash_table_foreach_remove(states->entries, resynchronize_or_drop, NULL);
+}
+
+struct report_writes states_report_writes(struct states *states)
+{
+    return (struct report_writes){states,     are_waiting, begin_report,
+                                  end_report, fail_report, begin_session};
 }
 
 /* ------------------------------------------------------------------ opening and closing */

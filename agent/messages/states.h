@@ -1,19 +1,21 @@
 /* states.h — the stored states of this node's children. Gives each process its state, puts its
  * changes into the agent's reports, holds its replies until these are committed (the "output gate"
- * of Cloudflare's Durable Objects), and fires its alarm. agent/messages/decide/state_writer.h has the rules.
- * With durable responses, replies and changes also wait for a save of the child's files.
+ * of Cloudflare's Durable Objects), and fires its alarm. agent/messages/decide/state_writer.h has
+ * the rules. With durable responses, replies and changes also wait for a save of the child's files.
  * Loop thread only. */
 #ifndef BROOD_AGENT_MESSAGES_STATES_H
 #define BROOD_AGENT_MESSAGES_STATES_H
 
 #include "agent/life/decide/manager.h"
-#include "agent/messages/decide/state_writer.h"
 #include "agent/messages/channel.h"
+#include "agent/messages/decide/state_writer.h"
 #include "agent/saves/saves.h"
+#include "agent/session/session.h"
+#include "agent/sleep/eviction.h"
 
 struct states_hooks {
     void *data;
-    void (*report)(void *data);      /* states_have_requests has become true */
+    void (*report)(void *data);      /* a write is waiting for a report */
     uint64_t (*date_ms)(void *data); /* the cluster's time of day, in ms since 1970 */
     /* Called from the loop, never from one of these functions. */
     void (*feed)(const struct manager_event *event, void *data);
@@ -54,11 +56,6 @@ void states_record_message(struct states *states, const char *name, uint64_t epo
 /* Whether any change is uncommitted, or any wait has yet to be called back. Cost: O(children). */
 bool states_are_busy(const struct states *states);
 
-enum alarm_progress {
-    ALARM_NONE,   /* none has been due in this epoch */
-    ALARM_DUE,    /* the child has yet to reply to it */
-    ALARM_HANDLED /* it has replied to one, and no other is due */
-};
 enum alarm_progress states_alarm_progress(const struct states *states, const char *name);
 
 /* ---- calls */
@@ -131,14 +128,7 @@ bool states_outbox_is_backed_up(const struct states *states, const char *name);
 
 /* ---- reports */
 
-bool states_have_requests(const struct states *states);
-/* Sets report->states, which it borrows until the report has ended. Returns false if the report
- * must have no statuses, because a write that must precede one of them did not fit. */
-bool states_begin_report(struct states *states, Brood__AgentReport *report);
-void states_end_report(struct states *states, const Brood__ReportResponse *response);
-/* The report in flight, if there is one, gets no response. */
-void states_fail_report(struct states *states, bool may_be_applied);
-/* The node has registered, and no report is in flight. */
-void states_begin_session(struct states *states);
+/* For session_open. It borrows `states`. */
+struct report_writes states_report_writes(struct states *states);
 
 #endif

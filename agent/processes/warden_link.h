@@ -37,7 +37,15 @@ struct warden_link_hooks {
 /* Errors: ERROR_DISCONNECTED if the warden has died; ERROR_TOO_LARGE for a message that is too
  * large, has too many arguments, variables or groups, or has a bad name. */
 
-struct warden_link;
+/* What the agent knows of its warden. The top of agent/ keeps it, and the features borrow it. */
+struct warden_facts {
+    struct warden_link *link;        /* NULL until the agent is open, and once it is closing */
+    bool has_listed;                 /* its processes, so that the manager knows which are alive */
+    bool is_lost;                    /* all that is still to do is left to the next agent */
+    bool weak;                       /* it has no cgroups */
+    char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
+};
+
 /* Takes ownership of `fd`, even on failure. */
 struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warden_link_hooks *hooks,
                                      GError **error);
@@ -53,7 +61,7 @@ struct launch_request {
     char *directory;       /* NULL: "/" */
     uint32_t cleanup_ms;   /* not 0: it starts a runner; see WARDEN_START_RUNNER */
     bool is_job;           /* see WARDEN_START_JOB */
-    uint64_t key_index;    /* for the runner of a agent: see Assignment; otherwise 0 */
+    uint64_t key_index;    /* for the runner of a worker: see Assignment; otherwise 0 */
     uint64_t create_index; /* for a runner: see Assignment */
     uint64_t tag;          /* for a check command: the child's process tag, or 0 */
     pid_t isolated_runner; /* for `brood exec`: the runner of the child, if that is isolated */

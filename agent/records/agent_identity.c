@@ -147,8 +147,8 @@ static bool read_era(struct identity *identity, const char *directory, GError **
     return true;
 }
 
-bool identity_save_era(const char *directory, const char *cluster_id, uint64_t era_id,
-                       GError **error)
+bool identity_write_era(const char *directory, const char *cluster_id, uint64_t era_id,
+                        GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "era", NULL);
     g_autofree char *text = g_strdup_printf("%s %" G_GUINT64_FORMAT "\n", cluster_id, era_id);
@@ -167,7 +167,7 @@ static bool read_cluster(struct identity *identity, const char *directory, GErro
     return read_era(identity, directory, error);
 }
 
-bool identity_save_cluster(const char *directory, const char *cluster_id, GError **error)
+bool identity_write_cluster(const char *directory, const char *cluster_id, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "cluster-id", NULL);
     g_autofree char *text = g_strconcat(cluster_id, "\n", NULL);

@@ -32,10 +32,10 @@ bool identity_open(struct identity *identity, const char *directory, GError **er
 /* Stores a new id. Call it after removing the other agent's records. */
 bool identity_settle(const struct identity *identity, const char *directory, GError **error);
 /* Durably stores the id of the agent's cluster. Blocks; any thread. */
-bool identity_save_cluster(const char *directory, const char *cluster_id, GError **error);
+bool identity_write_cluster(const char *directory, const char *cluster_id, GError **error);
 /* Durably stores the latest era of that cluster. Blocks; any thread. */
-bool identity_save_era(const char *directory, const char *cluster_id, uint64_t era_id,
-                       GError **error);
+bool identity_write_era(const char *directory, const char *cluster_id, uint64_t era_id,
+                        GError **error);
 void identity_close(struct identity *identity);
 
 #endif

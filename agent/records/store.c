@@ -1,7 +1,5 @@
 #include "agent/records/store.h"
-#include "agent/saves/copy_records.h"
 #include "agent/records/decide/end_mark.h"
-#include "lib/base/threads/waits.h"
 #include "agent/records/record_file.h"
 #include "agent/records/secret_files.h"
 #include "lib/base/clock.h"
@@ -12,6 +10,7 @@
 #include "lib/base/files/small_file.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
+#include "lib/base/threads/waits.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/file_name.h"
 #include <errno.h>
@@ -261,13 +260,13 @@ static bool submit(struct store *store, struct write write, GError **error)
                      store->directory);
 }
 
-bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
-                GError **error)
+bool store_write(struct store *store, const char *name, const uint8_t *bytes, size_t size,
+                 GError **error)
 {
     return submit(store, (struct write){WRITE_RECORD, name, bytes, .size = size}, error);
 }
 
-size_t store_save_many(struct store *store, GPtrArray *records, GError **error)
+size_t store_write_many(struct store *store, GPtrArray *records, GError **error)
 {
     if (!submit(store, (struct write){WRITE_RECORDS, .records = records}, error)) return 0;
     return store->write.done;
@@ -285,25 +284,26 @@ bool store_record_end(struct store *store, const Brood__ChildStatus *status, GEr
     return submit(store, end, error);
 }
 
-static bool save_text(struct store *store, const char *name, const char *text, GError **error)
+static bool write_text(struct store *store, const char *name, const char *text, GError **error)
 {
     g_autofree char *path = g_build_filename(store->directory, name, NULL);
     return submit(store, (struct write){WRITE_FILE, path, text, .size = strlen(text)}, error);
 }
 
-bool store_save_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
-                      GError **error)
+bool store_write_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
+                       GError **error)
 {
     g_autofree char *bytes = g_base64_encode((const guchar *)lease, sizeof *lease);
     g_autofree char *text =
         g_strdup_printf("%s %" PRIu64 " %s\n", store->identity.boot_id, expires_ms, bytes);
-    return save_text(store, "lease", text, error);
+    return write_text(store, "lease", text, error);
 }
 
-bool store_save_servers(struct store *store, const char *given, const char *servers, GError **error)
+bool store_write_servers(struct store *store, const char *given, const char *servers,
+                         GError **error)
 {
     g_autofree char *text = g_strdup_printf("%s\n%s\n", given, servers);
-    return save_text(store, "servers", text, error);
+    return write_text(store, "servers", text, error);
 }
 
 /* ---------------------------------------------------------------- clean-ups */
@@ -314,7 +314,7 @@ char *store_cleanup_path(const struct store *store, const char *name)
                        NULL);
 }
 
-bool store_save_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error)
+bool store_write_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error)
 {
     message_autofree Brood__OwedCleanup *sealed = message_copy(&owed->base);
     secret_keys_seal(store->keys, sealed->request->spec);

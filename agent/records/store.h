@@ -9,14 +9,17 @@
 #ifndef BROOD_AGENT_RECORDS_STORE_H
 #define BROOD_AGENT_RECORDS_STORE_H
 
-#include "agent/records/agent_identity.h"
 #include "agent/helpers/warden/protocol.h"
+#include "agent/records/agent_identity.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+/* In the agent's data directory: the records and indexes of the copies of saved files. */
+#define COPIES_DIRECTORY "copies"
 
 struct store;
 /* Creates the directory and the agent's identity if needed. Borrows `keys`, which seal the
@@ -34,12 +37,12 @@ bool store_claim(struct store *store, const char *pid_file, GError **error);
 bool store_check_keys(const char *directory, const struct secret_keys *keys, GError **error);
 
 /* Replaces the record of `name` by packed bytes of an AgentRecord (its status has that name). */
-bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
-                GError **error);
-/* Like store_save, for several GBytes in a single wait. They must not change afterwards. Returns
- * how many were saved, counting from the first; on a slow disk that may not be all. Returns 0 on an
- * error, although some may have been saved. */
-size_t store_save_many(struct store *store, GPtrArray *records, GError **error);
+bool store_write(struct store *store, const char *name, const uint8_t *bytes, size_t size,
+                 GError **error);
+/* Like store_write, for several GBytes in a single wait. They must not change afterwards. Returns
+ * how many were written, counting from the first; on a slow disk that may not be all. Returns 0 on
+ * an error, although some may have been written. */
+size_t store_write_many(struct store *store, GPtrArray *records, GError **error);
 /* Deletes the record of `name`. Works on a full disk. */
 bool store_forget(struct store *store, const char *name, GError **error);
 /* Marks the child's record as ended (end_mark.h), or deletes it if it is of another epoch. Works on
@@ -52,7 +55,7 @@ bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *rec
 
 /* A clean-up is a file of its own, of mode 0600, so that a runner can remove it. A name has at most
  * one. Its secrets are sealed if there is a key. */
-bool store_save_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error);
+bool store_write_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error);
 /* Works on a full disk. */
 bool store_forget_cleanup(struct store *store, const char *name, GError **error);
 /* For g_free. */
@@ -64,20 +67,20 @@ bool store_has_cleanup(const struct store *store, const char *name);
 void store_each_cleanup(struct store *store,
                         void (*found)(const Brood__OwedCleanup *owed, void *data), void *data);
 
-/* Saves the lease after a warden's death, for the next agent, whose warden does not know it. The
- * saved lease is usable until `expires_ms` (CLOCK_BOOTTIME). */
-bool store_save_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
-                      GError **error);
-/* Reads and removes the saved lease, because the lease may be shortened later. Returns false if
+/* Writes the lease after a warden's death, for the next agent, whose warden does not know it. It
+ * is usable until `expires_ms` (CLOCK_BOOTTIME). */
+bool store_write_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
+                       GError **error);
+/* Reads and removes the stored lease, because the lease may be shortened later. Returns false if
  * there is none, or if it is from another boot, has expired or cannot be removed. Works in the
  * calling thread. */
 bool store_take_lease(struct store *store, struct warden_lease *lease);
 
 /* The cluster's latest servers, "host:port,host:port", since those on the command line, `given`,
- * may be gone. Reading returns a string for g_free, or NULL if none were saved with the same
+ * may be gone. Reading returns a string for g_free, or NULL if none were written with the same
  * `given`: they might belong to another cluster. */
-bool store_save_servers(struct store *store, const char *given, const char *servers,
-                        GError **error);
+bool store_write_servers(struct store *store, const char *given, const char *servers,
+                         GError **error);
 char *store_read_servers(const char *directory, const char *given);
 
 #endif

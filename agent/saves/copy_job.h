@@ -8,9 +8,9 @@
 #define BROOD_AGENT_SAVES_COPY_JOB_H
 
 #include "agent/saves/copy_records.h"
-#include "agent/saves/save_client.h"
 #include "agent/saves/decide/copy_rules.h"
 #include "agent/saves/freeze.h"
+#include "agent/saves/save_client.h"
 #include "lib/base/files/ownership.h"
 
 /* What all jobs share. It is constant, and counted by g_atomic_rc_box_acquire. */

@@ -5,6 +5,7 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include <string.h>
+#include <unistd.h>
 
 #define LARGE_BYTES (UINT64_C(16) << 20)
 #define LARGE_ENTRIES 10000
@@ -70,7 +71,7 @@ static void run_step(struct copy *copy, enum copy_phase phase, struct job_pool *
 
 static void address_servers(const struct copy *copy, unsigned failures)
 {
-    const struct session *session = copy->saves->agent->session;
+    const struct session *session = copy->saves->options.session;
     copy->job->servers = session_urls(session, "");
     copy->job->cluster_id = g_strdup(session_cluster_id(session));
     copy->job->era_id = session_era_id(session);
@@ -90,7 +91,7 @@ static char *error_text_new(const char *message)
 static const Brood__Assignment *assignment_of(const struct copy *copy)
 {
     const Brood__Assignment *assignment =
-        manager_assignment(copy->saves->agent->manager, copy->name);
+        manager_assignment(copy->saves->options.manager, copy->name);
     return assignment != NULL && assignment->epoch == copy->record->copy->epoch ? assignment : NULL;
 }
 
@@ -149,12 +150,12 @@ static void end_job(struct copy *copy)
 /* Call it last: it passes control to other parts of the agent. */
 static void announce(struct copy *copy, bool has_news)
 {
-    struct agent *agent = copy->saves->agent;
-    const Brood__ChildStatus *status = manager_status(agent->manager, copy->name);
+    const struct saves_options *options = &copy->saves->options;
+    const Brood__ChildStatus *status = manager_status(options->manager, copy->name);
     bool releases_end = copy->holds_end && (status == NULL || !saves_hold_end(copy->saves, status));
     if (releases_end) copy->holds_end = false;
-    if (releases_end || has_news) agent_report(agent, copy->name);
-    if (agent->leaving) agent_leave_check(agent);
+    if (releases_end || has_news) options->changed(copy->name, options->data);
+    options->progressed(options->data);
 }
 
 /* ---------------------------------------------------------------- starts */
@@ -170,7 +171,7 @@ static Brood__Assignment *assignment_for_job(const Brood__Assignment *assignment
 static void begin_prepare(struct copy *copy)
 {
     struct saves *saves = copy->saves;
-    const struct manager *manager = saves->agent->manager;
+    const struct manager *manager = saves->options.manager;
     const Brood__Assignment *assignment = manager_assignment(manager, copy->name);
     const Brood__FilesAssignment *files = assignment->files;
     struct copy_job *job = begin_job(copy);
@@ -179,7 +180,7 @@ static void begin_prepare(struct copy *copy)
     job->is_local = !spec_is_saved(assignment->spec);
     job->max_size_bytes = spec_saves(assignment->spec)->max_size_bytes;
     job->ownership = copy->start->ownership;
-    job->guards_owner = launch_guards_owners(saves->agent->launch);
+    job->guards_owner = saves->options.tls != NULL && geteuid() == 0;
     address_servers(copy, copy->start->failures.count);
     copy->start->has_job = true;
     copy->lane = lane_of(files != NULL ? files->version : NULL);
@@ -363,9 +364,15 @@ static void end_flush(struct copy *copy)
 
 /* ---------------------------------------------------------------- a save */
 
+static struct child_processes *find_processes(const struct copy *copy)
+{
+    const struct saves_options *options = &copy->saves->options;
+    return child_processes_new(options->warden, options->manager, copy->name);
+}
+
 static void begin_upload(struct copy *copy)
 {
-    copy->job->is_unassigned = !manager_has_child(copy->saves->agent->manager, copy->name);
+    copy->job->is_unassigned = !manager_has_child(copy->saves->options.manager, copy->name);
     address_servers(copy, copy->failures.count);
     run_step(copy, COPY_UPLOADING, copy->saves->uploads, copy_job_upload);
 }
@@ -388,7 +395,7 @@ static void begin_capture(struct copy *copy)
     copy->served = take_all_waiters(copy);
     job->is_urgent = copy->served != NULL;
     child_processes_free(job->processes);
-    job->processes = job->is_final ? NULL : child_processes_new(copy->saves->agent, copy->name);
+    job->processes = job->is_final ? NULL : find_processes(copy);
     run_step(copy, COPY_CAPTURING, copy->saves->uploads, copy_job_capture);
 }
 
@@ -431,7 +438,7 @@ static void admit_queued(struct saves *saves, enum copy_lane lane)
         saves->counts.freezes++;
         copy->frozen_us = (uint64_t)g_get_monotonic_time();
         copy->job->freeze_ms = clock_boot_ms();
-        copy->freeze = freeze_begin(saves->agent, copy->name, on_frozen, copy);
+        copy->freeze = freeze_begin(saves->options.freezes, copy->name, on_frozen, copy);
     }
 }
 
@@ -459,8 +466,7 @@ static void begin_check(struct copy *copy)
     job->is_urgent = copy->served != NULL;
     const Brood__FilesVersion *version = job->record->copy->version;
     bool lists_mappings = job->is_urgent || copy->checks % CHECKS_PER_LISTING == 0;
-    if (lists_mappings && version != NULL && !job->is_final)
-        job->processes = child_processes_new(saves->agent, copy->name);
+    if (lists_mappings && version != NULL && !job->is_final) job->processes = find_processes(copy);
     copy->checks++;
     /* What could not be saved may be of any size. */
     bool may_be_large = copy->failures.is_reported && !job->is_urgent;
@@ -485,7 +491,7 @@ static void describe_own_files(struct copy_job *job, const Brood__FilesVersion *
 static void begin_settle(struct copy *copy)
 {
     const Brood__Assignment *assignment =
-        manager_assignment(copy->saves->agent->manager, copy->name);
+        manager_assignment(copy->saves->options.manager, copy->name);
     struct copy_job *job = begin_job(copy);
     job->is_final = true;
     const Brood__FilesAssignment *files = assignment != NULL ? assignment->files : NULL;
@@ -556,10 +562,10 @@ void copy_interrupt(struct copy *copy)
 /* A final save has no freeze, so nothing of an earlier epoch may be left. */
 static bool has_other_writers(const struct copy *copy)
 {
-    const struct agent *agent = copy->saves->agent;
-    bool is_disowned = manager_has_child(agent->manager, copy->name) &&
-                       manager_status(agent->manager, copy->name) == NULL;
-    return is_disowned || cleanups_is_pending(agent->cleanups, copy->name);
+    const struct saves_options *options = &copy->saves->options;
+    bool is_disowned = manager_has_child(options->manager, copy->name) &&
+                       manager_status(options->manager, copy->name) == NULL;
+    return is_disowned || cleanups_is_pending(options->cleanups, copy->name);
 }
 
 static void advance_unsaved(struct copy *copy)
@@ -588,7 +594,7 @@ static bool awaits_verdict(const struct copy *copy)
     if (!copy->saves->sweep.is_for_recovery || copy->start == NULL || copy->record == NULL)
         return false;
     const Brood__Assignment *assignment =
-        manager_assignment(copy->saves->agent->manager, copy->name);
+        manager_assignment(copy->saves->options.manager, copy->name);
     return assignment->files != NULL && !copy_has_token(copy->record, assignment->files);
 }
 
@@ -598,7 +604,8 @@ void copy_advance(struct copy *copy)
     copy_set_due(copy, COPY_NOT_DUE);
     const Brood__CopyRecord *record = copy->record;
     if (record != NULL && record->state == COPY_STATE(RESTORING)) copy->removal = COPY_ERASE;
-    if (child_directories_are_busy(copy->saves->agent->files, copy->name) || awaits_verdict(copy)) {
+    if (child_directories_are_busy(copy->saves->options.directories, copy->name) ||
+        awaits_verdict(copy)) {
         copy_set_due(copy, clock_boot_ms() + POSTPONE_MS);
     } else if (copy->start != NULL) {
         copy->removal = COPY_KEEP;

@@ -3,12 +3,10 @@
 #ifndef BROOD_AGENT_SAVES_COPY_RECORDS_H
 #define BROOD_AGENT_SAVES_COPY_RECORDS_H
 
+#include "agent/records/store.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
-
-/* In the agent's data directory. It holds this file and the copies' indexes. */
-#define COPIES_DIRECTORY "copies"
 
 struct copy_records;
 /* Takes ownership of `record`. */

@@ -2,9 +2,9 @@
  *
  * The agent may die between any two changes. A directory is therefore moved as a whole, and its
  * record exists before it does: a record without a directory is harmless. */
+#include "agent/local_data/data_directory.h"
 #include "agent/saves/copy_job.h"
 #include "agent/saves/file_restore.h"
-#include "agent/launch/launch.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
@@ -166,7 +166,7 @@ static void finish_removal(struct copy_job *job, bool is_removed)
     job->outcome = is_removed ? OUTCOME_DONE : OUTCOME_FAILED;
     if (!is_removed) return;
     g_autofree char *path = copy_job_directory(job);
-    g_autofree char *mark = launch_owner_mark(path);
+    g_autofree char *mark = data_directory_owner_mark(path);
     unlink(mark);
     tenancy_forget(path);
 }
@@ -352,7 +352,7 @@ static bool claim_directory(struct copy_job *job, const char *path, GError **err
         if (!is_done) return false;
     }
     struct start_failure failure;
-    if (launch_claim_for_key(path, assignment->key_index, &failure)) return true;
+    if (data_directory_claim_for_key(path, assignment->key_index, &failure)) return true;
     return error_set(error, ERROR_FAILED, "%s", failure.reason);
 }
 
@@ -401,7 +401,7 @@ static bool prepare(struct copy_job *job, GError **error)
                                .is_restart = job->is_restart,
                                .is_local = job->is_local};
     if (job->guards_owner && job->record == NULL && start.directory == COPY_DIRECTORY_FILLED &&
-        launch_is_foreign(path, job->ownership.uid, assignment))
+        data_directory_is_foreign(path, job->ownership.uid, assignment))
         return error_set(error, ERROR_INVALID,
                          "data directory '%s' contains files of another user: move it away", path);
     if (copy_must_ask(&start)) {

@@ -35,7 +35,7 @@ static uint64_t version_number(const struct copy *copy)
 
 static bool is_assigned(const struct copy *copy)
 {
-    return manager_has_child(copy->saves->agent->manager, copy->name);
+    return manager_has_child(copy->saves->options.manager, copy->name);
 }
 
 static void send_by(struct saves *saves, uint64_t due_ms)
@@ -75,7 +75,7 @@ static void reveal_aside(struct saves *saves, const struct copy *aside)
     struct copy *copy = g_hash_table_lookup(saves->copies, aside->record->copy->name);
     if (copy == NULL || !copy->hides_aside || g_strcmp0(copy->set_aside, aside->name) != 0) return;
     copy->hides_aside = false;
-    agent_report(saves->agent, copy->name);
+    saves->options.changed(copy->name, saves->options.data);
 }
 
 static void follow_verdict(struct saves *saves, const struct swept *swept,
@@ -194,7 +194,7 @@ static bool has_listed_all(const struct saves *saves)
 static void send_batch(void *data)
 {
     struct saves *saves = data;
-    struct session *session = saves->agent->session;
+    struct session *session = saves->options.session;
     if (session_id(session) == 0) return;  /* a registration follows */
     if (saves->sweep.listings > 0) return; /* on_listed continues, once the copies are flushed */
     if (clock_boot_ms() >= saves->sweep.all_due_ms) add_all(saves);
@@ -230,7 +230,7 @@ void sweep_open(struct saves *saves)
     saves->sweep.names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     saves->sweep.directories = g_ptr_array_new_with_free_func(message_free);
     saves->sweep.all_due_ms = COPY_NOT_DUE;
-    deadline_open(&saves->sweep.next, &saves->agent->loop, send_batch, saves);
+    deadline_open(&saves->sweep.next, saves->options.loop, send_batch, saves);
 }
 
 void sweep_close(struct saves *saves)
@@ -272,7 +272,7 @@ static void begin_listing(struct saves *saves)
 void saves_on_registered(struct saves *saves, bool wants_files)
 {
     /* A recovered cluster may lack the last versions. The sweep finds that out for other copies. */
-    uint64_t era_id = session_era_id(saves->agent->session);
+    uint64_t era_id = session_era_id(saves->options.session);
     if (era_id != saves->era_id || wants_files) {
         EACH_HASH_VALUE (struct copy, copy, saves->copies) {
             if (!copy_is_unsaved(copy) || version_number(copy) == 0) continue;

@@ -71,7 +71,7 @@ void copy_set_record(struct copy *copy, Brood__CopyRecord *record)
 
 bool copy_is_over(const struct copy *copy)
 {
-    const Brood__ChildStatus *status = manager_status(copy->saves->agent->manager, copy->name);
+    const Brood__ChildStatus *status = manager_status(copy->saves->options.manager, copy->name);
     return status == NULL || status->epoch != copy->record->copy->epoch || status->ended;
 }
 

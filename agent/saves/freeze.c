@@ -1,7 +1,6 @@
 #include "agent/saves/freeze.h"
-#include "agent/agent_internal.h"
-#include "agent/processes/process_owner.h"
 #include "agent/helpers/warden/kernel/process_tag.h"
+#include "agent/processes/process_owner.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -13,7 +12,7 @@
 enum freeze_step { STEP_WAITING, STEP_FREEZING, STEP_FROZEN, STEP_THAWING };
 
 struct freeze {
-    struct agent *agent;
+    struct freezes *freezes;
     char *name;
     enum freeze_step step;
     unsigned attempts;
@@ -22,6 +21,8 @@ struct freeze {
 };
 
 struct freezes {
+    const struct warden_facts *warden;
+    struct child_checks *checks;
     GHashTable *active; /* name → struct freeze that the warden knows of */
     GQueue waiting;
 };
@@ -35,9 +36,10 @@ static void freeze_free(void *data)
     g_free(freeze);
 }
 
-struct freezes *freezes_new(void)
+struct freezes *freezes_new(const struct warden_facts *warden, struct child_checks *checks)
 {
-    struct freezes *freezes = g_new0(struct freezes, 1);
+    struct freezes *freezes = g_new(struct freezes, 1);
+    *freezes = (struct freezes){.warden = warden, .checks = checks};
     freezes->active = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, freeze_free);
     return freezes;
 }
@@ -53,7 +55,7 @@ void freezes_free(struct freezes *freezes)
 /* Sending fails only if the warden has died, and the agent then ends too. */
 static void send_request(const struct freeze *freeze, enum warden_message_kind kind)
 {
-    struct warden_link *link = freeze->agent->link;
+    struct warden_link *link = freeze->freezes->warden->link;
     if (link != NULL) warden_link_freeze(link, kind, freeze->name, NULL);
 }
 
@@ -68,17 +70,19 @@ static void begin_waiting(struct freezes *freezes)
         g_queue_delete_link(&freezes->waiting, link);
         g_hash_table_insert(freezes->active, freeze->name, freeze);
         freeze->step = STEP_FREEZING;
-        child_checks_set_frozen(freeze->agent->checks, freeze->name, true);
+        child_checks_set_frozen(freezes->checks, freeze->name, true);
         send_request(freeze, WARDEN_FREEZE);
     }
 }
 
-struct freeze *freeze_begin(struct agent *agent, const char *name, freeze_done *frozen, void *data)
+struct freeze *freeze_begin(struct freezes *freezes, const char *name, freeze_done *frozen,
+                            void *data)
 {
     struct freeze *freeze = g_new(struct freeze, 1);
-    *freeze = (struct freeze){.agent = agent, .name = g_strdup(name), .done = frozen, .data = data};
-    g_queue_push_tail(&agent->freezes->waiting, freeze);
-    if (agent->link != NULL) begin_waiting(agent->freezes); /* otherwise the agent is closing */
+    *freeze =
+        (struct freeze){.freezes = freezes, .name = g_strdup(name), .done = frozen, .data = data};
+    g_queue_push_tail(&freezes->waiting, freeze);
+    if (freezes->warden->link != NULL) begin_waiting(freezes); /* otherwise the agent is closing */
     return freeze;
 }
 
@@ -104,18 +108,17 @@ static const char *error_of(uint32_t result)
 
 static void finish(struct freeze *freeze, const char *error)
 {
-    struct freezes *freezes = freeze->agent->freezes;
-    child_checks_set_frozen(freeze->agent->checks, freeze->name, false);
+    struct freezes *freezes = freeze->freezes;
+    child_checks_set_frozen(freezes->checks, freeze->name, false);
     g_hash_table_steal(freezes->active, freeze->name);
     begin_waiting(freezes);
     if (freeze->done != NULL) freeze->done(error, freeze->data);
     freeze_free(freeze);
 }
 
-void freezes_on_response(const struct warden_freeze *message, void *data)
+void freezes_on_response(struct freezes *freezes, const struct warden_freeze *message)
 {
-    struct agent *agent = data;
-    struct freeze *freeze = g_hash_table_lookup(agent->freezes->active, message->name);
+    struct freeze *freeze = g_hash_table_lookup(freezes->active, message->name);
     enum freeze_step expected =
         message->header.kind == WARDEN_FROZEN ? STEP_FREEZING : STEP_THAWING;
     if (freeze == NULL || freeze->step != expected) {
@@ -141,14 +144,15 @@ struct child_processes {
     char *name, *cgroup;
 };
 
-struct child_processes *child_processes_new(struct agent *agent, const char *name)
+struct child_processes *child_processes_new(const struct warden_facts *warden,
+                                            const struct manager *manager, const char *name)
 {
-    const Brood__ChildStatus *status = manager_status(agent->manager, name);
-    const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
-    if (status == NULL || !manager_is_alive(agent->manager, name, status->epoch)) return NULL;
+    const Brood__ChildStatus *status = manager_status(manager, name);
+    const Brood__Assignment *assignment = manager_assignment(manager, name);
+    if (status == NULL || !manager_is_alive(manager, name, status->epoch)) return NULL;
     struct child_processes *processes = g_new(struct child_processes, 1);
     processes->name = g_strdup(name);
-    processes->cgroup = agent->weak ? NULL : g_strdup(agent->cgroup);
+    processes->cgroup = warden->weak ? NULL : g_strdup(warden->cgroup);
     processes->owner = (struct process_owner){
         .cgroup = processes->cgroup,
         .ends_with_lease = assignment == NULL || spec_ends_with_lease(assignment->spec),

@@ -1,3 +1,4 @@
+#include "agent/local_data/data_directory.h"
 #include "agent/saves/saves_internal.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
@@ -11,10 +12,6 @@
 #define START_THREADS 4
 #define REMOVAL_THREADS 2
 #define COPIES_PER_TURN 256 /* of the loop */
-/* After the last process of a leave has ended. */
-#define LEAVE_SAVES_MS 45000
-#define LEAVE_FLUSH_MS 10000
-#define LEAVE_NOTICE_MS 2000 /* between the signs of progress for the warden */
 #define CLOSE_WAIT_MS 1500
 #define NO_COPY_TEXT "the node has no record of its files; restart the child to save them again"
 
@@ -47,7 +44,7 @@ static void save_soon(struct copy *copy)
 bool saves_prepare(struct saves *saves, const char *name, const struct account *account,
                    void (*ready)(void *data), void *data)
 {
-    const Brood__Assignment *assignment = manager_assignment(saves->agent->manager, name);
+    const Brood__Assignment *assignment = manager_assignment(saves->options.manager, name);
     struct copy *copy = find_copy(saves, name);
     if (copy == NULL && assignment->files == NULL) return false;
     if (copy == NULL) copy = copy_add(saves, name, NULL);
@@ -61,8 +58,10 @@ bool saves_prepare(struct saves *saves, const char *name, const struct account *
     }
     if (!is_own) g_clear_pointer(&copy->set_aside, g_free);
     copy->start = g_new(struct start_wait, 1);
-    *copy->start = (struct start_wait){
-        .ready = ready, .data = data, .ownership = launch_ownership(assignment->spec, account)};
+    *copy->start =
+        (struct start_wait){.ready = ready,
+                            .data = data,
+                            .ownership = data_directory_ownership(assignment->spec, account)};
     if (copy->phase == COPY_IDLE && saves->stage != SAVES_LOADED) copy_advance(copy);
     else if (copy->phase == COPY_IDLE) copy_wake(copy);
     else if (copy->failures.count > 0) copy->job->cancelled = true;
@@ -80,10 +79,9 @@ void saves_cancel_prepare(struct saves *saves, const char *name)
 
 /* ---------------------------------------------------------------- saves */
 
-void saves_commit_now(struct agent *agent, const char *name, uint64_t epoch, saves_done *done,
+void saves_commit_now(struct saves *saves, const char *name, uint64_t epoch, saves_done *done,
                       void *data)
 {
-    struct saves *saves = agent->saves;
     g_assert(saves->stage != SAVES_CLOSED);
     struct copy *copy = find_used_copy(saves, name, epoch);
     struct save_waiter *waiter = g_new(struct save_waiter, 1);
@@ -151,7 +149,7 @@ static void show_unused(const struct saves *saves, const Brood__Assignment *assi
 
 bool saves_show(const struct saves *saves, Brood__ChildStatus *status, Brood__SaveStatus *storage)
 {
-    const Brood__Assignment *assignment = manager_assignment(saves->agent->manager, status->name);
+    const Brood__Assignment *assignment = manager_assignment(saves->options.manager, status->name);
     const struct copy *copy = find_copy(saves, status->name);
     const struct copy *used = find_used_copy(saves, status->name, status->epoch);
     *storage = (Brood__SaveStatus)BROOD__SAVE_STATUS__INIT;
@@ -227,8 +225,14 @@ static void on_timer(void *data)
 
 /* ---------------------------------------------------------------- a leave */
 
-static void cut_off(struct saves *saves)
+bool saves_are_complete(const struct saves *saves)
 {
+    return saves->in_use == 0;
+}
+
+void saves_cut_off(struct saves *saves)
+{
+    if (saves->stage != SAVES_WORKING) return;
     g_warning("the final saves are taking too long; their files stay on this node");
     saves->stage = SAVES_CUT_OFF;
     g_autoptr(GList) copies = g_hash_table_get_values(saves->copies);
@@ -236,28 +240,6 @@ static void cut_off(struct saves *saves)
         copy_interrupt(copy);
         if (copy_is_unsaved(copy)) copy_wake(copy);
     }
-}
-
-static void on_leave_limit(void *data)
-{
-    struct saves *saves = data;
-    if (saves->in_use == 0) return;
-    if (saves->stage == SAVES_WORKING && clock_boot_ms() >= saves->leave_began_ms + LEAVE_SAVES_MS)
-        cut_off(saves);
-    agent_leave_check(saves->agent);
-}
-
-bool saves_delay_leave(struct saves *saves)
-{
-    uint64_t now_ms = clock_boot_ms();
-    if (saves->in_use == 0) return false;
-    if (saves->leave_began_ms == 0) saves->leave_began_ms = now_ms;
-    if (now_ms >= saves->leave_began_ms + LEAVE_SAVES_MS + LEAVE_FLUSH_MS) return false;
-    if (saves->leave_limit.due_ms == UINT64_MAX) {
-        warden_link_delay_leave(saves->agent->link, LEAVE_NOTICE_MS, NULL);
-        deadline_set(&saves->leave_limit, now_ms + LEAVE_NOTICE_MS);
-    }
-    return true;
 }
 
 /* ---------------------------------------------------------------- metrics */
@@ -322,15 +304,14 @@ static int compare_use(const void *a, const void *b, void *data)
     return one->record->used_at < other->record->used_at ? -1 : 1;
 }
 
-static struct copy_node *node_new(const struct agent *agent)
+static struct copy_node *node_new(const struct saves_options *options)
 {
-    const struct agent_options *options = agent->options;
     struct copy_node *node = g_atomic_rc_box_new0(struct copy_node);
     node->data_dir = g_strdup(options->data_dir);
-    node->boot_id = g_strdup(store_identity(agent->store)->boot_id);
+    node->boot_id = g_strdup(options->identity->boot_id);
     node->unpacker = g_strdup(options->unpacker);
     node->scratch = g_strdup_printf("%s/data/.scratch/%08x", options->data_dir, g_random_int());
-    node->client = save_client_new(options->name, options->tls);
+    node->client = save_client_new(options->node, options->tls);
     return node;
 }
 
@@ -340,16 +321,16 @@ static void on_cleaned(void *node, bool abandoned)
     copy_node_unref(node);
 }
 
-struct saves *saves_open(struct agent *agent, GError **error)
+struct saves *saves_open(struct saves_options options, GError **error)
 {
-    uv_loop_t *loop = &agent->loop;
+    uv_loop_t *loop = options.loop;
     struct saves *saves = g_new0(struct saves, 1);
-    saves->agent = agent;
-    saves->node = node_new(agent);
-    saves->era_id = store_identity(agent->store)->era_id;
+    saves->options = options;
+    saves->node = node_new(&options);
+    saves->era_id = options.identity->era_id;
     saves->copies = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, copy_free);
     saves->due = g_tree_new(copy_compare_due);
-    saves->node->records = copy_records_open(agent->options->data_dir, load_copy, saves, error);
+    saves->node->records = copy_records_open(options.data_dir, load_copy, saves, error);
     if (saves->node->records == NULL) {
         saves_free(saves);
         return NULL;
@@ -363,7 +344,6 @@ struct saves *saves_open(struct agent *agent, GError **error)
         saves->lanes[i].restores = job_pool_open(loop, restore_threads[i]);
     }
     deadline_open(&saves->timer, loop, on_timer, saves);
-    deadline_open(&saves->leave_limit, loop, on_leave_limit, saves);
     sweep_open(saves);
     return saves;
 }
@@ -408,7 +388,6 @@ void saves_close(struct saves *saves)
         close_pool(saves->lanes[i].restores, until_ms);
     }
     deadline_close(&saves->timer);
-    deadline_close(&saves->leave_limit);
     sweep_close(saves);
     save_waiters_finish(waiters, "the node's agent is stopping");
 }

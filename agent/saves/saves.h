@@ -1,20 +1,42 @@
 /* saves.h — keeps the node's copies of saved files: restores them before a start, saves them while
  * the child runs and after it has ended, and removes them (docs/design/files.md). Loop thread
- * only. agent/saves/decide/copy_rules.h decides, and other threads do the I/O (agent/copies/). */
+ * only. copy_rules.h decides, and other threads do the I/O.
+ *
+ * A save begins at the timer of saves.c. copy_operations.c takes it through its phases: it has the
+ * child frozen (freeze.h), and runs the steps of copy_save.c in other threads. These read the
+ * changes (file_capture.h), and upload them in the request that commits the version
+ * (save_client.h). */
 #ifndef BROOD_AGENT_SAVES_SAVES_H
 #define BROOD_AGENT_SAVES_SAVES_H
 
+#include "agent/launch/cleanups.h"
+#include "agent/local_data/child_directories.h"
+#include "agent/saves/freeze.h"
 #include "agent/users/account.h"
 #include "lib/model/schema/agent.pb-c.h"
-#include <glib.h>
-#include <stdbool.h>
-#include <stdint.h>
 
-struct agent;
+/* Borrowed until saves_free. */
+struct saves_options {
+    uv_loop_t *loop;
+    const struct manager *manager;
+    const struct warden_facts *warden;
+    struct freezes *freezes;
+    struct session *session;
+    const struct cleanups *cleanups;
+    const struct child_directories *directories;
+    const struct identity *identity;
+    const char *node, *data_dir, *unpacker;
+    struct tls_watch *tls; /* NULL in an open cluster */
+    void *data;
+    /* saves_show or saves_hold_end has another result for this child. */
+    void (*changed)(const char *name, void *data);
+    /* An operation has ended, so saves_are_complete may have become true. */
+    void (*progressed)(void *data);
+};
+
 struct saves;
-
-/* Loads the records. Borrows the agent, whose store must be open. NULL on error. */
-struct saves *saves_open(struct agent *agent, GError **error);
+/* Loads the records. NULL on error. */
+struct saves *saves_open(struct saves_options options, GError **error);
 /* Abandons what is in progress, and fails the callers of saves_commit_now. Accepts NULL. */
 void saves_close(struct saves *saves);
 /* Call it after the loop has ended. Accepts NULL. */
@@ -39,14 +61,14 @@ typedef void saves_done(const char *error, void *data);
 /* Calls `done` once everything that (name, epoch) wrote before this call is committed. Concurrent
  * callers share a save. It also works while the child is stopping, and after it has exited.
  * `done` is called exactly once, and never from within this call; at the latest by saves_close. */
-void saves_commit_now(struct agent *agent, const char *name, uint64_t epoch, saves_done *done,
+void saves_commit_now(struct saves *saves, const char *name, uint64_t epoch, saves_done *done,
                       void *data);
 
 /* Saves the child's copy again if the assignment says that the store has lost its version. */
 void saves_on_assignment(struct saves *saves, const Brood__Assignment *assignment);
 
 /* Whether the epoch has ended, but that must not be reported before its final save. If so, this
- * begins the save, and agent_report is called after it. */
+ * begins the save, and the hook `changed` follows it. */
 bool saves_hold_end(struct saves *saves, const Brood__ChildStatus *status);
 /* Completes a shallow copy of a status, which then borrows from `storage` and `saves` until the
  * loop's next turn. Returns whether the files of this epoch are saved. */
@@ -57,10 +79,10 @@ Brood__FilesAssignment *saves_describe(const struct saves *saves,
 /* The manager has forgotten the child. */
 void saves_forget_child(struct saves *saves, const char *name);
 
-/* For a leave, once no process is left: whether a final save has yet to be completed, or its
- * failure to be recorded. This is true for a limited time after the first call, and
- * agent_leave_check is called when it may have changed. */
-bool saves_delay_leave(struct saves *saves);
+/* Whether no copy needs a final save, or has a failure of that save to record. */
+bool saves_are_complete(const struct saves *saves);
+/* For a leave that has waited too long: from now on, copies are only flushed to the disk. */
+void saves_cut_off(struct saves *saves);
 
 /* ---------------------------------------------------------------- copies that are not in use */
 

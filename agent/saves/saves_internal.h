@@ -1,4 +1,4 @@
-/* saves_internal.h — what the files behind agent/saves/saves.h share. Loop thread only.
+/* saves_internal.h — what the files behind saves.h share. Loop thread only.
  *
  * A copy has at most one operation, whose job holds the record and the index meanwhile. Whatever
  * happens to a copy only changes its fields and its due time; copy_operations.c then chooses the
@@ -6,9 +6,9 @@
 #ifndef BROOD_AGENT_SAVES_SAVES_INTERNAL_H
 #define BROOD_AGENT_SAVES_SAVES_INTERNAL_H
 
-#include "agent/agent_internal.h"
 #include "agent/saves/copy_job.h"
 #include "agent/saves/saves.h"
+#include "lib/base/deadline.h"
 
 #define COPY_NOT_DUE UINT64_MAX
 
@@ -86,7 +86,7 @@ enum saves_stage {
 enum sweep_completion { SWEEP_COMPLETE_NONE, SWEEP_COMPLETE_OWED, SWEEP_COMPLETE_SENT };
 
 struct saves {
-    struct agent *agent;
+    struct saves_options options;
     struct copy_node *node;
     enum saves_stage stage;
     GHashTable *copies; /* name, borrowed from the value → struct copy */
@@ -95,11 +95,10 @@ struct saves {
     GSList *refused;    /* struct save_waiter for whom there is no copy */
     size_t in_use;      /* copies that a leave waits for */
     unsigned removals;  /* in progress */
-    struct deadline timer, leave_limit;
+    struct deadline timer;
     /* While the timer fires: the earliest time to set it to. Set to now, it starves the loop. */
     uint64_t next_turn_ms;
-    uint64_t leave_began_ms; /* 0: no leave is waiting */
-    uint64_t era_id;         /* in which the records' versions were committed */
+    uint64_t era_id; /* in which the records' versions were committed */
     struct job_pool *starts, *uploads, *removers;
     struct save_lane lanes[LANES];
     struct save_counts counts;

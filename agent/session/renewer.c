@@ -1,14 +1,14 @@
 #include "agent/session/renewer.h"
+#include "agent/processes/warden_link.h"
 #include "agent/session/loop_thread.h"
 #include "agent/session/request_slot.h"
-#include "lib/base/threads/waits.h"
-#include "agent/processes/warden_link.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/hash.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/log/trace.h"
 #include "lib/base/message.h"
+#include "lib/base/threads/waits.h"
 
 #define REPORTED_STALL_MS 1000 /* longer stalls are reported to the leader */
 #define ACKNOWLEDGE_MS 20      /* after new parameters: time for the warden to read them */

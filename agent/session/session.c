@@ -38,7 +38,7 @@ struct session {
     uint64_t era_id;
     char *wrong_cluster; /* see session_wrong_cluster */
     struct reports *reports;
-    struct states *states;
+    struct report_writes writes;
     struct session_hooks hooks;
     struct lease lease;
     struct renewer *renewer;
@@ -105,7 +105,7 @@ static void session_finish_announcement(struct session *session)
 {
     deadline_set(&session->leave_limit, UINT64_MAX);
     session->awaits_announcement = false;
-    session->hooks.announced(session->hooks.data);
+    session->hooks.leave_progressed(SESSION_ANNOUNCED, session->hooks.data);
 }
 
 /* The final report has arrived, or its time is up. */
@@ -117,13 +117,15 @@ static void session_finish_leave(struct session *session)
     renewer_stop(session->renewer); /* a refused renewal would register the node again */
     request_slot_cancel(&session->polling);
     request_slot_cancel(&session->reporting);
-    session->hooks.left(session->leave_acknowledged == LEAVE_FINAL, session->hooks.data);
+    bool is_reported = session->leave_acknowledged == LEAVE_FINAL;
+    session->hooks.leave_progressed(is_reported ? SESSION_LEFT : SESSION_LEFT_UNREPORTED,
+                                    session->hooks.data);
 }
 
 static void fail_report(struct session *session, bool may_be_applied)
 {
     reports_failed(session->reports);
-    states_fail_report(session->states, may_be_applied);
+    session->writes.fail_report(may_be_applied, session->writes.data);
 }
 
 /* The session has ended, so register again. */
@@ -308,7 +310,7 @@ static void reported(struct session *session, const Brood__ReportResponse *resul
     if (!session->awaits_announcement || session->leave_sent != LEAVE_ANNOUNCED) return;
     if (result->awaits_surge) {
         deadline_set(&session->leave_limit, clock_boot_ms() + SURGE_SILENCE_MS);
-        session->hooks.awaits_surge(session->hooks.data);
+        session->hooks.leave_progressed(SESSION_AWAITS_SURGE, session->hooks.data);
     } else {
         session_finish_announcement(session);
     }
@@ -320,7 +322,7 @@ static bool has_report(const struct session *session)
      * agent died after the report and the next agent inherited the lease. */
     if (session->leave == LEAVE_FINAL && !session->lease_given_up) return false;
     return session->leave != session->leave_acknowledged || reports_ready(session->reports) ||
-           states_have_requests(session->states);
+           session->writes.are_waiting(session->writes.data);
 }
 
 static void report_by(struct session *session, uint64_t due_ms)
@@ -344,11 +346,11 @@ static void on_reported(struct request_slot *slot, struct call_response *respons
     struct session *session = slot->owner;
     const Brood__ReportResponse *result = response->message;
     if (result != NULL) {
-        states_end_report(session->states, result);
+        session->writes.end_report(result, session->writes.data);
         reported(session, result);
         if (session->leave_acknowledged == LEAVE_FINAL && reports_idle(session->reports))
             session_finish_leave(session);
-        else if (states_have_requests(session->states)) report_by(session, 0);
+        else if (session->writes.are_waiting(session->writes.data)) report_by(session, 0);
         else if (result->awaits_surge) report_by(session, clock_boot_ms() + SURGE_POLL_MS);
         else report_by(session, session->report_due_ms);
         return;
@@ -377,7 +379,7 @@ static void session_send_reports(void *data)
     report.session = session->id;
     report.has_sequence = TRUE;
     report.sequence = ++session->report_sequence;
-    bool allows_statuses = states_begin_report(session->states, &report);
+    bool allows_statuses = session->writes.begin_report(&report, session->writes.data);
     if (allows_statuses)
         report.children = (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(session->reports,
                                                                                 &report.n_children);
@@ -413,7 +415,7 @@ static void finish_handover(struct session *session)
 {
     deadline_set(&session->leave_limit, UINT64_MAX);
     session->handover_until_ms = 0;
-    session->hooks.handed_over(session->hooks.data);
+    session->hooks.leave_progressed(SESSION_HANDED_OVER, session->hooks.data);
 }
 
 /* Only a leader can replace a witness, so the wait lasts only while grants arrive. */
@@ -577,7 +579,7 @@ static void apply_registration(struct session *session, const Brood__AgentRegist
     session_update_servers(session, registered->servers, registered->n_servers);
     if (session->lease.lease_ms == 0) session->lease.lease_ms = (uint64_t)registered->lease_ms;
     reports_clear(session->reports);
-    states_begin_session(session->states);
+    session->writes.begin_session(session->writes.data);
     session->hooks.registered(registered, session->hooks.data);
     renewer_set_servers(session->renewer, registered->servers, registered->n_servers);
     begin_renewals(session);
@@ -697,7 +699,7 @@ static void session_free(void *data)
 
 struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
                              const char *node, int lease_socket, struct reports *reports,
-                             struct states *states, const struct session_hooks *hooks,
+                             struct report_writes writes, const struct session_hooks *hooks,
                              GError **error)
 {
     struct session *session = g_new0(struct session, 1);
@@ -706,7 +708,7 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     session->loop = loop;
     session->node = g_strdup(node);
     session->reports = reports;
-    session->states = states;
+    session->writes = writes;
     session->hooks = *hooks;
     session->servers = endpoints_new(servers);
     session->poll_servers = endpoints_new(servers);

@@ -4,7 +4,6 @@
 #define BROOD_AGENT_SESSION_SESSION_H
 
 #include "agent/session/decide/reports.h"
-#include "agent/messages/states.h"
 #include "agent/session/renewer.h"
 #include "lib/client/call.h"
 #include "lib/model/schema/agent.pb-c.h"
@@ -13,6 +12,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
+
+/* Of a leave. */
+enum session_progress {
+    SESSION_AWAITS_SURGE,    /* repeatedly, while SESSION_ANNOUNCED is postponed */
+    SESSION_ANNOUNCED,       /* after session_announce_leave */
+    SESSION_HANDED_OVER,     /* after session_hand_over */
+    SESSION_LEFT,            /* after session_leave */
+    SESSION_LEFT_UNREPORTED, /* the same, if no server has acknowledged it */
+};
 
 /* Messages are borrowed for the duration of the call. */
 struct session_hooks {
@@ -25,26 +33,36 @@ struct session_hooks {
     void (*granted)(const Brood__LeaseGrant *grant, void *data); /* may be NULL */
     void (*assignments)(const Brood__Assignments *assignments, bool whole, void *data);
     void (*ended_known)(const Brood__ChildStatus *status,
-                        void *data);             /* an end has been reported */
-    void (*left)(bool acknowledged, void *data); /* after session_leave */
+                        void *data); /* an end has been reported */
+    void (*leave_progressed)(enum session_progress progress, void *data);
     /* The cluster has other servers than before: "host:port,host:port". May be NULL. */
     void (*servers)(const char *servers, void *data);
     bool (*warden_has_read)(void *data); /* all that the agent has sent or queued for it */
-    void (*announced)(void *data);       /* after session_announce_leave */
-    void (*awaits_surge)(void *data);    /* repeatedly, while `announced` is postponed */
     void (*wrong_cluster)(void *data);   /* see session_wrong_cluster. It keeps trying */
-    void (*handed_over)(void *data);     /* after session_hand_over */
     void (*certificate_due)(void *data); /* the leader asks for a renewal of the certificate */
     /* A registration or a lease renewal has failed, and will be repeated. May be NULL. */
     void (*failed)(const char *server, enum request_failure failure, void *data);
 };
 
+/* The writes of stored states, which travel in the reports. One report is in flight at most. */
+struct report_writes {
+    void *data;
+    bool (*are_waiting)(void *data);
+    /* Sets report->states, which is borrowed until the report has ended. Returns false if the
+     * report must have no statuses, because a write that must precede one of them did not fit. */
+    bool (*begin_report)(Brood__AgentReport *report, void *data);
+    void (*end_report)(const Brood__ReportResponse *response, void *data);
+    /* The report in flight, if there is one, gets no response. */
+    void (*fail_report)(bool may_be_applied, void *data);
+    /* The node has registered, and no report is in flight. */
+    void (*begin_session)(void *data);
+};
+
 struct session;
-/* `servers`: as for endpoints_new; `lease_socket`: WARDEN_LEASE_FD, or -1. Borrows `reports` and
- * `states`. */
+/* `servers`: as for endpoints_new; `lease_socket`: WARDEN_LEASE_FD, or -1. Borrows `reports`. */
 struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
                              const char *node, int lease_socket, struct reports *reports,
-                             struct states *states, const struct session_hooks *hooks,
+                             struct report_writes writes, const struct session_hooks *hooks,
                              GError **error);
 /* 0: not registered. */
 uint64_t session_id(const struct session *session);
@@ -81,16 +99,16 @@ struct renewer *session_renewer(const struct session *session);
 
 /* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
 void session_report(struct session *session, uint64_t wait_ms);
-/* Tells the servers that the node is shutting down. Calls `announced` once: when they have
+/* Tells the servers that the node is shutting down. SESSION_ANNOUNCED follows once: when they have
  * acknowledged it, or after `limit_ms`. The servers may postpone that for `surge_ms` while surge
  * replicas start. Polls, reports and renewals go on. */
 void session_announce_leave(struct session *session, uint64_t limit_ms, uint64_t surge_ms);
 /* After the children have stopped: if the node is a witness, keeps it vouching until the leader has
- * replaced it. Calls `handed_over` once, possibly before it returns: when that is done, when no
- * leader responds, or after `limit_ms`. */
+ * replaced it. SESSION_HANDED_OVER follows once, possibly before it returns: when that is done,
+ * when no leader responds, or after `limit_ms`. */
 void session_hand_over(struct session *session, uint64_t limit_ms);
-/* Gives the lease up and sends the final report. Calls `left` when it is acknowledged, or after
- * `limit_ms`. */
+/* Gives the lease up and sends the final report. SESSION_LEFT follows when it is acknowledged, or
+ * after `limit_ms`. */
 void session_leave(struct session *session, uint64_t limit_ms);
 
 #endif

@@ -30,7 +30,6 @@ struct requests {
 
 struct eviction {
     const struct manager *manager;
-    const struct states *states;
     struct eviction_hooks hooks;
     GHashTable *requests; /* name → struct requests */
     struct use_order *order;
@@ -91,7 +90,7 @@ static bool examine(struct last_use *use, void *data)
     if (spec_on_demand(assignment->spec)->idle_ms == 0) return false;
     use->since_ms = eviction->hooks.unused_since_ms(use->name, eviction->hooks.data);
     if (use->since_ms == UINT64_MAX) return false;
-    enum alarm_progress alarm = states_alarm_progress(eviction->states, use->name);
+    enum alarm_progress alarm = eviction->hooks.alarm_progress(use->name, eviction->hooks.data);
     if (alarm == ALARM_DUE) return false;
 
     uint64_t now_ms = clock_boot_ms();
@@ -189,10 +188,10 @@ static void review_memory(void *data)
 /* ------------------------------------------------------------------ opening and closing */
 
 struct eviction *eviction_open(uv_loop_t *loop, const struct manager *manager,
-                               const struct states *states, const struct eviction_hooks *hooks)
+                               const struct eviction_hooks *hooks)
 {
     struct eviction *eviction = g_new(struct eviction, 1);
-    *eviction = (struct eviction){.manager = manager, .states = states, .hooks = *hooks};
+    *eviction = (struct eviction){.manager = manager, .hooks = *hooks};
     eviction->requests = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     eviction->order = use_order_new();
     deadline_open(&eviction->memory_review, loop, review_memory, eviction);

@@ -4,21 +4,29 @@
 #ifndef BROOD_AGENT_SLEEP_EVICTION_H
 #define BROOD_AGENT_SLEEP_EVICTION_H
 
-#include "agent/messages/states.h"
+#include "agent/life/decide/manager.h"
 #include "lib/model/json/json_text.h"
+#include <uv.h>
+
+enum alarm_progress {
+    ALARM_NONE,   /* none has been due in this epoch */
+    ALARM_DUE,    /* the child has yet to reply to it */
+    ALARM_HANDLED /* it has replied to one, and no other is due */
+};
 
 struct eviction_hooks {
     void *data;
     /* Since when the worker has been unused (clock_boot_ms); UINT64_MAX if it cannot sleep now. */
     uint64_t (*unused_since_ms)(const char *name, void *data);
+    enum alarm_progress (*alarm_progress)(const char *name, void *data);
     /* Begins an idle stop, which may still be declined. Returns false if it has not begun. */
     bool (*begin_sleep)(const char *name, void *data);
 };
 
 struct eviction;
-/* Borrows `manager` and `states`. */
+/* Borrows `manager`. */
 struct eviction *eviction_open(uv_loop_t *loop, const struct manager *manager,
-                               const struct states *states, const struct eviction_hooks *hooks);
+                               const struct eviction_hooks *hooks);
 /* Freed by the loop's next turn. Accepts NULL. */
 void eviction_close(struct eviction *eviction);
 

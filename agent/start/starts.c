@@ -1,7 +1,6 @@
 #include "agent/start/starts.h"
-#include "agent/agent_internal.h"
-#include "agent/local_data/owner_change.h"
 #include "agent/launch/runner_request.h"
+#include "agent/local_data/owner_change.h"
 #include "agent/users/user_records.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
@@ -26,8 +25,9 @@ struct start {
 };
 
 struct starts {
-    struct agent *agent;
-    void (*on_progress)(struct agent *agent);
+    struct starts_options options;
+    struct job_pool *accounts, *owner_changes;
+    bool is_in_burst;
     GHashTable *waiting;    /* name, borrowed from the value → struct start */
     GQueue queue;           /* struct start, oldest first */
     uint64_t next_batch_ms; /* no batch before this time, so that a slow disk cannot hog the loop */
@@ -105,7 +105,7 @@ static void finish_with_failure(struct start *start, const struct start_failure 
 static const Brood__Assignment *assignment_of(const struct start *start)
 {
     const Brood__Assignment *assignment =
-        manager_assignment(start->starts->agent->manager, start->name);
+        manager_assignment(start->starts->options.manager, start->name);
     g_assert(assignment != NULL); /* disowning a child cancels its start */
     return assignment;
 }
@@ -114,83 +114,87 @@ static const Brood__Assignment *assignment_of(const struct start *start)
 
 /* Adds the user and the ports to the child's record. On an error, this and the following steps
  * return false and set `failure`. */
-static bool prepare_start(struct agent *agent, const char *name, const struct account *account,
-                          struct start_failure *failure)
+static bool prepare_start(const struct starts_options *options, const char *name,
+                          const struct account *account, struct start_failure *failure)
 {
-    manager_set_user(agent->manager, name, account->name);
-    const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
-    const Brood__ChildStatus *status = manager_status(agent->manager, name);
-    if (status->runner != NULL && start_failure_of_node(assignment->spec, agent->weak, failure))
+    manager_set_user(options->manager, name, account->name);
+    const Brood__Assignment *assignment = manager_assignment(options->manager, name);
+    const Brood__ChildStatus *status = manager_status(options->manager, name);
+    if (status->runner != NULL &&
+        start_failure_of_node(assignment->spec, options->warden->weak, failure))
         return false;
     size_t port_count = 0;
     Brood__PortEntry **ports =
-        launch_choose_ports(agent->launch, assignment->spec, status, &port_count, failure);
+        launch_choose_ports(options->launch, assignment->spec, status, &port_count, failure);
     if (ports == NULL) return false;
-    manager_set_ports(agent->manager, name, ports, port_count);
+    manager_set_ports(options->manager, name, ports, port_count);
     launch_free_ports(ports, port_count);
     return true;
 }
 
-static bool record_start(struct agent *agent, const char *name, struct start_failure *failure)
+static bool record_start(const struct starts_options *options, const char *name,
+                         struct start_failure *failure)
 {
     g_autoptr(GError) error = NULL;
-    /* Save first: saving has a timeout, but creating the child's directory on the same disk has
+    /* Write first: that has a timeout, but creating the child's directory on the same disk has
      * none. */
-    if (!agent_save_record(agent, name, &error)) {
+    if (!child_records_write(options->records, name, &error)) {
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
-                                    "cannot save the child's record: %s", error->message);
+                                    "cannot write the child's record: %s", error->message);
         return false;
     }
     return true;
 }
 
-static bool send_request(struct agent *agent, struct launch_request *launch_request,
-                         const Brood__ChildSpec *spec, struct start_failure *failure)
+static bool send_request(const struct starts_options *options,
+                         struct launch_request *launch_request, const Brood__ChildSpec *spec,
+                         struct start_failure *failure)
 {
     g_autoptr(GError) error = NULL;
     g_autofree char *cleanup_file = NULL;
-    if (!cleanups_record(agent->cleanups, launch_request, spec, &cleanup_file, &error)) {
+    if (!cleanups_record(options->cleanups, launch_request, spec, &cleanup_file, &error)) {
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
                                     "cannot record the clean-up to run after the child exits: %s",
                                     error->message);
         return false;
     }
-    const Brood__ChildStatus *status = manager_status(agent->manager, spec->name);
+    const Brood__ChildStatus *status = manager_status(options->manager, spec->name);
     if (status->runner != NULL)
-        runner_request_of_child(launch_request, spec, status, agent->weak, cleanup_file);
-    if (warden_link_start(agent->link, launch_request, &error)) return true;
-    cleanups_cancel(agent->cleanups, &launch_request->message.identity);
+        runner_request_of_child(launch_request, spec, status, options->warden->weak, cleanup_file);
+    if (warden_link_start(options->warden->link, launch_request, &error)) return true;
+    cleanups_cancel(options->cleanups, &launch_request->message.identity);
     *failure =
         start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false, "%s", error->message);
     failure->postponed = error_is(error, ERROR_DISCONNECTED); /* until there is a new warden */
     return false;
 }
 
-static bool grant_api_access(struct agent *agent, const Brood__Assignment *assignment,
-                             const struct warden_start *start, struct start_failure *failure)
+static bool grant_api_access(const struct starts_options *options,
+                             const Brood__Assignment *assignment, const struct warden_start *start,
+                             struct start_failure *failure)
 {
     g_autoptr(GError) error = NULL;
     uid_t user = start->set_user ? start->uid : geteuid();
-    if (api_files_grant(agent->api_files, assignment, user, &error)) return true;
+    if (api_files_grant(options->api_files, assignment, user, &error)) return true;
     *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
                                 "cannot write the files for 'api': %s", error->message);
     return false;
 }
 
-static bool send_start(struct agent *agent, const char *name, const struct account *account,
-                       struct start_failure *failure)
+static bool send_start(const struct starts_options *options, const char *name,
+                       const struct account *account, struct start_failure *failure)
 {
-    const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
-    const Brood__ChildStatus *status = manager_status(agent->manager, name);
+    const Brood__Assignment *assignment = manager_assignment(options->manager, name);
+    const Brood__ChildStatus *status = manager_status(options->manager, name);
     struct launch_request launch_request;
     Brood__Assignment current = *assignment;
-    current.has_state = states_has_state(agent->states, assignment);
-    if (!launch_prepare(agent->launch, &current, status, account, &launch_request, failure))
+    current.has_state = states_has_state(options->states, assignment);
+    if (!launch_prepare(options->launch, &current, status, account, &launch_request, failure))
         return false;
-    exposure_flush(agent->exposure);
-    port_filter_add(agent->port_filter, assignment->spec, status);
-    bool started = grant_api_access(agent, assignment, &launch_request.message, failure);
-    if (started) started = send_request(agent, &launch_request, assignment->spec, failure);
+    exposure_flush(options->exposure);
+    port_filter_add(options->port_filter, assignment->spec, status);
+    bool started = grant_api_access(options, assignment, &launch_request.message, failure);
+    if (started) started = send_request(options, &launch_request, assignment->spec, failure);
     launch_request_clear(&launch_request);
     return started;
 }
@@ -199,7 +203,7 @@ static bool send_start(struct agent *agent, const char *name, const struct accou
 static void finish_recorded(struct start *start, const struct account *account)
 {
     struct start_failure failure = {.retry = false};
-    if (!send_start(start->starts->agent, start->name, account, &failure)) {
+    if (!send_start(&start->starts->options, start->name, account, &failure)) {
         finish_with_failure(start, &failure);
         return;
     }
@@ -211,10 +215,11 @@ static void finish_recorded(struct start *start, const struct account *account)
 /* Records and sends a start without a batch. */
 static void finish_alone(struct start *start, const struct account *account)
 {
-    struct agent *agent = start->starts->agent;
+    const struct starts_options *options = &start->starts->options;
     struct start_failure failure = {.retry = false};
-    if (!prepare_start(agent, start->name, account, &failure)) finish_with_failure(start, &failure);
-    else if (!record_start(agent, start->name, &failure)) finish_with_failure(start, &failure);
+    if (!prepare_start(options, start->name, account, &failure))
+        finish_with_failure(start, &failure);
+    else if (!record_start(options, start->name, &failure)) finish_with_failure(start, &failure);
     else finish_recorded(start, account);
 }
 
@@ -226,48 +231,66 @@ static void on_owner_changed(const struct account *account, void *data)
     struct start *start = data;
     struct starts *starts = start->starts;
     g_assert(start->state == START_AWAITS_OWNER);
-    if (starts->agent->warden_lost) return;
+    if (starts->options.warden->is_lost) return;
     finish_alone(start, account);
-    starts->on_progress(starts->agent);
+    starts->options.progressed(starts->options.data);
+}
+
+/* For g_free. */
+static char *data_path_of(const struct start *start)
+{
+    return data_directory_path(launch_agent_directory(start->starts->options.launch), start->name);
 }
 
 static bool needs_owner_change(const struct start *start, const struct account *account)
 {
-    return launch_needs_owner_change(start->starts->agent->launch, assignment_of(start), account);
+    g_autofree char *path = data_path_of(start);
+    return data_directory_needs_owner_change(path, assignment_of(start), account,
+                                             start->starts->options.secured);
 }
 
 static void await_owner(struct start *start, const struct account *account)
 {
-    struct agent *agent = start->starts->agent;
+    g_autofree char *path = data_path_of(start);
     g_message("changing the owner of the data directory name=%s uid=%u", start->name, account->uid);
     enter(start, START_AWAITS_OWNER);
     start->job.owner =
-        owner_change_begin(agent->owner_changes, agent->launch, assignment_of(start)->spec, account,
+        owner_change_begin(start->starts->owner_changes, path, assignment_of(start)->spec, account,
                            on_owner_changed, start);
 }
 
 /* ---------------------------------------------------------------- batches */
 
+void starts_set_burst(struct starts *starts, bool is_in_burst)
+{
+    starts->is_in_burst = is_in_burst;
+}
+
+bool starts_are_in_burst(const struct starts *starts)
+{
+    return starts->is_in_burst;
+}
+
 bool starts_have_batch(const struct starts *starts)
 {
     return starts->queue.length > 0 && !starts->default_lookup.is_running &&
-           starts->agent->link != NULL;
+           starts->options.warden->link != NULL;
 }
 
 bool starts_have_backlog(const struct starts *starts)
 {
-    if (starts->agent->link == NULL) return false;
-    return starts_have_batch(starts) || warden_link_is_behind(starts->agent->link);
+    if (starts->options.warden->link == NULL) return false;
+    return starts_have_batch(starts) || warden_link_is_behind(starts->options.warden->link);
 }
 
 static bool is_batch_due(const struct starts *starts)
 {
     if (!starts_have_batch(starts)) return false;
-    bool is_filling = starts->agent->in_burst && starts->queue.length < STARTS_PER_BATCH;
+    bool is_filling = starts->is_in_burst && starts->queue.length < STARTS_PER_BATCH;
     if (is_filling || clock_boot_ms() < starts->next_batch_ms) return false;
     /* Send starts only as fast as the warden reads them, so that no stop or restart waits behind a
      * burst. */
-    return !warden_link_is_behind(starts->agent->link);
+    return !warden_link_is_behind(starts->options.warden->link);
 }
 
 void starts_send_batch(struct starts *starts)
@@ -280,19 +303,19 @@ void starts_send_batch(struct starts *starts)
         if (count == STARTS_PER_BATCH) break;
         g_assert(start->state == START_AWAITS_BATCH);
         struct start_failure failure;
-        is_prepared[count] = prepare_start(starts->agent, start->name, start->account, &failure);
+        is_prepared[count] = prepare_start(&starts->options, start->name, start->account, &failure);
         if (is_prepared[count]) prepared_names[prepared++] = start->name;
         count++;
     }
 
-    size_t saved = agent_save_batch(starts->agent, prepared_names, prepared);
+    size_t written = child_records_write_batch(starts->options.records, prepared_names, prepared);
     size_t sent = 0;
     for (size_t i = 0; i < count; i++) {
         struct start *start = g_queue_peek_head(&starts->queue);
-        if (!is_prepared[i] || saved == 0) {
+        if (!is_prepared[i] || written == 0) {
             finish_alone(start,
                          start->account); /* repeats the failed step, and reports its error */
-        } else if (sent < saved) {
+        } else if (sent < written) {
             finish_recorded(start, start->account);
             sent++;
         } else { /* the disk is slow, so the rest stays queued */
@@ -305,7 +328,7 @@ void starts_send_batch(struct starts *starts)
 /* A restart does not wait behind first starts. */
 static bool is_part_of_burst(const struct start *start)
 {
-    if (start->starts->agent->in_burst) return true;
+    if (start->starts->is_in_burst) return true;
     return start->incarnation == 1 && starts_have_backlog(start->starts);
 }
 
@@ -323,15 +346,15 @@ static void on_files(void *data)
     struct start *start = data;
     struct starts *starts = start->starts;
     g_assert(start->state == START_AWAITS_FILES);
-    if (starts->agent->warden_lost) return;
+    if (starts->options.warden->is_lost) return;
     continue_after_files(start, start->account);
-    starts->on_progress(starts->agent);
+    starts->options.progressed(starts->options.data);
 }
 
 /* Returns false if there is nothing to wait for. */
 static bool await_files(struct start *start, const struct account *account)
 {
-    if (!saves_prepare(start->starts->agent->saves, start->name, account, on_files, start))
+    if (!saves_prepare(start->starts->options.saves, start->name, account, on_files, start))
         return false;
     enter_with(start, START_AWAITS_FILES, account);
     return true;
@@ -347,17 +370,18 @@ static void continue_after_user(struct start *start, const struct account *accou
 static void look_up_default_user(uv_work_t *work)
 {
     struct starts *starts = work->data;
-    launch_find_default(starts->agent->launch, &starts->default_lookup.failure);
+    launch_find_default(starts->options.launch, &starts->default_lookup.failure);
 }
 
 static void on_default_user(uv_work_t *work, int status)
 {
     struct starts *starts = work->data;
-    struct agent *agent = starts->agent;
+    const struct starts_options *options = &starts->options;
     (void)status;
-    if (agent->warden_lost || agent->link == NULL) return; /* the agent is exiting */
+    if (options->warden->is_lost || options->warden->link == NULL)
+        return; /* the agent is exiting */
     starts->default_lookup.is_running = false;
-    const struct account *account = launch_known_default(agent->launch);
+    const struct account *account = launch_known_default(options->launch);
     for (GList *link = starts->queue.head; link != NULL;) {
         struct start *start = link->data;
         link = link->next;
@@ -367,7 +391,7 @@ static void on_default_user(uv_work_t *work, int status)
         else if (needs_owner_change(start, account)) await_owner(start, account);
         else enter_with(start, START_AWAITS_BATCH, account);
     }
-    starts->on_progress(agent);
+    starts->options.progressed(starts->options.data);
 }
 
 static void await_default_user(struct start *start)
@@ -377,7 +401,7 @@ static void await_default_user(struct start *start)
     if (starts->default_lookup.is_running) return;
     starts->default_lookup.is_running = true;
     starts->default_lookup.work.data = starts;
-    uv_queue_work(&starts->agent->loop, &starts->default_lookup.work, look_up_default_user,
+    uv_queue_work(starts->options.loop, &starts->default_lookup.work, look_up_default_user,
                   on_default_user);
 }
 
@@ -405,26 +429,26 @@ static void on_user(const struct account *account, const struct start_failure *f
     struct start *start = data;
     struct starts *starts = start->starts;
     g_assert(start->state == START_AWAITS_USER);
-    if (starts->agent->warden_lost) return;
+    if (starts->options.warden->is_lost) return;
     if (account != NULL && known_user_key(start) != NULL)
         g_hash_table_insert(starts->known_users, g_strdup(known_user_key(start)),
                             account_new(account));
     if (account == NULL) finish_with_failure(start, failure);
     else continue_after_user(start, account);
-    starts->on_progress(starts->agent);
+    starts->options.progressed(starts->options.data);
 }
 
 static void await_user(struct start *start)
 {
-    struct agent *agent = start->starts->agent;
+    const struct starts_options *options = &start->starts->options;
     enter(start, START_AWAITS_USER);
-    start->job.user = account_lookup_begin(agent->accounts, assignment_of(start),
-                                           launch_agent_directory(agent->launch), on_user, start);
+    start->job.user = account_lookup_begin(start->starts->accounts, assignment_of(start),
+                                           launch_agent_directory(options->launch), on_user, start);
 }
 
 static void continue_after_artifacts(struct start *start)
 {
-    const struct launch *launch = start->starts->agent->launch;
+    const struct launch *launch = start->starts->options.launch;
     bool keeps_own_user = launch_keeps_own_user(launch, assignment_of(start)->spec);
     const struct account *account =
         keeps_own_user ? launch_known_default(launch) : find_known_user(start);
@@ -440,7 +464,7 @@ static void on_artifacts(const GError *error, void *data)
     struct start *start = data;
     struct starts *starts = start->starts;
     g_assert(start->state == START_AWAITS_ARTIFACTS);
-    if (starts->agent->warden_lost) return;
+    if (starts->options.warden->is_lost) return;
     if (error == NULL) {
         continue_after_artifacts(start);
     } else {
@@ -449,12 +473,12 @@ static void on_artifacts(const GError *error, void *data)
             "cannot fetch artifacts: %s", error->message);
         finish_with_failure(start, &failure);
     }
-    starts->on_progress(starts->agent);
+    starts->options.progressed(starts->options.data);
 }
 
 static void continue_after_cleanup(struct start *start)
 {
-    start->job.artifacts = artifact_refs_await(start->starts->agent->artifacts,
+    start->job.artifacts = artifact_refs_await(start->starts->options.artifacts,
                                                assignment_of(start)->spec, on_artifacts, start);
     if (start->job.artifacts != NULL) enter(start, START_AWAITS_ARTIFACTS);
     else continue_after_artifacts(start);
@@ -464,7 +488,7 @@ static void continue_after_cleanup(struct start *start)
 
 void starts_begin(struct starts *starts, const struct manager_effect *effect)
 {
-    struct agent *agent = starts->agent;
+    const struct starts_options *options = &starts->options;
     g_assert(!g_hash_table_contains(starts->waiting, effect->name));
     struct start *start = g_new(struct start, 1);
     *start = (struct start){
@@ -476,19 +500,19 @@ void starts_begin(struct starts *starts, const struct manager_effect *effect)
         .link.data = start,
     };
     g_hash_table_insert(starts->waiting, start->name, start);
-    if (cleanups_is_pending(agent->cleanups, start->name) ||
-        child_directories_are_busy(agent->files, start->name))
+    if (cleanups_is_pending(options->cleanups, start->name) ||
+        child_directories_are_busy(options->directories, start->name))
         enter(start, START_AWAITS_CLEANUP);
     else continue_after_cleanup(start);
 }
 
 bool starts_resume(struct starts *starts, const char *name)
 {
-    if (starts->agent->warden_lost) return false;
+    if (starts->options.warden->is_lost) return false;
     struct start *start = g_hash_table_lookup(starts->waiting, name);
     if (start == NULL || start->state != START_AWAITS_CLEANUP) return false;
     continue_after_cleanup(start);
-    starts->on_progress(starts->agent);
+    starts->options.progressed(starts->options.data);
     return true;
 }
 
@@ -505,11 +529,11 @@ bool starts_cancel(struct starts *starts, const char *name)
     };
     struct start *start = g_hash_table_lookup(starts->waiting, name);
     if (start == NULL) return false;
-    if (starts->agent->warden_lost) return true; /* its job may have ended already */
+    if (starts->options.warden->is_lost) return true; /* its job may have ended already */
     switch (start->state) {
     case START_AWAITS_ARTIFACTS: artifact_wait_cancel(start->job.artifacts); break;
     case START_AWAITS_USER: account_lookup_cancel(start->job.user); break;
-    case START_AWAITS_FILES: saves_cancel_prepare(starts->agent->saves, name); break;
+    case START_AWAITS_FILES: saves_cancel_prepare(starts->options.saves, name); break;
     case START_AWAITS_OWNER: owner_change_cancel(start->job.owner); break;
     case START_AWAITS_CLEANUP:
     case START_AWAITS_DEFAULT_USER:
@@ -556,15 +580,23 @@ void failed_start_free(struct failed_start *failed)
     g_free(failed);
 }
 
-struct starts *starts_new(struct agent *agent, void (*on_progress)(struct agent *agent))
+struct starts *starts_open(struct starts_options options)
 {
     struct starts *starts = g_new0(struct starts, 1);
-    starts->agent = agent;
-    starts->on_progress = on_progress;
+    starts->options = options;
+    starts->accounts = job_pool_open(options.loop, ACCOUNT_LOOKUP_THREADS);
+    starts->owner_changes = job_pool_open(options.loop, 1);
     starts->waiting = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, start_free);
     starts->failed_names = g_hash_table_new(g_str_hash, g_str_equal);
     starts->known_users = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, account_free);
     return starts;
+}
+
+void starts_close(struct starts *starts)
+{
+    if (starts == NULL) return;
+    job_pool_close(starts->accounts);
+    job_pool_close(starts->owner_changes);
 }
 
 void starts_free(struct starts *starts)

@@ -2,12 +2,20 @@
  * thread only; the steps that may block run in other threads.
  *
  * A start passes through the states below in their order, and skips those that it does not need.
- * Then its ports are chosen, its record is saved, and it is sent to the warden. A start that fails
- * or is cancelled before that becomes a struct failed_start. A child has at most one start. */
+ * Then its ports are chosen, its record is written, and it is sent to the warden. A start that
+ * fails or is cancelled before that becomes a struct failed_start. A child has at most one start.
+ */
 #ifndef BROOD_AGENT_START_STARTS_H
 #define BROOD_AGENT_START_STARTS_H
 
-#include "agent/life/decide/manager.h"
+#include "agent/artifacts/artifact_refs.h"
+#include "agent/exposure/exposure.h"
+#include "agent/exposure/port_filter.h"
+#include "agent/launch/api_files.h"
+#include "agent/launch/launch.h"
+#include "agent/life/child_records.h"
+#include "agent/messages/states.h"
+#include "agent/saves/saves.h"
 
 #define STARTS_PER_BATCH 32 /* the starts of a batch share one wait for the disk thread */
 #define STARTS_POLL_MS 5    /* see starts_send_batch */
@@ -36,11 +44,33 @@ struct failed_start {
     struct start_failure failure;
 };
 
-struct agent;
+/* Borrowed until starts_free. */
+struct starts_options {
+    uv_loop_t *loop;
+    struct manager *manager;
+    const struct warden_facts *warden;
+    bool secured; /* as in data_directory.h */
+    /* What a start may wait for. */
+    struct cleanups *cleanups;
+    const struct child_directories *directories;
+    struct artifact_refs *artifacts;
+    struct saves *saves;
+    /* What it then needs. */
+    struct child_records *records;
+    struct launch *launch;
+    const struct states *states;
+    struct exposed_ports *exposure;
+    struct port_filter *port_filter;
+    struct api_files *api_files;
+    void *data;
+    /* A wait has ended, so there may be a batch to send or a failure to take. */
+    void (*progressed)(void *data);
+};
+
 struct starts;
-/* Borrows the agent. Calls `on_progress` whenever a wait has ended, since there may then be a batch
- * to send or a failure to take. */
-struct starts *starts_new(struct agent *agent, void (*on_progress)(struct agent *agent));
+struct starts *starts_open(struct starts_options options);
+/* Abandons the jobs of other threads. Accepts NULL. */
+void starts_close(struct starts *starts);
 /* Call it after the loop has ended. Accepts NULL. */
 void starts_free(struct starts *starts);
 
@@ -56,6 +86,10 @@ enum start_state starts_state(const struct starts *starts, const char *name);
 /* Whether `name` has a start that is waiting, or whose failure has not been taken. */
 bool starts_is_unsent(const struct starts *starts, const char *name);
 
+/* A burst lasts while more than a batch of assignments or starts is being handled. All of its
+ * starts wait for a batch. */
+void starts_set_burst(struct starts *starts, bool is_in_burst);
+bool starts_are_in_burst(const struct starts *starts);
 /* Whether any start is waiting only for its batch. */
 bool starts_have_batch(const struct starts *starts);
 /* The same, but also true while the warden is behind with reading what it was sent. */

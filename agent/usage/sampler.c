@@ -1,6 +1,6 @@
 #include "agent/usage/sampler.h"
-#include "agent/usage/decide/process_sums.h"
 #include "agent/processes/process_owner.h"
+#include "agent/usage/decide/process_sums.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/proc/kernel_files.h"

@@ -1,11 +1,11 @@
 #include "agent/users/account.h"
 #include "agent/isolation/node_isolation.h"
-#include "lib/base/threads/waits.h"
 #include "agent/users/uid_claims.h"
 #include "agent/users/user_records.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
+#include "lib/base/threads/waits.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>

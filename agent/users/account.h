@@ -3,8 +3,8 @@
 #ifndef BROOD_AGENT_USERS_ACCOUNT_H
 #define BROOD_AGENT_USERS_ACCOUNT_H
 
-#include "agent/life/decide/start_failure.h"
 #include "agent/helpers/warden/protocol.h"
+#include "agent/life/decide/start_failure.h"
 #include "lib/base/threads/job_pool.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>

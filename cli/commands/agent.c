@@ -3,8 +3,8 @@
 #include "config.h"
 
 #include "agent/agent.h"
-#include "agent/status/status_socket.h"
 #include "agent/helpers/warden/protocol.h"
+#include "agent/status/status_socket.h"
 #include "cli/command.h"
 #include "cli/options/node_labels.h"
 #include "cli/secret_input.h"

@@ -155,7 +155,7 @@ static bool store_node(struct host *host, const Brood__JoinResponse *joined, GEr
         g_string_append_printf(urls, "%shttps://%s", i > 0 ? "," : "", joined->servers[i]);
     daemon_set(&host->agent, "servers", urls->str);
     AS_OWNER(&host->agent);
-    if (!identity_save_cluster(host->agent.data_dir, joined->cluster_id, error)) return false;
+    if (!identity_write_cluster(host->agent.data_dir, joined->cluster_id, error)) return false;
     return tls_directory_store(host->agent.tls_dir, joined->ca, joined->certificate, error);
 }
 

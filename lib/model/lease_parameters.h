@@ -35,9 +35,9 @@ size_t witness_report_quorum(size_t size);
 /* Whether V witnesses of each set remain without the slots in the bit mask `missing`. */
 bool lease_parameters_have_quorum(const Brood__LeaseParameters *parameters, uint32_t missing);
 
-/* Identifies a straggler (agent/lease/decide/vouch_log.h) in datagrams and reports: a hash of the node's
- * name, from 1 to STRAGGLER_TAGS - 1. A collision can only delay a failover, or fence a straggler
- * together with a revoked one. */
+/* Identifies a straggler (agent/lease/decide/vouch_log.h) in datagrams and reports: a hash of the
+ * node's name, from 1 to STRAGGLER_TAGS - 1. A collision can only delay a failover, or fence a
+ * straggler together with a revoked one. */
 #define STRAGGLER_TAGS 1024
 unsigned straggler_tag(const char *node);
 

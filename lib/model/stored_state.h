@@ -3,8 +3,8 @@
  * apply changes with the same function. Pure; any thread.
  *
  * The outbox has a line for each message that the child has sent, until that is delivered. The line
- * begins with the decimal time of sending, in ms since 1970; only agent/messages/decide/outbox.h reads the
- * rest. */
+ * begins with the decimal time of sending, in ms since 1970; only agent/messages/decide/outbox.h
+ * reads the rest. */
 #ifndef BROOD_MODEL_STORED_STATE_H
 #define BROOD_MODEL_STORED_STATE_H
 

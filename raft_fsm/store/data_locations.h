@@ -5,7 +5,8 @@
  * has a state directory is assigned. It is a *binding* while the spec's files are local, or while
  * they are saved and the node has unsaved ones (child_files.h). It outlives a
  * spec without a state directory, which may be rolled back, and the child itself, which may be
- * created again. The state directories on that node are checked by agent/helpers/runner/state_marks.h. */
+ * created again. The state directories on that node are checked by
+ * agent/helpers/runner/state_marks.h. */
 #ifndef BROOD_RAFT_FSM_STORE_DATA_LOCATIONS_H
 #define BROOD_RAFT_FSM_STORE_DATA_LOCATIONS_H
 

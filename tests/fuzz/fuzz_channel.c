@@ -4,8 +4,8 @@
  * the agent would send, because one invalid change would block all of its reports.
  *
  * In an input the byte 1 stands for the id of the call, 2 for that of the question. */
-#include "agent/messages/decide/state_writer.h"
 #include "agent/messages/channel.h"
+#include "agent/messages/decide/state_writer.h"
 #include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

@@ -98,7 +98,7 @@ static void carry_out(struct rig *rig, struct rig_node *node, const struct manag
     case EFFECT_REPORT_DEAD:
     case EFFECT_REPORT_STUCK:
     case EFFECT_CONFLICT_REQUEST:
-    case EFFECT_SAVE:
+    case EFFECT_RECORD:
     case EFFECT_FORGET:
     case EFFECT_CHECK: break;
     }

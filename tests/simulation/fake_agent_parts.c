@@ -1,9 +1,9 @@
 /* fake_agent_parts.c — empty versions of the agent's parts that the simulation does not need
  * (output, HTTP, status, usage), and agent/processes/warden_link.h over the simulated kernel. */
-#include "agent/session/loop_thread.h"
+#include "agent/helpers/warden/kernel/node_memory.h"
 #include "agent/launch/worker_libraries.h"
 #include "agent/leave/stop_signal.h"
-#include "agent/helpers/warden/kernel/node_memory.h"
+#include "agent/session/loop_thread.h"
 #include "lib/base/error.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/key_checks.h"
@@ -122,8 +122,7 @@ void logs_notify(struct logs *logs, const char *name)
     (void)name;
 }
 
-struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
-                                   const struct manager *manager,
+struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir, struct manager *manager,
                                    void (*found)(const char *name, void *data), void *data)
 {
     (void)loop, (void)data_dir, (void)manager, (void)found, (void)data;
@@ -144,6 +143,12 @@ bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *st
 void data_watch_review(struct data_watch *watch, const Brood__ChildStatus *status)
 {
     (void)watch, (void)status;
+}
+
+bool data_watch_refresh_mark(struct data_watch *watch, const char *name, bool may_be_emptied)
+{
+    (void)watch, (void)name, (void)may_be_emptied;
+    return false;
 }
 
 void data_watch_forget(struct data_watch *watch, const char *name)
@@ -188,9 +193,9 @@ char **api_files_variables(const char *runtime_dir, const Brood__Assignment *ass
     return NULL;
 }
 
-struct child_directories *child_directories_open(struct agent *agent)
+struct child_directories *child_directories_open(struct child_directories_options options)
 {
-    (void)agent;
+    (void)options;
     return (struct child_directories *)&nothing;
 }
 
@@ -210,11 +215,11 @@ bool child_directories_are_busy(const struct child_directories *files, const cha
     return false;
 }
 
-struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *options,
+struct outbound *outbound_open(uv_loop_t *loop, const char *node, struct tls_watch *tls,
                                const struct session *session, struct channels *channels,
                                struct states *states, GError **error)
 {
-    (void)loop, (void)options, (void)session, (void)channels, (void)states, (void)error;
+    (void)loop, (void)node, (void)tls, (void)session, (void)channels, (void)states, (void)error;
     return (struct outbound *)&nothing;
 }
 

@@ -79,22 +79,22 @@ static bool may_write(struct store *store, size_t size, GError **error)
     return error_set(error, ERROR_NO_SPACE, "no space is left");
 }
 
-bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
-                GError **error)
+bool store_write(struct store *store, const char *name, const uint8_t *bytes, size_t size,
+                 GError **error)
 {
     if (!may_write(store, size + strlen(name) + HEADER_SIZE, error)) return false;
     g_tree_replace(disk_of(store)->records, g_strdup(name), g_bytes_new(bytes, size));
     return true;
 }
 
-size_t store_save_many(struct store *store, GPtrArray *records, GError **error)
+size_t store_write_many(struct store *store, GPtrArray *records, GError **error)
 {
     bool saved = true;
     for (guint i = 0; i < records->len && saved; i++) {
         size_t size;
         const uint8_t *bytes = g_bytes_get_data(g_ptr_array_index(records, i), &size);
         Brood__AgentRecord *record = brood__agent_record__unpack(NULL, size, bytes);
-        saved = store_save(store, record->status->name, bytes, size, error);
+        saved = store_write(store, record->status->name, bytes, size, error);
         brood__agent_record__free_unpacked(record, NULL);
     }
     return saved ? records->len : 0;
@@ -163,7 +163,7 @@ bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *rec
 
 /* No simulated child has a runner, so none needs a clean-up. */
 
-bool store_save_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error)
+bool store_write_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error)
 {
     (void)store, (void)owed, (void)error;
     g_assert_not_reached();
@@ -193,8 +193,8 @@ void store_each_cleanup(struct store *store,
     (void)store, (void)found, (void)data;
 }
 
-bool store_save_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
-                      GError **error)
+bool store_write_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
+                       GError **error)
 {
     struct node_disk *disk = disk_of(store);
     if (disk->failing && !may_write(store, 1u << 12, error)) return false;
@@ -214,7 +214,8 @@ bool store_take_lease(struct store *store, struct warden_lease *lease)
     return true;
 }
 
-bool store_save_servers(struct store *store, const char *given, const char *servers, GError **error)
+bool store_write_servers(struct store *store, const char *given, const char *servers,
+                         GError **error)
 {
     (void)store;
     (void)given;
@@ -231,9 +232,9 @@ char *store_read_servers(const char *directory, const char *given)
 }
 
 /* There is only one cluster here. The linker wraps the product's function (see local.mk). */
-bool __wrap_identity_save_cluster(const char *directory, const char *cluster_id, GError **error);
+bool __wrap_identity_write_cluster(const char *directory, const char *cluster_id, GError **error);
 
-bool __wrap_identity_save_cluster(const char *directory, const char *cluster_id, GError **error)
+bool __wrap_identity_write_cluster(const char *directory, const char *cluster_id, GError **error)
 {
     (void)directory, (void)cluster_id, (void)error;
     return true;

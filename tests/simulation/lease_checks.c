@@ -188,7 +188,7 @@ static uint64_t lease_left_ms(const struct agent_node *node)
 {
     uint64_t end_ms = kernel_lease_end_ms(node->kernel);
     uint64_t now_ms = machine_boot_us(&node->machine) / 1000;
-    if (node->running != NULL && node->running->ready)
+    if (node->running != NULL && node->running->warden.has_listed)
         end_ms = MAX(end_ms, renewer_view(session_renewer(node->running->session)).lease.end_ms);
     return end_ms - MIN(end_ms, now_ms);
 }

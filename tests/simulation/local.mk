@@ -42,7 +42,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h
 tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fsm_new -Wl,--wrap=waits_any_uninterruptible \
-	-Wl,--wrap=lease_holder_apply_grant -Wl,--wrap=lease_vouched -Wl,--wrap=identity_save_cluster \
+	-Wl,--wrap=lease_holder_apply_grant -Wl,--wrap=lease_vouched -Wl,--wrap=identity_write_cluster \
 	-Wl,--wrap=spec_needs_runner -Wl,--wrap=resolver_prefetch -Wl,--wrap=job_pool_submit
 # Shortcuts, for speed. Sanitizers are to see every allocation, every argument of a trace, and all JSON.
 if !SANITIZERS

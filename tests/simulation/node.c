@@ -104,7 +104,7 @@ static void on_agent_end(void *data)
 static void on_agent_stopped(void *data)
 {
     struct agent_node *node = data;
-    bool lost = node->running->warden_lost;
+    bool lost = node->running->warden.is_lost;
     if (lost) agent_outlive_warden(node->running);
     end_agent(node);
     if (lost) world_in(10 * MILLISECOND, NULL, start_warden, NULL, node);

@@ -89,12 +89,6 @@ static struct details readiness_of(const Brood__ChildSpec *spec, bool ready_has_
     return details;
 }
 
-uint64_t check_watchdog_usec(const Brood__ChildSpec *spec)
-{
-    struct details details = health_of(spec);
-    return details.means == CHECK_NOTIFY ? details.timeout_ms * 1000 : 0;
-}
-
 static bool is_probed(const struct check *check)
 {
     return check->means == CHECK_HTTP || check->means == CHECK_TCP || check->means == CHECK_COMMAND;
@@ -422,16 +416,6 @@ uint64_t check_deadline_ms(const struct check *check)
 
 /* ---------------------------------------------------------------- reloads */
 
-static bool is_probe(enum check_means means)
-{
-    return means != CHECK_NOTHING && means != CHECK_NOTIFY;
-}
-
-bool check_has_probe(const Brood__ChildSpec *spec)
-{
-    return is_probe(ready_of(spec).means) || is_probe(health_of(spec).means);
-}
-
 void check_enter_reloading(struct check *check, const Brood__ChildSpec *spec, uint64_t since_ms,
                            uint64_t now_ms)
 {
@@ -453,7 +437,7 @@ void check_enter_reloaded(struct check *check, const Brood__ChildSpec *spec, uin
     if (ready.type == BROOD__READY__TYPE__NOTIFY) ready.type = BROOD__READY__TYPE__NONE;
     probed.ready = &ready;
     Brood__Health health;
-    if (spec->health != NULL && is_probe(health_of(spec).means)) {
+    if (spec->health != NULL && spec->health->type != BROOD__HEALTH__TYPE__NOTIFY) {
         health = *spec->health;
         health.on_failure = BROOD__HEALTH__ON_FAILURE__STOP; /* so that the timeout applies */
         probed.health = &health;

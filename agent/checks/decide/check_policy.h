@@ -104,8 +104,6 @@ bool check_is_early(const struct check *check, uint64_t now_ms);
 /* When to call check_due again; UINT64_MAX: not before something happens. */
 uint64_t check_deadline_ms(const struct check *check);
 
-/* Whether `ready` or `health` is an HTTP, TCP or command check. */
-bool check_has_probe(const Brood__ChildSpec *spec);
 /* Like check_enter with CHECK_READINESS, for a process that announced a reload at `since_ms`. Only
  * READY=1 is awaited, whatever the checks of `spec` are. */
 void check_enter_reloading(struct check *check, const Brood__ChildSpec *spec, uint64_t since_ms,
@@ -113,8 +111,5 @@ void check_enter_reloading(struct check *check, const Brood__ChildSpec *spec, ui
 /* Likewise, for a process that should have reloaded by `since_ms`. Only the probes must pass. */
 void check_enter_reloaded(struct check *check, const Brood__ChildSpec *spec, uint64_t since_ms,
                           uint64_t now_ms);
-
-/* WATCHDOG_USEC for the child's environment; 0: it has no watchdog. */
-uint64_t check_watchdog_usec(const Brood__ChildSpec *spec);
 
 #endif

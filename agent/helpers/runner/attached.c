@@ -1,8 +1,8 @@
 /* attached.c — the runner of a command of `brood exec`. It kills all of the command's processes
  * when the command exits, the child ends, or the agent closes the control pipe or dies. None of
  * this requires cgroups or a responsive agent. */
-#include "agent/launch/decide/runner_program.h"
 #include "agent/helpers/runner/runner.h"
+#include "agent/launch/decide/runner_program.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <poll.h>

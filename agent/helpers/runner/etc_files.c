@@ -3,9 +3,9 @@
  *
  * When a program on the node replaces such a file, as useradd does, the kernel removes the mounts
  * on it in all namespaces. The runner is notified, and covers the new file. */
-#include "agent/isolation/decide/resolv_conf.h"
 #include "agent/helpers/runner/exec_context.h"
 #include "agent/helpers/runner/mount_calls.h"
+#include "agent/isolation/decide/resolv_conf.h"
 #include "lib/base/each.h"
 #include "lib/model/spec/isolation.h"
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* execute.c — what a runner's new process does before exec: environment files, variables in the
  * command, limits, priorities, user and capabilities. */
-#include "agent/launch/decide/environment.h"
 #include "agent/helpers/runner/exec_context.h"
 #include "agent/helpers/warden/kernel/spawn.h"
+#include "agent/launch/decide/environment.h"
 #include "lib/base/files/interpreter.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/proc.h"

@@ -13,7 +13,7 @@ static bool is_child;
 static gid_t *own_groups;
 static size_t own_group_count;
 
-static void save_own_groups(void)
+static void remember_own_groups(void)
 {
     if (own_groups != NULL) return;
     int count = getgroups(0, NULL);
@@ -42,7 +42,7 @@ bool file_user_select(const Brood__RunnerRequest *request, bool as_child)
     pid_t parent = getppid();
     int death_signal = 0;
     prctl(PR_GET_PDEATHSIG, &death_signal);
-    save_own_groups();
+    remember_own_groups();
 
     bool changed;
     if (as_child) changed = set_ids(request->uid, request->gid, request->groups, request->n_groups);

@@ -1,6 +1,6 @@
 #include "agent/helpers/runner/private_network.h"
-#include "agent/isolation/decide/gateway_program.h"
 #include "agent/helpers/runner/port_relay.h"
+#include "agent/isolation/decide/gateway_program.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"

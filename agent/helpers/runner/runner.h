@@ -4,11 +4,11 @@
 #ifndef BROOD_AGENT_HELPERS_RUNNER_RUNNER_H
 #define BROOD_AGENT_HELPERS_RUNNER_RUNNER_H
 
-#include "agent/logs/decide/error_line.h"
 #include "agent/checks/decide/notify_message.h"
 #include "agent/helpers/runner/exec_context.h"
 #include "agent/helpers/runner/limit_watch.h"
 #include "agent/helpers/runner/private_network.h"
+#include "agent/logs/decide/error_line.h"
 
 #define RUNNER_FOREVER UINT64_MAX
 #define RUNNER_EXIT_NOT_EXECUTED 127 /* as a shell reports it */

@@ -9,11 +9,11 @@
  *
  * The agent also starts it for a check command that needs the child's sandbox, or that has no
  * cgroup to contain it, and for `brood exec` (attached.c). */
-#include "agent/life/decide/exit_reason.h"
-#include "agent/launch/decide/runner_program.h"
 #include "agent/helpers/runner/descendants.h"
 #include "agent/helpers/runner/runner.h"
 #include "agent/helpers/runner/state_marks.h"
+#include "agent/launch/decide/runner_program.h"
+#include "agent/life/decide/exit_reason.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/base/proc/kernel_files.h"

@@ -131,8 +131,8 @@ enum warden_message_kind {
     WARDEN_THAWED, /* struct warden_freeze: the result tells whether they were held throughout */
 };
 
-/* A runner (agent/helpers/runner/) stands between the warden and a program. Instead of the program's
- * signals it gets these requests: signal SIGRTMIN + request, with a value (sigqueue). */
+/* A runner (agent/helpers/runner/) stands between the warden and a program. Instead of the
+ * program's signals it gets these requests: signal SIGRTMIN + request, with a value (sigqueue). */
 enum runner_request {
     RUNNER_SIGNAL,    /* send the signal `value` */
     RUNNER_READY,     /* the program has passed its readiness check */

@@ -5,8 +5,8 @@
 #ifndef BROOD_AGENT_LIFE_DECIDE_MANAGER_H
 #define BROOD_AGENT_LIFE_DECIDE_MANAGER_H
 
-#include "agent/life/decide/child_exit.h"
 #include "agent/lease/decide/lease.h"
+#include "agent/life/decide/child_exit.h"
 #include "agent/life/decide/start_failure.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
@@ -86,7 +86,7 @@ enum manager_effect_kind {
     EFFECT_HANDOFF_REQUEST,  /* request its state for `cause`: EVENT_HANDOFF_RESPONSE follows */
     EFFECT_CONFLICT_REQUEST, /* likewise, for a replaced child: EVENT_CONFLICT_RESPONSE */
     EFFECT_CONFLICT_DELIVER, /* send it its conflict_state: EVENT_CONFLICT_DELIVERED */
-    EFFECT_SAVE,             /* write the record */
+    EFFECT_RECORD,           /* write the record */
     EFFECT_FORGET,           /* remove the record */
     EFFECT_REPORT,           /* report the status to the control plane */
     EFFECT_REPORT_DEAD,      /* report that a disowned epoch has no process left */

@@ -87,7 +87,7 @@ static void change_epoch(struct manager *manager, struct child *child,
     }
     if (later && child->state == CHILD_STOPPING && !was_up)
         manager_add_effect(manager, child, EFFECT_EXTEND)->kill_after_ms = tighter_ms;
-    if (now->adopted) manager_save_and_report(manager, child);
+    if (now->adopted) manager_record_and_report(manager, child);
     manager_deliver_signal(manager, child);
 }
 

@@ -3,10 +3,10 @@
 #ifndef BROOD_AGENT_LIFE_DECIDE_MANAGER_CHILD_H
 #define BROOD_AGENT_LIFE_DECIDE_MANAGER_CHILD_H
 
+#include "agent/helpers/warden/protocol.h"
 #include "agent/life/decide/child_exit.h"
 #include "agent/life/decide/manager_life.h"
 #include "agent/life/decide/start_failure.h"
-#include "agent/helpers/warden/protocol.h"
 #include "lib/model/schema/agent.pb-c.h"
 
 #define NO_DEADLINE UINT64_MAX

@@ -28,7 +28,7 @@ static void keep_conflict(struct manager *manager, struct child *child,
     status->conflict = message_copy(&response->base);
     MESSAGE_SET(status->conflict, kind, response->kind);
     MESSAGE_SET(status->conflict, index, responded);
-    manager_add_effect(manager, child, EFFECT_SAVE);
+    manager_add_effect(manager, child, EFFECT_RECORD);
     if (responded) manager_add_effect(manager, child, EFFECT_REPORT);
 }
 
@@ -77,6 +77,6 @@ bool manager_step_conflict_delivered(struct manager *manager, const struct manag
                              "state to hand off has changed");
     MESSAGE_SET(child->status, conflict_delivered, event->conflict_index);
     g_clear_pointer(&child->assignment->conflict_state->text, g_free); /* not in later records */
-    manager_save_and_report(manager, child);
+    manager_record_and_report(manager, child);
     return true;
 }

@@ -34,9 +34,9 @@ void manager_request_runner(struct manager *manager, const struct child *child,
     effect->value = value;
 }
 
-void manager_save_and_report(struct manager *manager, const struct child *child)
+void manager_record_and_report(struct manager *manager, const struct child *child)
 {
-    manager_add_effect(manager, child, EFFECT_SAVE);
+    manager_add_effect(manager, child, EFFECT_RECORD);
     manager_add_effect(manager, child, EFFECT_REPORT);
 }
 

@@ -42,7 +42,7 @@ struct manager_effect *manager_add_effect(struct manager *manager, const struct 
 /* A runner ignores a repeated request, so a new agent simply sends it again. */
 void manager_request_runner(struct manager *manager, const struct child *child,
                             enum runner_request request, int32_t value);
-void manager_save_and_report(struct manager *manager, const struct child *child);
+void manager_record_and_report(struct manager *manager, const struct child *child);
 /* Both set `error` and return false. */
 bool manager_stale(GError **error, const char *name, const char *why);
 bool manager_refuse(GError **error, enum error_code code, const char *name, const char *why);

@@ -63,7 +63,7 @@ enum life_action {
     ACTION_START = 1 << 0,
     ACTION_STOP = 1 << 1,
     ACTION_KILL = 1 << 2,
-    ACTION_SAVE = 1 << 3,
+    ACTION_RECORD = 1 << 3,
     ACTION_FORGET = 1 << 4,
     ACTION_DELAY = 1 << 5,
     ACTION_REPORT = 1 << 6,

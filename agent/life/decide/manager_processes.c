@@ -109,7 +109,7 @@ static bool step_status_text(struct manager *manager, struct child *child,
     if (child->state == CHILD_DISOWNED)
         return manager_stale(error, event->name, "no longer assigned to this node");
     child_set_text(child, event->text);
-    manager_save_and_report(manager, child);
+    manager_record_and_report(manager, child);
     return true;
 }
 
@@ -133,7 +133,7 @@ static void record_ending(struct manager *manager, struct child *child)
     child->ended_ms = manager->now_ms;
     child_record_leftovers(child, &(struct child_exit){.leftover_names = left});
     manager_enter(manager, child, LIFE_EXITED);
-    if (left != NULL) manager_save_and_report(manager, child);
+    if (left != NULL) manager_record_and_report(manager, child);
 }
 
 static bool step_runner(struct manager *manager, struct child *child,
@@ -190,7 +190,7 @@ static void step_health(struct manager *manager, struct child *child, const char
         return;
     }
     child_show(child, manager->now_ms, manager->wall_ms);
-    manager_save_and_report(manager, child);
+    manager_record_and_report(manager, child);
 }
 
 /* This is recorded, because a process does not repeat READY=1 for a new agent. */

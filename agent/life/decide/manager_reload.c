@@ -4,11 +4,11 @@
  *
  * Stages that do not apply are left out. The child stays in CHILD_RUNNING, because most programs
  * serve clients during a reload and must be stopped with the same care as before it. */
-#include "agent/checks/decide/check_policy.h"
 #include "agent/life/decide/manager_internal.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_checks.h"
 
 #define STAGE(name) BROOD__RELOAD_PROGRESS__STAGE__##name
 
@@ -104,7 +104,7 @@ static void leave_commands(struct manager *manager, struct child *child)
 
 static void begin_checks(const struct manager *manager, struct child *child)
 {
-    bool is_probed = check_has_probe(child->assignment->spec);
+    bool is_probed = spec_has_probe(child->assignment->spec);
     enter(manager, child, is_probed ? STAGE(CHECKING) : STAGE(PASSED));
 }
 
@@ -142,7 +142,7 @@ static bool advance(struct manager *manager, struct child *child)
         if (is_over) begin_checks(manager, child);
         break;
     case STAGE(CHECKING): /* a new spec may have withdrawn the checks */
-        is_over = !check_has_probe(child->assignment->spec);
+        is_over = !spec_has_probe(child->assignment->spec);
         if (is_over) enter(manager, child, STAGE(PASSED));
         break;
     default:

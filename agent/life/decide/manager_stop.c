@@ -198,7 +198,7 @@ static void cancel(struct manager *manager, struct child *child,
     unasked.kind = RESPONSE(UNUSED);
     if (response != NULL || child->stop.request != REQUEST_SLEEP) {
         keep_result(manager, child, response != NULL ? response : &unasked, true);
-        manager_save_and_report(manager, child);
+        manager_record_and_report(manager, child);
     }
     child->sleep.used_ms = manager->now_ms;
     switch_request(manager, child, REQUEST_NONE);
@@ -217,7 +217,7 @@ static bool conclude(struct manager *manager, struct child *child,
     keep_result(manager, child, response, false);
     MESSAGE_SET(child->assignment, want, BROOD__ASSIGNMENT__WANT__DOWN);
     switch_request(manager, child, REQUEST_NONE);
-    if (!was_wanted) manager_save_and_report(manager, child);
+    if (!was_wanted) manager_record_and_report(manager, child);
     return was_wanted || child->state == CHILD_DELAYING;
 }
 

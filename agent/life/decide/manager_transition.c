@@ -87,7 +87,7 @@ static void act(struct manager *manager, struct child *child, unsigned actions)
         child_begin(child, manager->now_ms);
     }
     child_show(child, manager->now_ms, manager->wall_ms);
-    if ((actions & ACTION_SAVE) != 0) manager_add_effect(manager, child, EFFECT_SAVE);
+    if ((actions & ACTION_RECORD) != 0) manager_add_effect(manager, child, EFFECT_RECORD);
     if ((actions & ACTION_FORGET) != 0) manager_add_effect(manager, child, EFFECT_FORGET);
     if ((actions & ACTION_START) != 0) manager_add_effect(manager, child, EFFECT_START);
     if ((actions & ACTION_STOP) != 0) add_stop(manager, child);
@@ -167,7 +167,7 @@ void manager_enter(struct manager *manager, struct child *child, enum life_event
         manager_set_deadline(manager, child, NO_DEADLINE);
     /* Signal before saving: if the agent dies in between, two reloads are better than none. */
     bool has_advanced = manager_follow_reload(manager, child);
-    act(manager, child, rule->actions | (has_advanced ? ACTION_SAVE | ACTION_REPORT : 0));
+    act(manager, child, rule->actions | (has_advanced ? ACTION_RECORD | ACTION_REPORT : 0));
     bool lives = was_alive || child_state_is_alive(child->state);
     bool checked = child_is_checked(child);
     if (lives && (checked || child->watched)) manager_add_effect(manager, child, EFFECT_CHECK);

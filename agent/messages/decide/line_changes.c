@@ -80,7 +80,7 @@ static void add_stored_values(struct line_changes *changes, const struct channel
 static bool may_involve_other_calls(const struct channel_line *line)
 {
     if (line->role == LINE_CALL) return !line->has_idempotency_key || has_change(line);
-    return line->role == LINE_SAVE || (!is_reply(line) && has_change(line));
+    return line->role == LINE_WRITE || (!is_reply(line) && has_change(line));
 }
 
 struct line_changes line_changes_of(const GArray *lines, const GArray *open_calls,

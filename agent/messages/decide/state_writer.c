@@ -16,8 +16,8 @@ struct batch {
     uint64_t position;           /* of the last one; 0: the process has made none of them */
     uint64_t since_ms;           /* when it made the first one */
     bool has_handoff, has_resend;
-    bool has_save;  /* outside a hand-off, so the process has gone on from it */
-    bool has_reply; /* to a call */
+    bool has_own_write; /* outside a hand-off, so the process has gone on from it */
+    bool has_reply;     /* to a call */
     bool ends_trial;
 };
 
@@ -91,7 +91,7 @@ static void batch_prepend(struct batch *batch, struct batch *earlier)
     if (earlier->position != 0) batch->since_ms = earlier->since_ms;
     batch->has_handoff |= earlier->has_handoff;
     batch->has_resend |= earlier->has_resend;
-    batch->has_save |= earlier->has_save;
+    batch->has_own_write |= earlier->has_own_write;
     batch->has_reply |= earlier->has_reply;
     batch->ends_trial |= earlier->ends_trial;
     batch_clear(earlier);
@@ -253,7 +253,7 @@ enum channel_mark state_writer_mark(const struct state_writer *writer)
     if (!writer->is_delivered) return MARK_NEW;
     /* The next agent would not know that the process remembers a message. */
     if (state_writer_owes_service(writer)) return MARK_DIRTY;
-    if (writer->sent.has_save || writer->queued.has_save) return MARK_DIRTY;
+    if (writer->sent.has_own_write || writer->queued.has_own_write) return MARK_DIRTY;
     return writer->open_calls->len > 0 || writer->has_unknown_calls ? MARK_IN_CALL : MARK_CLEAN;
 }
 
@@ -455,7 +455,7 @@ static void queue_change(struct state_writer *writer, const struct line_changes 
     stored_state_update(&queued->change, &change);
     advance_position(writer, now_ms);
     queued->has_handoff |= changes->is_handoff;
-    queued->has_save |= is_remembered && !changes->is_handoff;
+    queued->has_own_write |= is_remembered && !changes->is_handoff;
     queued->has_reply |= changes->answers_call;
 }
 
@@ -634,7 +634,7 @@ static void drop_changes(struct state_writer *writer, enum write_outcome outcome
     /* Its later lines have been discarded. */
     if (is_deleted(writer)) require_restart(writer, write_outcome_describe(outcome), false);
     batch_prepend(&writer->queued, &writer->sent);
-    if (writer->queued.has_save)
+    if (writer->queued.has_own_write)
         require_restart(writer, write_outcome_describe(outcome), !writer->queued.has_reply);
     bool ends_trial = writer->queued.ends_trial; /* a message cannot be taken back */
     batch_clear(&writer->queued);
@@ -683,7 +683,7 @@ enum write_outcome state_writer_end_request(struct state_writer *writer,
     }
     enum write_outcome outcome = outcome_of(response->refusal);
     /* Like an outage, a full disk is not the fault of a process that just saves. */
-    if (outcome == WRITE_NO_SPACE && writer->sent.has_save && !writer->sent.has_reply) {
+    if (outcome == WRITE_NO_SPACE && writer->sent.has_own_write && !writer->sent.has_reply) {
         state_writer_fail_request(writer, false);
         writer->has_timed_out = true;
         return WRITE_UNKNOWN;

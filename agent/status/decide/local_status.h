@@ -3,9 +3,9 @@
 #ifndef BROOD_AGENT_STATUS_DECIDE_LOCAL_STATUS_H
 #define BROOD_AGENT_STATUS_DECIDE_LOCAL_STATUS_H
 
-#include "agent/life/decide/manager.h"
-#include "agent/lease/decide/vouches.h"
 #include "agent/helpers/warden/protocol.h"
+#include "agent/lease/decide/vouches.h"
+#include "agent/life/decide/manager.h"
 
 /* All borrowed. */
 struct local_status_input {

@@ -104,8 +104,8 @@ const Brood__Reload *spec_reload(const Brood__ChildSpec *spec);
 /* The lowest level that supports every field of a canonical spec. */
 unsigned spec_level(const Brood__ChildSpec *spec);
 
-/* Whether a canonical spec has a field that only a runner (agent/helpers/runner/) can carry out, or is
- * bound. */
+/* Whether a canonical spec has a field that only a runner (agent/helpers/runner/) can carry out, or
+ * is bound. */
 bool spec_needs_runner(const Brood__ChildSpec *spec);
 /* Whether a planned stop requests the state of the spec's process. */
 bool spec_hands_off(const Brood__ChildSpec *spec);

@@ -14,6 +14,19 @@ bool spec_checks_readiness(const Brood__ChildSpec *spec)
     return spec_next_check(spec, false) != SPEC_CHECK_NONE;
 }
 
+bool spec_has_probe(const Brood__ChildSpec *spec)
+{
+    if (spec->health != NULL && spec->health->type != BROOD__HEALTH__TYPE__NOTIFY) return true;
+    return spec_next_check(spec, false) == SPEC_CHECK_READY &&
+           spec->ready->type != BROOD__READY__TYPE__NOTIFY;
+}
+
+uint64_t spec_watchdog_usec(const Brood__ChildSpec *spec)
+{
+    if (spec->health == NULL || spec->health->type != BROOD__HEALTH__TYPE__NOTIFY) return 0;
+    return (uint64_t)spec->health->interval_ms * spec->health->failures * 1000;
+}
+
 int64_t spec_ready_timeout_ms(const Brood__ChildSpec *spec)
 {
     static const Brood__Ready defaults = BROOD__READY__INIT;

@@ -14,6 +14,12 @@ enum spec_check spec_next_check(const Brood__ChildSpec *spec, bool ready_has_pas
 /* Whether a process must pass any check before it is ready. */
 bool spec_checks_readiness(const Brood__ChildSpec *spec);
 
+/* Whether `ready` or `health` is an HTTP, TCP or command check. */
+bool spec_has_probe(const Brood__ChildSpec *spec);
+
+/* WATCHDOG_USEC for the child's environment; 0: it has no watchdog. */
+uint64_t spec_watchdog_usec(const Brood__ChildSpec *spec);
+
 /* Returns the time from the start of the program within which its checks must pass. */
 int64_t spec_ready_timeout_ms(const Brood__ChildSpec *spec);
 

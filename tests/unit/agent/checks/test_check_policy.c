@@ -1,4 +1,5 @@
 #include "agent/checks/decide/check_policy.h"
+#include "lib/model/spec/spec_checks.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <string.h>
@@ -63,7 +64,7 @@ START_TEST(a_child_without_checks_is_left_alone)
     check_enter(&check, CHECK_HEALTH, &spec, 5, 0, 5);
     ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
     expect_verdict(check_due(&check, 1000000), CHECK_WAIT);
-    ck_assert_uint_eq(check_watchdog_usec(&spec), 0);
+    ck_assert_uint_eq(spec_watchdog_usec(&spec), 0);
 }
 END_TEST
 
@@ -265,7 +266,7 @@ END_TEST
 START_TEST(the_watchdog_fails_on_a_missed_ping_or_a_trigger)
 {
     watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
-    ck_assert_uint_eq(check_watchdog_usec(&spec), 3000000);
+    ck_assert_uint_eq(spec_watchdog_usec(&spec), 3000000);
     expect_verdict(check_due(&check, 2999), CHECK_WAIT);
     notified("WATCHDOG=1", 2999);
     ck_assert_uint_eq(check_deadline_ms(&check), 5999);

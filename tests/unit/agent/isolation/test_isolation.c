@@ -1,8 +1,8 @@
 /* The pure parts of isolation: which packets pass, resolv.conf, and the meter of output. */
 #include "agent/isolation/decide/gateway_program.h"
+#include "agent/isolation/decide/packet_filter.h"
 #include "agent/isolation/decide/resolv_conf.h"
 #include "agent/logs/decide/output_meter.h"
-#include "agent/isolation/decide/packet_filter.h"
 #include "lib/base/address.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>

@@ -1,5 +1,5 @@
-#include "agent/users/account.h"
 #include "agent/launch/launch.h"
+#include "agent/users/account.h"
 #include "agent/users/uid_claims.h"
 #include "lib/base/files/folder.h"
 #include "lib/model/spec/isolation.h"

@@ -1,5 +1,5 @@
-#include "agent/life/decide/start_failure.h"
 #include "agent/launch/launch.h"
+#include "agent/life/decide/start_failure.h"
 #include "lib/base/files/interpreter.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>

@@ -54,7 +54,7 @@ static void describe_handoff(GString *text, const Brood__ChildStatus *status)
 static void describe(struct scenario *s, const struct manager_effect *effect)
 {
     GString *text = s->text;
-    if (effect->kind == EFFECT_CHECK || (effect->kind == EFFECT_SAVE && !s->show_saves)) return;
+    if (effect->kind == EFFECT_CHECK || (effect->kind == EFFECT_RECORD && !s->show_saves)) return;
     if (text->len > 0) g_string_append(text, "; ");
     switch (effect->kind) {
     case EFFECT_START:
@@ -87,7 +87,7 @@ static void describe(struct scenario *s, const struct manager_effect *effect)
     case EFFECT_REPORT_STUCK: g_string_append_printf(text, "report %s stuck", effect->name); break;
     case EFFECT_CONFLICT_REQUEST: g_string_append_printf(text, "tell %s", effect->name); break;
     case EFFECT_CONFLICT_DELIVER: g_string_append_printf(text, "give %s", effect->name); break;
-    case EFFECT_SAVE: g_string_append_printf(text, "save %s", effect->name); break;
+    case EFFECT_RECORD: g_string_append_printf(text, "save %s", effect->name); break;
     case EFFECT_FORGET: g_string_append_printf(text, "forget %s", effect->name); break;
     case EFFECT_REPORT: {
         const Brood__ChildStatus *status = manager_status(s->manager, effect->name);

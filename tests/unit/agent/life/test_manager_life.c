@@ -34,7 +34,7 @@ START_TEST(every_transition_satisfies_the_invariants)
             if (rule->next == CHILD_DISOWNED && state != CHILD_DISOWNED && state != CHILD_NEW) {
                 ck_assert_msg((rule->actions & ACTION_FORGET) != 0, "%s", pair);
                 ck_assert_msg((rule->actions & ACTION_KILL) != 0, "%s", pair);
-                ck_assert_msg((rule->actions & (ACTION_REPORT | ACTION_SAVE)) == 0, "%s", pair);
+                ck_assert_msg((rule->actions & (ACTION_REPORT | ACTION_RECORD)) == 0, "%s", pair);
             }
         }
     }

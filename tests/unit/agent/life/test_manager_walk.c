@@ -83,7 +83,7 @@ static void check_effects(struct walk *walk)
             ck_assert_int_ge(place->state, PROCESS_RUNS);
             ck_assert_uint_eq(place->epoch, effect->epoch);
             break;
-        case EFFECT_SAVE:
+        case EFFECT_RECORD:
         case EFFECT_REPORT:
             ck_assert_ptr_nonnull(manager_assignment(walk->s->manager, effect->name));
             break;

@@ -198,8 +198,8 @@ START_TEST(a_call_with_a_stored_part_is_never_repeated)
         enum line_role role;
         enum admission of_first, of_second;
     } rows[] = {
-        {"{'type':'save','state':1}", LINE_SAVE, ADMISSION_REPLAY, ADMISSION_REPLAY},
-        {"{'type':'save','state':1,'calls':[3]}", LINE_SAVE, ADMISSION_REPLAY, ADMISSION_DELIVER},
+        {"{'type':'save','state':1}", LINE_WRITE, ADMISSION_REPLAY, ADMISSION_REPLAY},
+        {"{'type':'save','state':1,'calls':[3]}", LINE_WRITE, ADMISSION_REPLAY, ADMISSION_DELIVER},
         {"{'type':'send','to':'a','body':1}", LINE_SEND, ADMISSION_REPLAY, ADMISSION_REPLAY},
         {"{'type':'call','to':'a','body':1}", LINE_CALL, ADMISSION_REPLAY, ADMISSION_REPLAY},
         {"{'type':'reply','id':3}", LINE_REPLY, ADMISSION_REPLAY, ADMISSION_DELIVER},
@@ -224,8 +224,8 @@ START_TEST(a_new_agent_refuses_a_save_that_may_belong_to_a_call_of_the_previous_
     begin_call(1, 0);
     ck_assert_int_eq(state_writer_mark(writer), MARK_IN_CALL);
     state_writer_begin_process(writer, MARK_IN_CALL);
-    ck_assert_int_eq(TAKE("{'type':'save','state':1,'calls':[]}", LINE_SAVE), WRITE_PENDING);
-    ck_assert_int_eq(TAKE("{'type':'save','state':2}", LINE_SAVE), WRITE_DISCARDED);
+    ck_assert_int_eq(TAKE("{'type':'save','state':1,'calls':[]}", LINE_WRITE), WRITE_PENDING);
+    ck_assert_int_eq(TAKE("{'type':'save','state':2}", LINE_WRITE), WRITE_DISCARDED);
     ck_assert_str_eq(state_writer_text(writer), "1");
 }
 END_TEST
@@ -233,7 +233,7 @@ END_TEST
 START_TEST(a_group_is_stored_whole_or_not_at_all)
 {
     ck_assert_int_eq(
-        TAKE("[{'type':'save','state':1},{'type':'send','body':1}]", LINE_SAVE, LINE_SEND),
+        TAKE("[{'type':'save','state':1},{'type':'send','body':1}]", LINE_WRITE, LINE_SEND),
         WRITE_INVALID);
     ck_assert(!state_writer_has_request(writer));
 }
@@ -301,7 +301,7 @@ START_TEST(an_old_receipt_still_says_how_its_call_has_ended)
     begin_call(-1, 0);
     take(LINE_REPLY, "'error':'no'");
     begin_call(-2, 0);
-    take(LINE_SAVE, "'state':0");
+    take(LINE_WRITE, "'state':0");
     state_writer_begin_process(writer, MARK_CLEAN);
     increment_all(0, _i == 0 ? 2000 : 100, _i == 0 ? 2 : 4096);
     begin_call(-1, 0);
@@ -319,7 +319,7 @@ START_TEST(a_small_change_is_sent_as_a_patch_unless_the_base_is_in_doubt)
                  {false, true, false}, {true, true, true},  {false, true, false}};
     for (size_t i = 0; i < G_N_ELEMENTS(steps); i++) {
         g_autofree char *members = g_strdup_printf("'state':[%zu,'%30000s']", i, "");
-        take(LINE_SAVE, members);
+        take(LINE_WRITE, members);
         Brood__StateRequest *request = state_writer_begin_request(writer);
         ck_assert_int_eq(brood__state_request__get_packed_size(request) < 100, steps[i].is_patch);
         if (steps[i].loses_base) stored->index = 1;
@@ -333,10 +333,10 @@ END_TEST
 START_TEST(an_alarm_that_is_set_to_the_same_time_or_has_failed_remains)
 {
     last_id = 2;
-    take(LINE_SAVE, "'alarm_at':5");
+    take(LINE_WRITE, "'alarm_at':5");
     commit();
     state_writer_begin_alarm(writer, last_id);
-    if (_i == 0) take(LINE_SAVE, "'alarm_at':5");
+    if (_i == 0) take(LINE_WRITE, "'alarm_at':5");
     take(LINE_REPLY, (const char *[]){"'body':1", "'alarm_at':5", "'error':'later'"}[_i]);
     ck_assert_uint_eq(state_writer_next_alarm_ms(writer), 5);
 }
@@ -345,12 +345,12 @@ END_TEST
 START_TEST(the_reply_to_an_alarm_clears_only_that_alarm)
 {
     last_id = 2;
-    take(LINE_SAVE, "\"alarm_at\":5");
+    take(LINE_WRITE, "\"alarm_at\":5");
     ck_assert_uint_eq(state_writer_next_alarm_ms(writer), 0);
     commit();
     ck_assert_uint_eq(state_writer_next_alarm_ms(writer), 5);
     state_writer_begin_alarm(writer, last_id);
-    take(LINE_SAVE, "\"alarm_at\":9");
+    take(LINE_WRITE, "\"alarm_at\":9");
     take(LINE_REPLY, "\"body\":null");
     commit();
     ck_assert_uint_eq(stored->alarm_at_ms, 9);
@@ -363,11 +363,11 @@ END_TEST
 
 START_TEST(a_process_cannot_overwrite_a_state_that_it_has_not_been_sent)
 {
-    take(LINE_SAVE, "\"state\":7");
+    take(LINE_WRITE, "\"state\":7");
     commit();
-    ck_assert_int_eq(take(LINE_SAVE, "\"state\":7"), WRITE_COMMITTED);
+    ck_assert_int_eq(take(LINE_WRITE, "\"state\":7"), WRITE_COMMITTED);
     state_writer_begin_process(writer, MARK_NEW);
-    ck_assert_int_eq(take(LINE_SAVE, "\"state\":0"), WRITE_DISCARDED);
+    ck_assert_int_eq(take(LINE_WRITE, "\"state\":0"), WRITE_DISCARDED);
     ck_assert(!state_writer_has_request(writer));
 }
 END_TEST
@@ -382,7 +382,7 @@ static void refuse(Brood__StateResponse__Refusal refusal)
 
 START_TEST(a_save_outlasts_a_full_disk_and_a_restore_that_has_lost_the_child)
 {
-    take(LINE_SAVE, "\"state\":7");
+    take(LINE_WRITE, "\"state\":7");
     refuse(BROOD__STATE_RESPONSE__REFUSAL__NO_SPACE);
     commit();
     g_clear_pointer(&stored, stored_state_unref);
@@ -409,7 +409,7 @@ START_TEST(the_first_reply_of_a_trial_waits_until_the_servers_know_of_it)
     bool has_files = _i == 1;
     last_id = 2;
     state_writer_begin_trial(writer, has_files);
-    take(LINE_SAVE, has_files ? "\"alarm_at\":5" : "\"state\":7,\"alarm_at\":5");
+    take(LINE_WRITE, has_files ? "\"alarm_at\":5" : "\"state\":7,\"alarm_at\":5");
     ck_assert(!commit_ends_trial());
     state_writer_begin_alarm(writer, last_id);
     take(LINE_REPLY, "\"body\":null");

@@ -1,5 +1,5 @@
-#include "agent/processes/process_owner.h"
 #include "agent/helpers/warden/protocol.h"
+#include "agent/processes/process_owner.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <sys/wait.h>

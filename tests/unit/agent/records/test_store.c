@@ -58,7 +58,7 @@ static bool try_save(const char *words)
     record.assignment = assignment;
     record.status = &status;
     size_t size = brood__agent_record__pack(&record, bytes);
-    bool saved = store_save(store, status.name, bytes, size, NULL);
+    bool saved = store_write(store, status.name, bytes, size, NULL);
     brood__assignment__free_unpacked(assignment, NULL);
     return saved;
 }
@@ -224,7 +224,7 @@ static void copy_file(const char *to, const char *name)
 START_TEST(the_servers_are_known_at_the_next_start)
 {
     ck_assert_ptr_null(store_read_servers(directory, "10.0.0.1:4700"));
-    ck_assert(store_save_servers(store, "10.0.0.1:4700", "10.0.0.2:4700,10.0.0.3:4700", NULL));
+    ck_assert(store_write_servers(store, "10.0.0.1:4700", "10.0.0.2:4700,10.0.0.3:4700", NULL));
     open_again();
     g_autofree char *servers = store_read_servers(directory, "10.0.0.1:4700");
     ck_assert_str_eq(servers, "10.0.0.2:4700,10.0.0.3:4700");
@@ -234,7 +234,7 @@ END_TEST
 /* It would go back to the cluster that it was taken from. */
 START_TEST(saved_servers_are_ignored_when_the_configured_ones_change)
 {
-    ck_assert(store_save_servers(store, "10.0.0.1:4700", "10.0.0.2:4700", NULL));
+    ck_assert(store_write_servers(store, "10.0.0.1:4700", "10.0.0.2:4700", NULL));
     open_again();
     ck_assert_ptr_null(store_read_servers(directory, "10.9.0.1:4700"));
 }
@@ -243,10 +243,10 @@ END_TEST
 START_TEST(the_cluster_is_remembered_and_a_damaged_file_is_an_error)
 {
     ck_assert_ptr_null(store_identity(store)->cluster_id);
-    ck_assert(identity_save_cluster(directory, "c1", NULL));
+    ck_assert(identity_write_cluster(directory, "c1", NULL));
     open_again();
     ck_assert_str_eq(store_identity(store)->cluster_id, "c1");
-    ck_assert(identity_save_cluster(directory, "", NULL));
+    ck_assert(identity_write_cluster(directory, "", NULL));
     ck_assert_ptr_null(store_open(directory, NULL, NULL));
 }
 END_TEST
@@ -283,7 +283,7 @@ static void save_cleanup(void)
     struct launch_request order = {.message.identity = {.epoch = 5, .incarnation = 2},
                                    .variables = (char *[]){"A=1", "KEY=" PASSWORD, NULL}};
     message_autofree Brood__OwedCleanup *owed = runner_request_owed_cleanup(&order, spec);
-    ck_assert(store_save_cleanup(store, owed, NULL));
+    ck_assert(store_write_cleanup(store, owed, NULL));
 }
 
 static void record_cleanup(const Brood__OwedCleanup *owed, void *data)
@@ -336,7 +336,8 @@ END_TEST
 START_TEST(a_copied_directory_is_another_agent)
 {
     save("web epoch=5");
-    ck_assert(store_save_lease(store, &(struct warden_lease){.end_ms = 1234567}, UINT64_MAX, NULL));
+    ck_assert(
+        store_write_lease(store, &(struct warden_lease){.end_ms = 1234567}, UINT64_MAX, NULL));
     g_autofree char *id = g_strdup(store_identity(store)->id);
     g_autofree char *copy = g_dir_make_tmp("brood-store-XXXXXX", NULL);
     g_autofree char *cleanups = g_build_filename(copy, "cleanups", NULL);
@@ -480,9 +481,9 @@ START_TEST(a_lease_is_kept_within_one_boot_and_read_once)
     g_autofree char *path = g_build_filename(directory, "lease", NULL);
     g_autofree char *text = NULL;
     ck_assert(!store_take_lease(store, &lease));
-    ck_assert(store_save_lease(store, &saved, clock_boot_ms(), NULL));
+    ck_assert(store_write_lease(store, &saved, clock_boot_ms(), NULL));
     ck_assert(!store_take_lease(store, &lease));
-    ck_assert(store_save_lease(store, &saved, UINT64_MAX, NULL));
+    ck_assert(store_write_lease(store, &saved, UINT64_MAX, NULL));
     ck_assert(g_file_get_contents(path, &text, NULL, NULL));
     ck_assert(store_take_lease(store, &lease));
     ck_assert_mem_eq(&lease, &saved, sizeof saved);
@@ -514,7 +515,7 @@ START_TEST(no_write_begins_while_another_one_hangs)
     save("web epoch=5");
     ck_assert_int_eq(mkfifo(path, 0600), 0);
     writes_time_out = true;
-    ck_assert(!store_save_servers(store, "a:1", "b:1", NULL));
+    ck_assert(!store_write_servers(store, "a:1", "b:1", NULL));
     ck_assert(!store_forget(store, "web", &error));
     ck_assert(error_is(error, ERROR_AGAIN));
     writes_time_out = false;

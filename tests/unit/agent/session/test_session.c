@@ -1,3 +1,4 @@
+#include "agent/messages/states.h"
 #include "agent/session/session.h"
 #include "lib/base/clock.h"
 #include "lib/client/endpoints.h"
@@ -181,16 +182,11 @@ static void on_ended_known(const Brood__ChildStatus *status, void *data)
     g_string_append_printf(hook_log, "ended %s; ", status->name);
 }
 
-static void on_left(bool acknowledged, void *data)
+static void on_leave_progressed(enum session_progress progress, void *data)
 {
     (void)data;
-    g_string_append_printf(hook_log, "left %d; ", acknowledged);
-}
-
-static void on_announced(void *data)
-{
-    (void)data;
-    g_string_append(hook_log, "announced; ");
+    if (progress == SESSION_ANNOUNCED) g_string_append(hook_log, "announced; ");
+    else g_string_append_printf(hook_log, "left %d; ", progress == SESSION_LEFT);
 }
 
 static void on_wrong_cluster(void *data)
@@ -212,12 +208,17 @@ static void on_servers(const char *servers, void *data)
 
 static void open_session(const char *servers)
 {
-    struct session_hooks hooks = {
-        NULL,    describe,   on_registered,   on_lease,     NULL, on_assignments,   on_ended_known,
-        on_left, on_servers, warden_has_read, on_announced, NULL, on_wrong_cluster, NULL,
-        NULL,    NULL};
-    session =
-        session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports, states, &hooks, NULL);
+    struct session_hooks hooks = {.describe = describe,
+                                  .registered = on_registered,
+                                  .lease = on_lease,
+                                  .assignments = on_assignments,
+                                  .ended_known = on_ended_known,
+                                  .leave_progressed = on_leave_progressed,
+                                  .servers = on_servers,
+                                  .warden_has_read = warden_has_read,
+                                  .wrong_cluster = on_wrong_cluster};
+    session = session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports,
+                           states_report_writes(states), &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());
     session_start(session, NULL, &(struct warden_lease){.end_ms = 0}, listen, NULL);
@@ -702,8 +703,8 @@ START_TEST(an_invalid_server_list_is_rejected)
 {
     g_autoptr(GError) error = NULL;
     struct session_hooks hooks = {.describe = describe};
-    ck_assert_ptr_null(
-        session_open(&loop, "nonsense", NULL, "n1", -1, reports, states, &hooks, &error));
+    ck_assert_ptr_null(session_open(&loop, "nonsense", NULL, "n1", -1, reports,
+                                    states_report_writes(states), &hooks, &error));
     ck_assert_ptr_nonnull(error);
     session = NULL;
 }
