@@ -1,28 +1,18 @@
+/* agent.c — opens and closes the features, and gives each what it needs of the others. */
 #include "agent/agent_internal.h"
 #include "agent/launch/notify_path.h"
 #include "agent/launch/runner_request.h"
 #include "agent/leave/stop_signal.h"
-#include "agent/life/leftovers.h"
 #include "agent/status/decide/local_status.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
-#include "lib/base/files/descriptor_table.h"
-#include "lib/base/heap_trim.h"
-#include "lib/base/log/log.h"
 #include "lib/base/message.h"
 #include "lib/client/endpoints.h"
 #include "lib/model/json/json.h"
-#include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
-#include <string.h>
-#include <sys/file.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #define HTTP_DEFAULT "127.0.0.1:0"
-#define LOCK_TRIES 20
-#define LOCK_PAUSE_MS 10
 
 /* ---------------------------------------------------------------- the session's hooks */
 
@@ -94,13 +84,6 @@ static bool knows_child(const char *name, void *data)
     return manager_status(agent->manager, name) != NULL;
 }
 
-static bool runs_child(const char *name, uint64_t epoch, void *data)
-{
-    struct agent *agent = data;
-    const Brood__ChildStatus *status = manager_status(agent->manager, name);
-    return status != NULL && status->epoch == epoch && status->state == BROOD__CHILD_STATE__RUNNING;
-}
-
 static bool has_ended(const char *name, uint64_t epoch, void *data)
 {
     const struct agent *agent = data;
@@ -153,25 +136,10 @@ static void record_use(const char *name, void *data)
     eviction_record_request(agent->eviction, name);
 }
 
-static uint64_t unused_since_ms(const char *name, void *data)
-{
-    const struct agent *agent = data;
-    return manager_unused_since_ms(agent->manager, name, clock_boot_ms());
-}
-
 static void await_proxy(const char *name, void *data)
 {
     const struct agent *agent = data;
     idle_await_proxy(agent->idle, name);
-}
-
-static bool keep_awake(const char *name, uint64_t epoch, void *data)
-{
-    const struct agent *agent = data;
-    const Brood__ChildStatus *status = manager_status(agent->manager, name);
-    if (status == NULL || status->epoch != epoch) return false;
-    idle_record_use(agent->idle, name);
-    return manager_admits_calls(agent->manager, name);
 }
 
 static enum alarm_progress alarm_progress(const char *name, void *data)
@@ -360,9 +328,8 @@ static void open_channels(struct agent *agent)
                                  .save_files = save_files};
     agent->channels = channels_open(&agent->loop);
     agent->states = states_open(&agent->loop, agent->channels, agent->manager, &hooks);
-    agent->eviction = eviction_open(
-        &agent->loop, agent->manager,
-        &(struct eviction_hooks){agent, unused_since_ms, alarm_progress, begin_sleep});
+    agent->eviction = eviction_open(&agent->loop, agent->manager,
+                                    &(struct eviction_hooks){agent, alarm_progress, begin_sleep});
     agent->exposure =
         exposure_open(&(struct exposure_options){.loop = &agent->loop,
                                                  .manager = agent->manager,
@@ -397,7 +364,7 @@ static void open_checks(struct agent *agent)
                                        .feed = agent_feed,
                                        .leaves_port_open = leaves_port_open,
                                        .exceeded_limit = record_exceeded_limit};
-    agent->checks = child_checks_open(&agent->loop, agent->launch, &hooks);
+    agent->checks = child_checks_open(&agent->loop, &agent->warden, agent->launch, &hooks);
     agent->freezes = freezes_new(&agent->warden, agent->checks);
     agent->idle = idle_new(agent->manager, agent->eviction, agent->checks);
 }
@@ -494,10 +461,9 @@ static bool open_http(struct agent *agent, GError **error)
     const struct agent_options *options = agent->options;
     const struct agent_http_hooks hooks = {.data = agent,
                                            .knows = knows_child,
-                                           .runs = runs_child,
-                                           .keep_awake = keep_awake,
-                                           .save = save_files,
                                            .ended = has_ended,
+                                           .manager = agent->manager,
+                                           .idle = agent->idle,
                                            .channels = agent->channels,
                                            .states = agent->states,
                                            .eviction = agent->eviction,
@@ -638,12 +604,11 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     open_usage(agent);
     open_isolation(agent);
     notify_path_remove_stale();
-    agent->launch = launch_new(options->name, options->data_dir, options->ports);
-    launch_set_runtime_dir(agent->launch, options->runtime_dir);
-    if (options->tls != NULL) launch_set_secured(agent->launch);
+    agent->launch = launch_new(options->name, options->data_dir, options->runtime_dir,
+                               options->ports, options->tls != NULL);
     if (options->warden_argv != NULL) runner_request_locate(options->warden_argv[0]);
-    agent->execs =
-        exec_sessions_open(&agent->loop, agent->manager, agent->launch, record_use, agent);
+    agent->execs = exec_sessions_open(&agent->loop, agent->manager, &agent->warden, agent->launch,
+                                      record_use, agent);
     open_channels(agent);
     open_checks(agent);
     open_artifacts(agent);
@@ -725,104 +690,6 @@ void agent_close(struct agent *agent)
     idle_free(agent->idle);
     g_free(agent->cluster);
     store_close(agent->store);
+    g_free(agent->warden.cgroup);
     g_free(agent->pid_file);
-}
-
-/* Becomes the new warden, which starts a new agent. Resources are released by exec, because
- * agent_close would wait for pool threads, which may be blocked. */
-static _Noreturn void become_warden(struct agent *agent)
-{
-    const struct agent_options *options = agent->options;
-    child_checks_close(agent->checks); /* kills their commands */
-    logs_close(agent->logs);           /* flushes the output */
-    sigset_t none;
-    sigemptyset(&none);
-    signal(SIGPIPE, SIG_DFL);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    log_flush();
-    execv(options->warden_argv[0], options->warden_argv);
-    g_warning("cannot execute '%s': %s", options->warden_argv[0], g_strerror(errno));
-    log_flush();
-    _exit(1);
-}
-
-/* Returns the locked descriptor, or -1 with errno (EWOULDBLOCK if a running warden holds the lock).
- * Retries, because a process that the dead warden had just forked may hold the lock briefly. */
-static int acquire_warden_lock(const char *data_dir)
-{
-    g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
-    int lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600); /* a reader could lock it */
-    for (unsigned i = 0; lock >= 0 && i < LOCK_TRIES; i++) {
-        if (flock(lock, LOCK_EX | LOCK_NB) == 0) return lock;
-        g_usleep(LOCK_PAUSE_MS * 1000);
-    }
-    if (lock >= 0) {
-        close(lock);
-        errno = EWOULDBLOCK;
-    }
-    return -1;
-}
-
-static void keep_lease(struct agent *agent)
-{
-    g_autoptr(GError) error = NULL;
-    struct warden_lease lease = agent->warden.has_listed
-                                    ? renewer_view(session_renewer(agent->session)).message
-                                    : agent->inherited_lease;
-    /* A node without a warden may be confirmed dead. So the stored lease expires after one normal
-     * lease period, even if a maintenance window had granted a longer one. */
-    uint64_t now_ms = clock_boot_ms(), expires_ms = MIN(lease.end_ms, now_ms + lease.lease_ms);
-    if (expires_ms <= now_ms) return;
-    if (!store_write_lease(agent->store, &lease, expires_ms, &error))
-        g_warning("%s", error->message);
-}
-
-void agent_outlive_warden(struct agent *agent)
-{
-    int lock = acquire_warden_lock(agent->options->data_dir);
-    if (lock < 0 && errno == EWOULDBLOCK) {
-        /* Another warden was started while this agent was paused, and owns the processes now. */
-        g_warning("not killing leftover processes: the data directory belongs to another warden");
-        return;
-    }
-    if (agent->leave.state < LEAVE_HANDING_OVER) keep_lease(agent);
-    if (!leftovers_kill(&agent->warden, agent->manager))
-        g_warning("cannot kill some processes left by the previous warden");
-    if (lock >= 0) close(lock);
-}
-
-int agent_main(const struct agent_options *options)
-{
-    struct agent agent = {.options = NULL};
-    struct heap_trim trim;
-    g_autoptr(GError) error = NULL;
-    signal(SIGPIPE, SIG_IGN);
-    signal(SIGXFSZ, SIG_IGN); /* at the file size limit, fail the write and keep running */
-    descriptor_table_enlarge();
-    log_start("agent");
-    uv_loop_init(&agent.loop);
-    bool opened = agent_open(&agent, options, &error);
-    if (opened && warden_link_serving(agent.warden.link, &error)) {
-        g_message("agent started node=%s http=%s", options->name, agent_http_address(agent.http));
-        heap_trim_open(&trim, &agent.loop);
-        uv_run(&agent.loop, UV_RUN_DEFAULT);
-        heap_trim_close(&trim);
-    } else {
-        g_warning("cannot start the agent: %s", error->message);
-    }
-    if (agent.leave.state == LEAVE_RESTARTING && !agent.warden.is_lost) {
-        agent_http_close(agent.http); /* tells the servers which messages to send again */
-        outbound_close(agent.outbound);
-        channels_flush(agent.channels);
-        logs_close(agent.logs); /* flushes; the next agent takes over the rest */
-        log_flush();
-        _exit(0);
-    }
-    bool is_leaving = agent.leave.state >= LEAVE_REQUESTED;
-    bool clean = is_leaving && !agent.warden.is_lost;
-    if (agent.warden.is_lost) agent_outlive_warden(&agent);
-    if (clean) unlink(agent.pid_file);
-    if (agent.warden.is_lost && !is_leaving && options->warden_argv != NULL) become_warden(&agent);
-    agent_close(&agent);
-    return clean ? 0 : 1;
 }

@@ -141,18 +141,6 @@ static struct pending *pending_open(struct agent_http *http, struct MHD_Connecti
     return pending;
 }
 
-static bool runs(const char *name, uint64_t epoch, void *data)
-{
-    const struct agent_http *http = data;
-    return http->hooks.runs(name, epoch, http->hooks.data);
-}
-
-static bool keep_awake(const char *name, uint64_t epoch, void *data)
-{
-    const struct agent_http *http = data;
-    return http->hooks.keep_awake(name, epoch, http->hooks.data);
-}
-
 static bool is_over(const char *name, uint64_t epoch, void *data)
 {
     const struct agent_http *http = data;
@@ -308,7 +296,7 @@ static enum MHD_Result begin_save(struct agent_http *http, struct MHD_Connection
         pending_open(http, connection, (struct pending){.http = http, .suspended = connection});
     pending->save = g_memdup2(&pending, sizeof pending);
     MHD_suspend_connection(connection);
-    http->hooks.save(name, epoch, on_saved, pending->save, http->hooks.data);
+    saves_commit_now(http->hooks.saves, name, epoch, on_saved, pending->save);
     return MHD_YES;
 }
 
@@ -511,12 +499,12 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
     http->logs = logs;
     http->hooks = *hooks;
     http->links = (struct server_links){.loop = loop,
+                                        .manager = hooks->manager,
                                         .channels = hooks->channels,
                                         .states = hooks->states,
                                         .eviction = hooks->eviction,
+                                        .idle = hooks->idle,
                                         .data = http,
-                                        .runs = runs,
-                                        .keep_awake = keep_awake,
                                         .wake = wake};
     http->address = with_port(address, port);
     http->requests = g_hash_table_new(NULL, NULL);

@@ -25,7 +25,7 @@
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
 #include "agent/saves/saves.h"
-#include "agent/sleep/eviction.h"
+#include "agent/sleep/idle.h"
 #include "agent/usage/usage.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
@@ -35,21 +35,17 @@
 struct agent_http_hooks {
     void *data;
     bool (*knows)(const char *name, void *data); /* does the child exist here? */
-    /* Does this epoch of the name run here? */
-    bool (*runs)(const char *name, uint64_t epoch, void *data);
-    /* Counts a PUT as use of a worker. False if that epoch does not serve here now. */
-    bool (*keep_awake)(const char *name, uint64_t epoch, void *data);
     /* Have this epoch and all earlier ones ended on this node? */
     bool (*ended)(const char *name, uint64_t epoch, void *data);
-    /* As saves_commit_now. */
-    void (*save)(const char *name, uint64_t epoch, saves_done *done, void *done_data, void *data);
+    const struct manager *manager;
     struct channels *channels;
     struct states *states;
     struct eviction *eviction;
+    struct idle *idle;
     struct exposed_ports *exposure;
     struct exec_sessions *execs;
     struct usage *usage;
-    const struct saves *saves;
+    struct saves *saves;
     const char *instance; /* only its servers know it, which protects the data even without TLS */
     struct child_directories *directories; /* none of its callbacks may follow agent_http_close */
 };

@@ -114,6 +114,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
 void agent_close(struct agent *agent);
 /* The configured servers and the last known ones. For g_free. */
 char *agent_all_servers(const struct agent_options *options);
+
+/* agent_main.c */
 /* After the warden's death: stores the lease for the next warden and kills leftover processes. */
 void agent_outlive_warden(struct agent *agent);
 

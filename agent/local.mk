@@ -4,6 +4,7 @@ agent_libagent_a_SOURCES = \
 	agent/agent.c agent/agent.h \
 	agent/agent_http.c agent/agent_http.h \
 	agent/agent_internal.h \
+	agent/agent_main.c \
 	agent/child_reports.c \
 	agent/effects.c \
 	agent/registration.c \

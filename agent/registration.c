@@ -115,7 +115,7 @@ Brood__AgentRegistration *agent_describe(void *data)
     MESSAGE_SET(registration, spec_level, SPEC_LEVEL);
     registration->has_containment = TRUE;
     registration->containment =
-        agent->warden.weak ? BROOD__CONTAINMENT__WEAK : BROOD__CONTAINMENT__CGROUP;
+        agent->warden.cgroup == NULL ? BROOD__CONTAINMENT__WEAK : BROOD__CONTAINMENT__CGROUP;
     describe_platform(agent, registration);
     describe_labels(registration, agent->options->labels);
     registration->has_weight = true;

@@ -18,11 +18,7 @@ static void on_hello(const struct warden_hello *message, void *data)
 {
     struct agent *agent = data;
     g_autoptr(GError) error = NULL;
-    agent->warden.weak = message->weak != 0;
-    g_strlcpy(agent->warden.cgroup, message->cgroup, sizeof agent->warden.cgroup);
-    const char *cgroup = agent->warden.weak ? NULL : agent->warden.cgroup;
-    child_checks_set_cgroup(agent->checks, cgroup);
-    exec_sessions_set_cgroup(agent->execs, cgroup);
+    const char *cgroup = agent->warden.cgroup = message->weak ? NULL : g_strdup(message->cgroup);
     port_filter_start(agent->port_filter, cgroup);
     usage_start(agent->usage, cgroup);
     process_watch_start(agent->process_watch, cgroup);
@@ -38,7 +34,7 @@ static void on_hello(const struct warden_hello *message, void *data)
     uint64_t end_ms = lease->end_ms;
     g_message("connected to the warden children=%u containment=%s agent_starts=%u "
               "lease_left_ms=%" PRId64,
-              message->child_count, agent->warden.weak ? "weak" : "cgroup", message->agent_starts,
+              message->child_count, message->weak ? "weak" : "cgroup", message->agent_starts,
               end_ms > clock_boot_ms() ? (int64_t)(end_ms - clock_boot_ms()) : 0);
 }
 
@@ -105,7 +101,7 @@ static void on_ready(void *data)
     agent_feed(&(struct manager_event){.kind = EVENT_LEASE,
                                        .lease = lease_of_message(&agent->inherited_lease)},
                agent);
-    cleanups_begin(agent->cleanups, agent->warden.link, agent->warden.weak);
+    cleanups_begin(agent->cleanups, &agent->warden);
     agent_feed(&(struct manager_event){.kind = EVENT_LISTED}, agent);
     saves_begin(agent->saves);
     session_raise_era(agent->session, store_identity(agent->store)->era_id);

@@ -40,7 +40,7 @@ struct child_checks {
     GTree *due;           /* subjects with a deadline, earliest first */
     struct port_owners *owners;
     char *address; /* the node's own */
-    char *cgroup;  /* NULL: there are none */
+    const struct warden_facts *warden;
 };
 
 /* One process of a child. */
@@ -330,7 +330,7 @@ static struct process_owner process_owner_of(const struct subject *subject,
 {
     const Brood__ChildSpec *spec = watched->assignment->spec;
     return (struct process_owner){
-        .cgroup = subject->checks->cgroup,
+        .cgroup = subject->checks->warden->cgroup,
         .ends_with_lease = spec_ends_with_lease(spec),
         .name = subject->identity.name,
         .epoch = subject->identity.epoch,
@@ -406,7 +406,7 @@ static void begin_command(struct subject *subject, const struct manager_watched 
             .status = watched->status,
             .command = command,
             .count = count,
-            .weak = checks->cgroup == NULL,
+            .weak = checks->warden->cgroup == NULL,
         };
         subject->launch_request = command_launch_begin(
             checks->loop, checks->launch, checks->accounts, &request, run_command, subject);
@@ -587,17 +587,13 @@ void child_checks_set_address(struct child_checks *checks, const char *address)
     g_strfreev(resolver_peek(checks->address).addresses); /* the first check needs the result */
 }
 
-void child_checks_set_cgroup(struct child_checks *checks, const char *path)
-{
-    g_free(checks->cgroup);
-    checks->cgroup = g_strdup(path);
-}
-
-struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
+struct child_checks *child_checks_open(uv_loop_t *loop, const struct warden_facts *warden,
+                                       struct launch *launch,
                                        const struct child_checks_hooks *hooks)
 {
     struct child_checks *checks = g_new0(struct child_checks, 1);
     checks->loop = loop;
+    checks->warden = warden;
     checks->launch = launch;
     checks->accounts = job_pool_open(loop, ACCOUNT_LOOKUP_THREADS);
     checks->hooks = *hooks;
@@ -616,7 +612,6 @@ void child_checks_close(struct child_checks *checks)
     g_tree_destroy(checks->due);
     port_owners_free(checks->owners);
     g_free(checks->address);
-    g_free(checks->cgroup);
     deadline_close_and_free(&checks->timer);
 }
 

@@ -19,16 +19,15 @@ struct child_checks_hooks {
 };
 
 struct child_checks;
-/* Borrows `launch`, which prepares the commands of checks. Copies `hooks`. */
-struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
+/* Borrows `warden`, and `launch`, which prepares the commands of checks. Copies `hooks`. */
+struct child_checks *child_checks_open(uv_loop_t *loop, const struct warden_facts *warden,
+                                       struct launch *launch,
                                        const struct child_checks_hooks *hooks);
 /* Freed by the loop's next turn. Accepts NULL. */
 void child_checks_close(struct child_checks *checks);
 
 /* The address at which others reach the node's children. */
 void child_checks_set_address(struct child_checks *checks, const char *address);
-/* Sets the parent directory of the children's cgroups; NULL if there are no cgroups. */
-void child_checks_set_cgroup(struct child_checks *checks, const char *path);
 /* Carries out EFFECT_CHECK: the checks that apply to this child have changed. */
 void child_checks_update(struct child_checks *checks, const char *name);
 /* Carries out EFFECT_BUSY_CHECK. */

@@ -23,8 +23,7 @@ struct exec_sessions {
     const struct manager *manager;
     struct launch *launch;
     struct job_pool *accounts; /* separate, so that sessions never delay a start */
-    char *cgroup;              /* NULL: there are none */
-    bool is_cgroup_known;
+    const struct warden_facts *warden;
     GHashTable *counts; /* a child's name → the number of its sessions */
     void (*used)(const char *name, void *data);
     void *data;
@@ -182,7 +181,7 @@ static const char *start_process(struct exec_session *session,
 
     const Brood__ChildSpec *spec = manager_assignment(sessions->manager, session->name)->spec;
     struct process_owner owner = {
-        .cgroup = sessions->cgroup,
+        .cgroup = sessions->warden->cgroup,
         .ends_with_lease = spec_ends_with_lease(spec),
         .name = session->name,
         .epoch = query->epoch,
@@ -228,7 +227,7 @@ static void prepare(struct exec_session *session, const GPtrArray *command)
         .status = manager_status(sessions->manager, session->name),
         .command = (char **)command->pdata,
         .count = command->len,
-        .weak = sessions->cgroup == NULL,
+        .weak = sessions->warden->cgroup == NULL,
         .attached = true,
     };
     session->incarnation = request.status->incarnation;
@@ -253,7 +252,8 @@ struct exec_session *exec_session_open(struct exec_sessions *sessions,
     g_autoptr(GPtrArray) command = g_ptr_array_new_with_free_func(g_free);
     if (!read_query(connection, &query, fault)) return NULL;
     if (!read_command(connection, command, fault)) return NULL;
-    if (!sessions->is_cgroup_known || !manager_admits_exec(sessions->manager, name, query.epoch)) {
+    if (!sessions->warden->has_listed ||
+        !manager_admits_exec(sessions->manager, name, query.epoch)) {
         fault_set(fault, FAULT_CONFLICT, "", "the child is not running");
         return NULL;
     }
@@ -298,12 +298,16 @@ void exec_session_free(struct exec_session *session)
 /* ---------------------------------------------------------------- all sessions */
 
 struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *manager,
-                                         struct launch *launch,
+                                         const struct warden_facts *warden, struct launch *launch,
                                          void (*used)(const char *name, void *data), void *data)
 {
     struct exec_sessions *sessions = g_new(struct exec_sessions, 1);
-    *sessions = (struct exec_sessions){
-        .loop = loop, .manager = manager, .launch = launch, .used = used, .data = data};
+    *sessions = (struct exec_sessions){.loop = loop,
+                                       .manager = manager,
+                                       .warden = warden,
+                                       .launch = launch,
+                                       .used = used,
+                                       .data = data};
     sessions->accounts = job_pool_open(loop, ACCOUNT_LOOKUP_THREADS);
     sessions->counts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return sessions;
@@ -314,15 +318,7 @@ void exec_sessions_close(struct exec_sessions *sessions)
     if (sessions == NULL) return;
     job_pool_close(sessions->accounts);
     g_hash_table_destroy(sessions->counts);
-    g_free(sessions->cgroup);
     g_free(sessions);
-}
-
-void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path)
-{
-    g_free(sessions->cgroup);
-    sessions->cgroup = g_strdup(path);
-    sessions->is_cgroup_known = true;
 }
 
 bool exec_sessions_use(const struct exec_sessions *sessions, const char *name)

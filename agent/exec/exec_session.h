@@ -16,12 +16,10 @@
 struct exec_sessions;
 /* Borrows the arguments. Calls `used` when a child's session begins or ends. */
 struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *manager,
-                                         struct launch *launch,
+                                         const struct warden_facts *warden, struct launch *launch,
                                          void (*used)(const char *name, void *data), void *data);
 /* All sessions must have been freed. Accepts NULL. */
 void exec_sessions_close(struct exec_sessions *sessions);
-/* As child_checks_set_cgroup. No session is accepted before this call. */
-void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path);
 /* Whether the child has a session. */
 bool exec_sessions_use(const struct exec_sessions *sessions, const char *name);
 

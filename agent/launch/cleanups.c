@@ -37,8 +37,7 @@ struct cleanup {
 struct cleanups {
     struct store *store;
     struct logs *logs;
-    struct warden_link *link;
-    bool weak;
+    const struct warden_facts *warden; /* NULL until cleanups_begin */
     struct cleanups_hooks hooks;
     GHashTable *all;    /* name → struct cleanup, owned */
     GHashTable *active; /* set of those that are WAITING, RUNNING or KILLED */
@@ -166,10 +165,10 @@ static void attempt(struct cleanups *cleanups, struct cleanup *cleanup)
     g_autofree char *file = store_cleanup_path(cleanups->store, start->name);
     g_message("starting the clean-up name=%s epoch=%" PRIu64 " incarnation=%u", start->name,
               start->epoch, start->incarnation);
-    runner_request_of_cleanup(&request, cleanup->owed, cleanups->weak, file);
+    runner_request_of_cleanup(&request, cleanup->owed, cleanups->warden->cgroup == NULL, file);
     cleanup->attempts += 1;
     activate(cleanups, cleanup, CLEANUP_RUNNING, NEVER);
-    if (!warden_link_start(cleanups->link, &request, &error))
+    if (!warden_link_start(cleanups->warden->link, &request, &error))
         retry_or_give_up(cleanups, cleanup, error->message);
     launch_request_clear(&request);
 }
@@ -179,7 +178,7 @@ static void kill_late(struct cleanups *cleanups, struct cleanup *cleanup)
     g_autoptr(GError) error = NULL;
     struct warden_identity process = process_of(cleanup);
     activate(cleanups, cleanup, CLEANUP_KILLED, NEVER);
-    if (!warden_link_stop(cleanups->link, &process, 0, 0, &error))
+    if (!warden_link_stop(cleanups->warden->link, &process, 0, 0, &error))
         g_warning("cannot stop the clean-up name=%s error=%s", process.name, error->message);
 }
 
@@ -189,7 +188,7 @@ static void on_timer(void *data)
     g_autoptr(GList) active = g_hash_table_get_keys(cleanups->active);
     cleanups->due_ms = NEVER;
     EACH_LINKED (struct cleanup, cleanup, active) {
-        if (cleanup->due_ms > clock_boot_ms() || cleanups->link == NULL)
+        if (cleanup->due_ms > clock_boot_ms() || cleanups->warden == NULL)
             wake_at(cleanups, cleanup->due_ms);
         else if (cleanup->state == CLEANUP_WAITING) attempt(cleanups, cleanup);
         else kill_late(cleanups, cleanup);
@@ -334,11 +333,10 @@ void cleanups_record_listed(struct cleanups *cleanups, const struct warden_ident
     if (cleanup != NULL) cleanup->state = CLEANUP_OWED;
 }
 
-void cleanups_begin(struct cleanups *cleanups, struct warden_link *link, bool weak)
+void cleanups_begin(struct cleanups *cleanups, const struct warden_facts *warden)
 {
     g_autoptr(GList) all = g_hash_table_get_values(cleanups->all);
-    cleanups->link = link;
-    cleanups->weak = weak;
+    cleanups->warden = warden;
     EACH_LINKED (struct cleanup, cleanup, all) {
         if (cleanup->state != CLEANUP_OWED) begin(cleanups, cleanup);
     }

@@ -43,9 +43,8 @@ bool cleanups_are_running(const struct cleanups *cleanups);
 
 /* The warden lists a process of a child. */
 void cleanups_record_listed(struct cleanups *cleanups, const struct warden_identity *start);
-/* The warden's list is complete: cleans up the starts that were not in it. Borrows `link`. `weak`:
- * the node has no cgroups. */
-void cleanups_begin(struct cleanups *cleanups, struct warden_link *link, bool weak);
+/* The warden's list is complete: cleans up the starts that were not in it. Borrows `warden`. */
+void cleanups_begin(struct cleanups *cleanups, const struct warden_facts *warden);
 /* Holds back a child's EVENT_EMPTY until its clean-up is done. Returns false if no clean-up is
  * needed; the caller then feeds the event. */
 bool cleanups_hold_end(struct cleanups *cleanups, const struct manager_event *event);

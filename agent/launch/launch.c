@@ -37,11 +37,14 @@ struct launch {
     int knows_default; /* atomic; once it is set, `default_account` does not change */
 };
 
-struct launch *launch_new(const char *node, const char *data_dir, struct port_range ports)
+struct launch *launch_new(const char *node, const char *data_dir, const char *runtime_dir,
+                          struct port_range ports, bool secured)
 {
     struct launch *launch = g_new0(struct launch, 1);
     launch->node = g_strdup(node);
     launch->data_dir = g_strdup(data_dir);
+    launch->runtime_dir = g_strdup(runtime_dir);
+    launch->secured = secured;
     /* The seed differs between the agents of a machine, and from that of the previous agent. */
     launch->ports = port_pool_new(ports, (uint32_t)restart_seed(node, clock_boot_ms(), 0));
     launch->owners = port_owners_new();
@@ -57,19 +60,9 @@ void launch_provide_libraries(struct launch *launch)
     launch->libraries_dir = worker_libraries_install(launch->data_dir);
 }
 
-void launch_set_runtime_dir(struct launch *launch, const char *runtime_dir)
-{
-    launch->runtime_dir = g_strdup(runtime_dir);
-}
-
 void launch_set_address(struct launch *launch, const char *address)
 {
     launch->address = g_strdup(address);
-}
-
-void launch_set_secured(struct launch *launch)
-{
-    launch->secured = true;
 }
 
 const char *launch_agent_directory(const struct launch *launch)

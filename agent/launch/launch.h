@@ -13,16 +13,14 @@
 
 struct launch;
 /* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. `ports` is the range of
- * dynamic ports. */
-struct launch *launch_new(const char *node, const char *data_dir, struct port_range ports);
+ * dynamic ports. `runtime_dir` is that of api_files_open, or NULL. `secured`, for a node with TLS,
+ * gives applications their own users, prevents a user from inheriting another user's data
+ * directory, and sets BROOD_CACERT. */
+struct launch *launch_new(const char *node, const char *data_dir, const char *runtime_dir,
+                          struct port_range ports, bool secured);
 void launch_free(struct launch *launch);
-/* Copies the directory that api_files_open uses. Call it once, before launch_prepare. */
-void launch_set_runtime_dir(struct launch *launch, const char *runtime_dir);
 /* Sets BROOD_ADDRESS to a copy of `address`. Call it once, before launch_prepare. */
 void launch_set_address(struct launch *launch, const char *address);
-/* For a node with TLS: gives applications their own users, prevents a user from inheriting another
- * user's data directory, and sets BROOD_CACERT. Call it before launch_prepare. */
-void launch_set_secured(struct launch *launch);
 /* Gives children with a channel the libraries of worker_libraries.h. Call it once, when the agent
  * holds its data directory, and before the first start. */
 void launch_provide_libraries(struct launch *launch);

@@ -6,7 +6,7 @@
 
 /* Returns a new value for NOTIFY_SOCKET, for g_free. */
 char *notify_path_new(void);
-/* The same for a socket that only a runner uses. It is abstract, which saves creating a file. */
+/* The same for a socket that only a runner uses. It is abstract, so that no file is created. */
 char *notify_abstract_name_new(void);
 /* Removes the sockets that killed wardens have left behind. */
 void notify_path_remove_stale(void);

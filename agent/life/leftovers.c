@@ -52,8 +52,7 @@ bool leftovers_kill(const struct warden_facts *warden, const struct manager *man
     uint64_t end_ms = clock_boot_ms() + EMPTY_LIMIT_MS;
     for (;;) {
         unsigned left = 0;
-        if (!warden->weak && warden->cgroup[0] != '\0')
-            left = empty_cgroups(warden->cgroup, CGROUP_DEPTH);
+        if (warden->cgroup != NULL) left = empty_cgroups(warden->cgroup, CGROUP_DEPTH);
         else left = kill_groups(manager);
         if (left == 0) return true;
         if (clock_boot_ms() >= end_ms) return false;

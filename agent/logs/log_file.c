@@ -197,9 +197,9 @@ size_t log_file_write(struct log_file *file, uint64_t max_bytes, unsigned keep, 
         done += part;
     }
     if (done < size) {
-        int saved = errno;
+        int cause = errno;
         file_close(file);
-        errno = saved;
+        errno = cause;
     }
     return size - done;
 }

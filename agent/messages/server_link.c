@@ -106,6 +106,14 @@ static void abandon(struct message *message)
     respond(message, FRAME_ENDED, no_reply);
 }
 
+/* The status of the child in this frame, if the node has that epoch. */
+static const Brood__ChildStatus *find_status(const struct server_links *links,
+                                             const struct link_frame *frame)
+{
+    const Brood__ChildStatus *status = manager_status(links->manager, frame->name);
+    return status != NULL && status->epoch == frame->epoch ? status : NULL;
+}
+
 static void send_to_child(struct message *message, const struct link_frame *frame,
                           const char *receipt_id)
 {
@@ -135,8 +143,9 @@ static void send_to_child(struct message *message, const struct link_frame *fram
             states_begin_call(links->states, &request, message->call, receipt_id);
         return;
     }
-    if (refusal == CHANNEL_NONE && !links->runs(frame->name, frame->epoch, links->data))
-        refusal = CHANNEL_CLOSED;
+    const Brood__ChildStatus *status = refusal == CHANNEL_NONE ? find_status(links, frame) : NULL;
+    bool is_running = status != NULL && status->state == BROOD__CHILD_STATE__RUNNING;
+    if (refusal == CHANNEL_NONE && !is_running) refusal = CHANNEL_CLOSED;
     on_done(refusal, NULL, message);
 }
 
@@ -192,7 +201,9 @@ static void deliver(struct server_link *link, const struct link_frame *frame)
 
 static void grant_lease(struct server_link *link, const struct link_frame *frame)
 {
-    bool is_granted = link->links->keep_awake(frame->name, frame->epoch, link->links->data);
+    bool is_here = find_status(link->links, frame) != NULL;
+    if (is_here) idle_record_use(link->links->idle, frame->name);
+    bool is_granted = is_here && manager_admits_calls(link->links->manager, frame->name);
     if (is_granted) eviction_protect(link->links->eviction, frame->name, PROTECTION_MS);
     struct link_frame result = {.kind = is_granted ? FRAME_DONE : FRAME_NOT_READY, .id = frame->id};
     call_link_send(link->link, &result);

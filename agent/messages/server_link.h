@@ -4,22 +4,20 @@
 #define BROOD_AGENT_MESSAGES_SERVER_LINK_H
 
 #include "agent/messages/states.h"
-#include "agent/sleep/eviction.h"
+#include "agent/sleep/idle.h"
 #include "lib/httpd/call_link.h"
 #include <microhttpd.h>
 
 /* Shared by all links of an agent. */
 struct server_links {
     uv_loop_t *loop;
+    const struct manager *manager;
     struct channels *channels;
     struct states *states;
     struct eviction *eviction;
+    struct idle *idle;
     bool refusing; /* new messages must wait for the next agent */
     void *data;
-    /* Does this epoch of the name run here? */
-    bool (*runs)(const char *name, uint64_t epoch, void *data);
-    /* Counts a PUT as use of a worker. False if that epoch does not serve here now. */
-    bool (*keep_awake)(const char *name, uint64_t epoch, void *data);
     /* A connection has been resumed. */
     void (*wake)(void *data);
 };

@@ -15,7 +15,7 @@
 #define END_HOLD_MS 10000
 #define COMPLETION_HOLD_MS 60000 /* enough for the recipient to restart on another node */
 #define SENDING_AWAKE_MS 30000   /* afterwards, the servers wake the worker at growing intervals */
-#define WAITS_MAX 4096           /* of one child, beyond which its saves are not acknowledged */
+#define WAITS_MAX 4096           /* of one child, beyond which its writes are not acknowledged */
 
 struct states {
     uv_loop_t *loop;
@@ -55,7 +55,7 @@ struct entry {
     /* With durable responses. Saves of its files are numbered. */
     bool is_durable;
     uint64_t save_needed, save_begun, save_succeeded;
-    uint64_t state_save;           /* the one that the pending changes need */
+    uint64_t changes_save;         /* the one that the pending changes need */
     uint64_t save_ms;              /* the earliest time for the next one */
     struct files_save *files_save; /* in progress, or NULL */
 
@@ -189,7 +189,7 @@ static void fail_files_save(struct entry *entry)
             finish_wait(entry, wait, WRITE_UNKNOWN);
     }
     if (entry->waits.length > 0 || has_pending_changes(entry)) return;
-    entry->save_needed = entry->state_save = entry->save_succeeded;
+    entry->save_needed = entry->changes_save = entry->save_succeeded;
 }
 
 static void complete_files_save(struct entry *entry)
@@ -291,30 +291,30 @@ static uint64_t follow_alarm(struct entry *entry)
     return UINT64_MAX;
 }
 
-/* A save with an id. */
-struct save {
+/* A write of the state that the child wants confirmed. */
+struct confirmed_write {
     struct commit_wait wait;
     struct channels *channels;
     struct channel_origin origin;
 };
 
-/* A process whose save is refused is restarted instead. */
-static void finish_save(enum write_outcome outcome, void *data)
+/* A process whose write is refused is restarted instead. */
+static void finish_write(enum write_outcome outcome, void *data)
 {
-    g_autofree struct save *save = data;
-    if (outcome == WRITE_COMMITTED) channel_confirm_write(save->channels, &save->origin);
+    g_autofree struct confirmed_write *write = data;
+    if (outcome == WRITE_COMMITTED) channel_confirm_write(write->channels, &write->origin);
 }
 
-static void begin_save(struct entry *entry, const struct channel_origin *origin, uint64_t id)
+static void begin_write(struct entry *entry, const struct channel_origin *origin, uint64_t id)
 {
     if (entry->waits.length >= WAITS_MAX) return;
-    struct save *save = g_new(struct save, 1);
-    *save = (struct save){.wait = {.done = finish_save, .data = save},
-                          .channels = entry->states->channels,
-                          .origin = *origin};
-    save->origin.id = id;
-    enum write_outcome outcome = states_await_commit(entry->states, entry->name, &save->wait);
-    if (outcome != WRITE_PENDING) finish_save(outcome, save);
+    struct confirmed_write *write = g_new(struct confirmed_write, 1);
+    *write = (struct confirmed_write){.wait = {.done = finish_write, .data = write},
+                                      .channels = entry->states->channels,
+                                      .origin = *origin};
+    write->origin.id = id;
+    enum write_outcome outcome = states_await_commit(entry->states, entry->name, &write->wait);
+    if (outcome != WRITE_PENDING) finish_write(outcome, write);
 }
 
 /* Gives the sender the messages that have become deliverable. */
@@ -392,7 +392,7 @@ static void update(struct entry *entry)
         state_writer_is_loaded(entry->writer))
         deliver_state(entry);
     /* A stored state or receipt would reveal the writes to the files, just like a reply. */
-    bool may_send = entry->retry_ms == UINT64_MAX && entry->state_save <= entry->save_succeeded;
+    bool may_send = entry->retry_ms == UINT64_MAX && entry->changes_save <= entry->save_succeeded;
     set_unsent(entry, state_writer_has_request(entry->writer) && may_send);
     follow_reading(entry);
     follow_outbox(entry);
@@ -666,10 +666,10 @@ static void on_lines(const struct channel_origin *origin, const GArray *lines, v
     entry->line_outcome = state_writer_take_lines(entry->writer, lines, &context);
     if (entry->is_durable && state_writer_position(entry->writer) > position) {
         require_files_save(entry);
-        entry->state_save = entry->save_needed;
+        entry->changes_save = entry->save_needed;
     }
     EACH_ELEMENT (const struct channel_line, line, lines)
-        if (line->role == LINE_WRITE && line->id != 0) begin_save(entry, origin, line->id);
+        if (line->role == LINE_WRITE && line->id != 0) begin_write(entry, origin, line->id);
     if (entry->line_outcome == WRITE_COMMITTED && !state_writer_has_request(entry->writer) &&
         state_writer_mark(entry->writer) == mark)
         return; /* nothing has changed */
@@ -885,7 +885,7 @@ struct states *states_open(uv_loop_t *loop, struct channels *channels,
 void states_close(struct states *states)
 {
     g_hash_table_unref(states->entries);
-    call_back(states); /* frees the saves */
+    call_back(states); /* frees the confirmed writes */
     g_ptr_array_unref(states->requests);
     deadline_close_and_free(&states->timer);
 }

@@ -39,11 +39,10 @@ struct warden_link_hooks {
 
 /* What the agent knows of its warden. The top of agent/ keeps it, and the features borrow it. */
 struct warden_facts {
-    struct warden_link *link;        /* NULL until the agent is open, and once it is closing */
-    bool has_listed;                 /* its processes, so that the manager knows which are alive */
-    bool is_lost;                    /* all that is still to do is left to the next agent */
-    bool weak;                       /* it has no cgroups */
-    char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
+    struct warden_link *link; /* NULL until the agent is open, and once it is closing */
+    bool has_listed;          /* its processes, so that the manager knows which are alive */
+    bool is_lost;             /* all that is still to do is left to the next agent */
+    char *cgroup;             /* parent of the children's cgroups; NULL: it has none */
 };
 
 /* Takes ownership of `fd`, even on failure. */

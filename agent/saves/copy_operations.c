@@ -120,7 +120,7 @@ static uint64_t next_due_ms(struct copy *copy)
 static void keep_set_aside(struct copy *copy, struct copy_job *job)
 {
     struct saves *saves = copy->saves;
-    struct copy *aside = g_hash_table_lookup(saves->copies, job->aside_name);
+    struct copy *aside = copy_find(saves, job->aside_name);
     if (aside == NULL) aside = copy_add(saves, job->aside_name, NULL);
     copy_set_record(aside, g_steal_pointer(&job->aside_record));
     aside->removal = COPY_KEEP;

@@ -72,7 +72,7 @@ static void sweep_all(struct saves *saves)
  * not, the copy stays, and the child that has displaced it must report that. */
 static void reveal_aside(struct saves *saves, const struct copy *aside)
 {
-    struct copy *copy = g_hash_table_lookup(saves->copies, aside->record->copy->name);
+    struct copy *copy = copy_find(saves, aside->record->copy->name);
     if (copy == NULL || !copy->hides_aside || g_strcmp0(copy->set_aside, aside->name) != 0) return;
     copy->hides_aside = false;
     saves->options.changed(copy->name, saves->options.data);
@@ -81,7 +81,7 @@ static void reveal_aside(struct saves *saves, const struct copy *aside)
 static void follow_verdict(struct saves *saves, const struct swept *swept,
                            const Brood__FilesCopy *response)
 {
-    struct copy *copy = g_hash_table_lookup(saves->copies, swept->name);
+    struct copy *copy = copy_find(saves, swept->name);
     if (copy == NULL || copy->record == NULL) return;
     /* The recovered cluster has gone on without this copy, which must therefore be set aside. */
     bool is_saved = !copy->record->is_local && !copy->record->copy->set_aside;
@@ -156,7 +156,7 @@ static void fill_batch(struct saves *saves, Brood__Sweep *sweep, GPtrArray *sent
     GHashTableIter names = hash_table_iterator(saves->sweep.names);
     while (sent->len < LIMIT_SWEEP_COPIES && bytes < BATCH_BYTES &&
            g_hash_table_iter_next(&names, &name, NULL)) {
-        struct copy *copy = g_hash_table_lookup(saves->copies, name);
+        struct copy *copy = copy_find(saves, name);
         g_hash_table_iter_remove(&names);
         if (copy == NULL) continue;
         copy->owes_sweep = is_assigned(copy);

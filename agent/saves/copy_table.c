@@ -115,6 +115,39 @@ void copy_wake(struct copy *copy)
     if (copy->phase == COPY_IDLE) copy_set_due(copy, MIN(copy->due_ms, clock_boot_ms()));
 }
 
+struct copy *copy_find(const struct saves *saves, const char *name)
+{
+    return g_hash_table_lookup(saves->copies, name);
+}
+
+struct copy *copy_find_used(const struct saves *saves, const char *name, uint64_t epoch)
+{
+    struct copy *copy = copy_find(saves, name);
+    const Brood__CopyRecord *record = copy != NULL ? copy->record : NULL;
+    bool is_used = record != NULL && record->copy->epoch == epoch && !record->is_local &&
+                   record->state != COPY_STATE(RESTORING);
+    return is_used ? copy : NULL;
+}
+
+void copy_save_soon(struct copy *copy)
+{
+    if (copy->failures.count == 0 || copy->failures.is_reported) copy_wake(copy);
+}
+
+bool saves_hold_end(struct saves *saves, const Brood__ChildStatus *status)
+{
+    struct copy *copy = status->ended ? copy_find(saves, status->name) : NULL;
+    if (copy == NULL) return false;
+    bool is_used = copy_find_used(saves, status->name, status->epoch) != NULL;
+    bool owes_save = is_used && (copy_awaits_final_save(copy) ||
+                                 (copy->needs_doubt && saves->stage == SAVES_WORKING));
+    /* A start that was cancelled may still be making the copy its own. */
+    bool holds = copy->phase == COPY_PREPARING || owes_save;
+    if (holds && !copy->holds_end) copy_save_soon(copy);
+    copy->holds_end = holds;
+    return holds;
+}
+
 void save_waiters_finish(GSList *waiters, const char *error)
 {
     waiters = g_slist_reverse(waiters);

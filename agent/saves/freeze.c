@@ -152,7 +152,7 @@ struct child_processes *child_processes_new(const struct warden_facts *warden,
     if (status == NULL || !manager_is_alive(manager, name, status->epoch)) return NULL;
     struct child_processes *processes = g_new(struct child_processes, 1);
     processes->name = g_strdup(name);
-    processes->cgroup = warden->weak ? NULL : g_strdup(warden->cgroup);
+    processes->cgroup = g_strdup(warden->cgroup);
     processes->owner = (struct process_owner){
         .cgroup = processes->cgroup,
         .ends_with_lease = assignment == NULL || spec_ends_with_lease(assignment->spec),

@@ -18,38 +18,17 @@
 static const int check_threads[LANES] = {[LANE_SMALL] = 4, [LANE_LARGE] = 2};
 static const int restore_threads[LANES] = {[LANE_SMALL] = 8, [LANE_LARGE] = 2};
 
-static struct copy *find_copy(const struct saves *saves, const char *name)
-{
-    return g_hash_table_lookup(saves->copies, name);
-}
-
-/* The copy that this epoch has started with, unless its files are local; or NULL. */
-static struct copy *find_used_copy(const struct saves *saves, const char *name, uint64_t epoch)
-{
-    struct copy *copy = find_copy(saves, name);
-    const Brood__CopyRecord *record = copy != NULL ? copy->record : NULL;
-    bool is_used = record != NULL && record->copy->epoch == epoch && !record->is_local &&
-                   record->state != COPY_STATE(RESTORING);
-    return is_used ? copy : NULL;
-}
-
-/* Keeps the short pauses between attempts that somebody is already waiting for. */
-static void save_soon(struct copy *copy)
-{
-    if (copy->failures.count == 0 || copy->failures.is_reported) copy_wake(copy);
-}
-
 /* ---------------------------------------------------------------- starts */
 
 bool saves_prepare(struct saves *saves, const char *name, const struct account *account,
                    void (*ready)(void *data), void *data)
 {
     const Brood__Assignment *assignment = manager_assignment(saves->options.manager, name);
-    struct copy *copy = find_copy(saves, name);
+    struct copy *copy = copy_find(saves, name);
     if (copy == NULL && assignment->files == NULL) return false;
     if (copy == NULL) copy = copy_add(saves, name, NULL);
     g_assert(copy->start == NULL);
-    bool is_own = find_used_copy(saves, name, assignment->epoch) != NULL;
+    bool is_own = copy_find_used(saves, name, assignment->epoch) != NULL;
     /* A restart does not wait for an upload. */
     if (is_own && copy->phase == COPY_UPLOADING && !copy->job->is_final &&
         assignment->files != NULL && copy_has_token(copy->record, assignment->files)) {
@@ -70,7 +49,7 @@ bool saves_prepare(struct saves *saves, const char *name, const struct account *
 
 void saves_cancel_prepare(struct saves *saves, const char *name)
 {
-    struct copy *copy = find_copy(saves, name);
+    struct copy *copy = copy_find(saves, name);
     if (copy->phase == COPY_PREPARING) copy->job->cancelled = true;
     g_free(copy->start->error);
     g_clear_pointer(&copy->start, g_free);
@@ -83,7 +62,7 @@ void saves_commit_now(struct saves *saves, const char *name, uint64_t epoch, sav
                       void *data)
 {
     g_assert(saves->stage != SAVES_CLOSED);
-    struct copy *copy = find_used_copy(saves, name, epoch);
+    struct copy *copy = copy_find_used(saves, name, epoch);
     struct save_waiter *waiter = g_new(struct save_waiter, 1);
     *waiter = (struct save_waiter){done, data};
     if (copy == NULL) {
@@ -92,32 +71,18 @@ void saves_commit_now(struct saves *saves, const char *name, uint64_t epoch, sav
         return;
     }
     copy->waiters = g_slist_prepend(copy->waiters, waiter);
-    save_soon(copy);
+    copy_save_soon(copy);
 }
 
 void saves_on_assignment(struct saves *saves, const Brood__Assignment *assignment)
 {
     const Brood__FilesAssignment *files = assignment->files;
     if (files == NULL || assignment->spec == NULL || assignment->spec->name == NULL) return;
-    struct copy *copy = find_copy(saves, assignment->spec->name);
+    struct copy *copy = copy_find(saves, assignment->spec->name);
     if (copy == NULL || !copy_has_token(copy->record, files)) return;
     if (!copy_must_replace(copy->record, files->version)) return;
     copy->needs_doubt = true;
-    save_soon(copy);
-}
-
-bool saves_hold_end(struct saves *saves, const Brood__ChildStatus *status)
-{
-    struct copy *copy = status->ended ? find_copy(saves, status->name) : NULL;
-    if (copy == NULL) return false;
-    bool is_used = find_used_copy(saves, status->name, status->epoch) != NULL;
-    bool owes_save = is_used && (copy_awaits_final_save(copy) ||
-                                 (copy->needs_doubt && saves->stage == SAVES_WORKING));
-    /* A start that was cancelled may still be making the copy its own. */
-    bool holds = copy->phase == COPY_PREPARING || owes_save;
-    if (holds && !copy->holds_end) save_soon(copy);
-    copy->holds_end = holds;
-    return holds;
+    copy_save_soon(copy);
 }
 
 static void show_start(const struct copy *copy, Brood__ChildStatus *status)
@@ -134,7 +99,7 @@ static void show_start(const struct copy *copy, Brood__ChildStatus *status)
 static void show_unused(const struct saves *saves, const Brood__Assignment *assignment,
                         const Brood__ChildStatus *status, Brood__SaveStatus *shown)
 {
-    const struct copy *copy = find_copy(saves, status->name);
+    const struct copy *copy = copy_find(saves, status->name);
     const Brood__FilesAssignment *files = assignment->files;
     bool has_token = copy != NULL && copy_has_token(copy->record, files);
     if (has_token) shown->error = copy_reported_error(copy->record, saves->node->boot_id);
@@ -150,8 +115,8 @@ static void show_unused(const struct saves *saves, const Brood__Assignment *assi
 bool saves_show(const struct saves *saves, Brood__ChildStatus *status, Brood__SaveStatus *storage)
 {
     const Brood__Assignment *assignment = manager_assignment(saves->options.manager, status->name);
-    const struct copy *copy = find_copy(saves, status->name);
-    const struct copy *used = find_used_copy(saves, status->name, status->epoch);
+    const struct copy *copy = copy_find(saves, status->name);
+    const struct copy *used = copy_find_used(saves, status->name, status->epoch);
     *storage = (Brood__SaveStatus)BROOD__SAVE_STATUS__INIT;
     if (copy != NULL && copy->start != NULL) show_start(copy, status);
     if (copy != NULL && copy->record != NULL && copy->record->copy->epoch == status->epoch &&
@@ -174,7 +139,7 @@ Brood__FilesAssignment *saves_describe(const struct saves *saves,
 {
     if (assignment->files == NULL) return NULL;
     Brood__FilesAssignment files = *assignment->files;
-    const struct copy *copy = find_used_copy(saves, assignment->spec->name, assignment->epoch);
+    const struct copy *copy = copy_find_used(saves, assignment->spec->name, assignment->epoch);
     if (copy != NULL) {
         files.files_id = copy->record->copy->files_id;
         files.copy_epoch = copy->record->copy->copy_epoch;
@@ -185,23 +150,23 @@ Brood__FilesAssignment *saves_describe(const struct saves *saves,
 
 void saves_forget_child(struct saves *saves, const char *name)
 {
-    struct copy *copy = find_copy(saves, name);
+    struct copy *copy = copy_find(saves, name);
     if (copy == NULL) return;
     copy->holds_end = false;
     sweep_resume(saves);
     if (copy->owes_sweep || copy_is_unsaved(copy)) sweep_add(copy);
-    if (copy_awaits_final_save(copy)) save_soon(copy);
+    if (copy_awaits_final_save(copy)) copy_save_soon(copy);
 }
 
 bool saves_are_busy(const struct saves *saves, const char *name)
 {
-    const struct copy *copy = find_copy(saves, name);
+    const struct copy *copy = copy_find(saves, name);
     return copy != NULL && copy->phase != COPY_IDLE;
 }
 
 void saves_forget_directory(struct saves *saves, const char *name)
 {
-    struct copy *copy = find_copy(saves, name);
+    struct copy *copy = copy_find(saves, name);
     if (copy == NULL) return;
     copy->removal = COPY_ERASE;
     copy_wake(copy);

@@ -120,6 +120,10 @@ struct saves {
 /* copy_table.c */
 /* Takes ownership of `record`, which may be NULL. The name must be new. */
 struct copy *copy_add(struct saves *saves, const char *name, Brood__CopyRecord *record);
+/* NULL if there is none. */
+struct copy *copy_find(const struct saves *saves, const char *name);
+/* The copy that this epoch has started with, unless its files are local; or NULL. */
+struct copy *copy_find_used(const struct saves *saves, const char *name, uint64_t epoch);
 /* Frees an idle copy without a record. */
 void copy_remove(struct copy *copy);
 void copy_free(void *copy);
@@ -130,6 +134,8 @@ void copy_uncache(struct copy *copy);
 void copy_set_due(struct copy *copy, uint64_t due_ms);
 /* Makes an idle copy due now. One that is not idle is reviewed when its operation ends. */
 void copy_wake(struct copy *copy);
+/* The same, but keeps the short pauses between attempts that somebody is already waiting for. */
+void copy_save_soon(struct copy *copy);
 int copy_compare_due(const void *one, const void *other);
 /* Sets the timer for the copy that is due first. */
 void saves_set_timer(struct saves *saves);

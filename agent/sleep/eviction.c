@@ -88,7 +88,7 @@ static bool examine(struct last_use *use, void *data)
     const Brood__Assignment *assignment = manager_assignment(eviction->manager, use->name);
     if (assignment == NULL || assignment->key == NULL) return false;
     if (spec_on_demand(assignment->spec)->idle_ms == 0) return false;
-    use->since_ms = eviction->hooks.unused_since_ms(use->name, eviction->hooks.data);
+    use->since_ms = manager_unused_since_ms(eviction->manager, use->name, clock_boot_ms());
     if (use->since_ms == UINT64_MAX) return false;
     enum alarm_progress alarm = eviction->hooks.alarm_progress(use->name, eviction->hooks.data);
     if (alarm == ALARM_DUE) return false;

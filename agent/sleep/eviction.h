@@ -16,8 +16,6 @@ enum alarm_progress {
 
 struct eviction_hooks {
     void *data;
-    /* Since when the worker has been unused (clock_boot_ms); UINT64_MAX if it cannot sleep now. */
-    uint64_t (*unused_since_ms)(const char *name, void *data);
     enum alarm_progress (*alarm_progress)(const char *name, void *data);
     /* Begins an idle stop, which may still be declined. Returns false if it has not begun. */
     bool (*begin_sleep)(const char *name, void *data);

@@ -121,7 +121,7 @@ static bool prepare_start(const struct starts_options *options, const char *name
     const Brood__Assignment *assignment = manager_assignment(options->manager, name);
     const Brood__ChildStatus *status = manager_status(options->manager, name);
     if (status->runner != NULL &&
-        start_failure_of_node(assignment->spec, options->warden->weak, failure))
+        start_failure_of_node(assignment->spec, options->warden->cgroup == NULL, failure))
         return false;
     size_t port_count = 0;
     Brood__PortEntry **ports =
@@ -160,7 +160,8 @@ static bool send_request(const struct starts_options *options,
     }
     const Brood__ChildStatus *status = manager_status(options->manager, spec->name);
     if (status->runner != NULL)
-        runner_request_of_child(launch_request, spec, status, options->warden->weak, cleanup_file);
+        runner_request_of_child(launch_request, spec, status, options->warden->cgroup == NULL,
+                                cleanup_file);
     if (warden_link_start(options->warden->link, launch_request, &error)) return true;
     cleanups_cancel(options->cleanups, &launch_request->message.identity);
     *failure =

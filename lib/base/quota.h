@@ -1,4 +1,4 @@
-/* quota.h — divides one resource of an agent among named clients, by the rule of threshold.h. Pure;
+/* quota.h — divides one resource among named clients, by the rule of threshold.h. Pure;
  * for one thread. */
 #ifndef BROOD_BASE_QUOTA_H
 #define BROOD_BASE_QUOTA_H

@@ -41,6 +41,30 @@ def test_the_build_passes(options, check):
     run(f"tests/lint/check_{check}", options.build)
 
 
+@pytest.mark.parametrize(
+    ("user", "symbol", "error"),
+    [
+        ("agent/saves/saves.o", "leave_review", "must not use leave_review from agent/leave/"),
+        ("agent/saves/saves.o", "agent_report", "must not use agent_report from agent/child_"),
+        ("agent/saves/copy_table.o", "copy_advance", "cycle: agent/saves/"),
+        ("agent/helpers/runner/runner.o", "launch_new", "must not use launch_new"),
+        ("http/auth/auth.o", "children_put", "must not use children_put from http/api/"),
+    ],
+)
+def test_a_dependency_in_the_wrong_direction_is_found(options, directory, user, symbol, error):
+    build = pathlib.Path(options.build).resolve()
+    for path in build.rglob("*.o"):
+        link = pathlib.Path(directory, path.relative_to(build))
+        link.parent.mkdir(parents=True, exist_ok=True)
+        if path == build / user:
+            run("ld", "--relocatable", "--undefined", symbol, "--output", link, path)
+        else:
+            link.symlink_to(path)
+    command = [ROOT / "tests/lint/check_layers", directory]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 1 and error in done.stdout, str(done)
+
+
 def test_shellcheck_finds_nothing():
     run("shellcheck", "-x", "-e", "SC2046,SC2086,SC2317,SC2329", *SHELL_SCRIPTS)
 

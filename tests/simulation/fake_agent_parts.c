@@ -284,10 +284,12 @@ void status_socket_close(struct status_socket *status)
 }
 
 /* Simulated specs have no health checks. */
-struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
+struct child_checks *child_checks_open(uv_loop_t *loop, const struct warden_facts *warden,
+                                       struct launch *launch,
                                        const struct child_checks_hooks *hooks)
 {
     (void)loop;
+    (void)warden;
     (void)launch;
     (void)hooks;
     return (struct child_checks *)&nothing;
@@ -308,12 +310,6 @@ void child_checks_set_address(struct child_checks *checks, const char *address)
 {
     (void)checks;
     (void)address;
-}
-
-void child_checks_set_cgroup(struct child_checks *checks, const char *path)
-{
-    (void)checks;
-    (void)path;
 }
 
 void child_checks_update(struct child_checks *checks, const char *name)

@@ -89,13 +89,6 @@ bool tls_connection_identify(struct tls_connection *tls, struct tls_identity *id
 
 /* ---- the port */
 
-/* This only selects one of two refusals, which the callers treat alike. */
-static bool runs(const char *name, uint64_t epoch, void *data)
-{
-    (void)name, (void)epoch, (void)data;
-    return false;
-}
-
 static void wake(void *data)
 {
     (void)data;
@@ -112,9 +105,9 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
                                         .channels = hooks->channels,
                                         .states = hooks->states,
                                         .data = hooks->data,
-                                        .runs = runs,
+                                        .manager = hooks->manager,
                                         .eviction = hooks->eviction,
-                                        .keep_awake = hooks->keep_awake,
+                                        .idle = hooks->idle,
                                         .wake = wake};
     http->link = server_link_open(&http->links, NULL);
     g_snprintf(http->address, sizeof http->address, AGENT_ADDRESS_PREFIX "%u:4800",
@@ -150,21 +143,16 @@ bool agent_http_drain(struct agent_http *http, bool refuse)
 /* `brood exec` changes no state, and simulated nodes have no sessions. */
 
 struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *manager,
-                                         struct launch *launch,
+                                         const struct warden_facts *warden, struct launch *launch,
                                          void (*used)(const char *name, void *data), void *data)
 {
-    (void)loop, (void)manager, (void)launch, (void)used, (void)data;
+    (void)loop, (void)manager, (void)warden, (void)launch, (void)used, (void)data;
     return NULL;
 }
 
 void exec_sessions_close(struct exec_sessions *sessions)
 {
     (void)sessions;
-}
-
-void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path)
-{
-    (void)sessions, (void)path;
 }
 
 bool exec_sessions_use(const struct exec_sessions *sessions, const char *name)

@@ -38,7 +38,7 @@ bool file_user_select(const Brood__RunnerRequest *request, bool as_child)
 {
     bool was_child = is_child;
     if (as_child == was_child || geteuid() != 0 || request->uid == 0) return was_child;
-    int saved_errno = errno;
+    int cause = errno;
     pid_t parent = getppid();
     int death_signal = 0;
     prctl(PR_GET_PDEATHSIG, &death_signal);
@@ -57,7 +57,7 @@ bool file_user_select(const Brood__RunnerRequest *request, bool as_child)
     prctl(PR_SET_PDEATHSIG, (long)death_signal);
     if (getppid() != parent) raise(death_signal);
     if (!as_child) prctl(PR_SET_DUMPABLE, 1L);
-    errno = saved_errno;
+    errno = cause;
     return was_child;
 }
 

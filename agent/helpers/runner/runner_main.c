@@ -456,7 +456,7 @@ static void signal_all(struct stop *stop, const GArray *among, int number)
 static void stop_main(struct runner *runner, struct stop *stop)
 {
     bool all = runner->context.spec->stop_mode == BROOD__CHILD_SPEC__STOP_MODE__ALL;
-    /* What is started from now on may be saving the program's work. */
+    /* What is started from now on may be storing the program's work. */
     g_autoptr(GArray) present = descendants_of(getpid());
     while (runner->main.pid > 0 && !runner->kill) {
         signal_once(stop, runner->main.pid, runner->stop_signal);

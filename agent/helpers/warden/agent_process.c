@@ -189,10 +189,10 @@ static bool open_sockets(int pair[2], int lease_pair[2])
 {
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return false;
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, lease_pair) == 0) return true;
-    int saved = errno;
+    int cause = errno;
     close(pair[0]);
     close(pair[1]);
-    errno = saved;
+    errno = cause;
     return false;
 }
 
@@ -219,13 +219,13 @@ void agent_process_start(void)
      */
     pid_t pid = _Fork();
     if (pid == 0) run(pair[1], lease_pair[1]);
-    int saved = errno;
+    int cause = errno;
     close(pair[1]);
     close(lease_pair[1]);
     if (pid < 0) {
         close(pair[0]);
         close(lease_pair[0]);
-        log_warning("cannot start the agent: %s", log_why(saved));
+        log_warning("cannot start the agent: %s", log_why(cause));
         start_later();
         return;
     }

@@ -120,10 +120,10 @@ int files_listen(const char *name, mode_t mode)
     if (listens) listens = bind(listener, (struct sockaddr *)&address, sizeof address) == 0;
     if (listens) listens = fchmodat(directory, name, mode, 0) == 0;
     if (listens) listens = listen(listener, SOMAXCONN) == 0;
-    int saved = errno;
+    int cause = errno;
     close(directory);
     if (!listens && listener >= 0) close(listener);
-    errno = saved;
+    errno = cause;
     return listens ? listener : -1;
 }
 

@@ -83,10 +83,10 @@ static bool start_check(void)
     if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return false;
     reload.check = agent_process_start_check(ends[1]);
     reload.output = ends[0];
-    int saved = errno;
+    int cause = errno;
     close(ends[1]);
     if (reload.check < 0) close(ends[0]);
-    errno = saved;
+    errno = cause;
     return reload.check > 0;
 }
 

@@ -459,7 +459,7 @@ static bool open_cgroups(const struct options *options)
     cgroup_open();
     limits_open(name);
     if (!files_store_path("cgroup", cgroup_path())) {
-        log_error("cannot save the cgroup path: %s", log_why(errno));
+        log_error("cannot write the cgroup path: %s", log_why(errno));
         return false;
     }
     return true;

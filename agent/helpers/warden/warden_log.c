@@ -58,12 +58,12 @@ bool log_trace_line(const char *line, size_t size, void *data)
 
 void log_line(enum log_level level, const char *format, ...)
 {
-    int saved = errno;
+    int cause = errno;
     char text[LOG_LINE_SIZE] = "";
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
     write_line(level, text, strlen(text));
-    errno = saved;
+    errno = cause;
 }

@@ -19,7 +19,7 @@ void manager_follow_conflict(struct manager *manager, struct child *child)
     manager_add_effect(manager, child, EFFECT_CONFLICT_DELIVER);
 }
 
-/* The conflict is also saved in the record, so that the next agent does not restart the child. */
+/* The conflict is also kept in the record, so that the next agent does not restart the child. */
 static void keep_conflict(struct manager *manager, struct child *child,
                           const Brood__HandoffResponse *response, bool responded)
 {

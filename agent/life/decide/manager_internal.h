@@ -97,7 +97,7 @@ bool manager_step_handoff_response(struct manager *manager, const struct manager
 
 /* manager_reload.c */
 /* Begins, advances or ends the child's reload. Call it in every transition, once the new state is
- * set. Returns true if a running child must be saved and reported. */
+ * set. Returns true if a running child must be recorded and reported. */
 bool manager_follow_reload(struct manager *manager, struct child *child);
 /* Records what a notification or a check result means for a reload. Returns true if it has changed
  * anything; a transition must then follow. */

@@ -72,7 +72,7 @@ enum life_action {
 struct life_rule {
     bool possible; /* false: this event cannot come in this state */
     enum child_state next;
-    unsigned actions; /* carried out in the order of enum life_action, SAVE and FORGET first */
+    unsigned actions; /* carried out in the order of enum life_action, RECORD and FORGET first */
 };
 
 const struct life_rule *life_rule(enum child_state state, enum life_event event);

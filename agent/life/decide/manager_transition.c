@@ -165,7 +165,7 @@ void manager_enter(struct manager *manager, struct child *child, enum life_event
     if (child->state == CHILD_BACKOFF) manager_set_deadline(manager, child, child->retry_ms);
     else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
         manager_set_deadline(manager, child, NO_DEADLINE);
-    /* Signal before saving: if the agent dies in between, two reloads are better than none. */
+    /* Signal before recording: if the agent dies in between, two reloads are better than none. */
     bool has_advanced = manager_follow_reload(manager, child);
     act(manager, child, rule->actions | (has_advanced ? ACTION_RECORD | ACTION_REPORT : 0));
     bool lives = was_alive || child_state_is_alive(child->state);

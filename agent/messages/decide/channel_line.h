@@ -22,7 +22,7 @@ enum line_role {
     LINE_OTHER,
     LINE_REPLY,
     LINE_LATE_REPLY, /* nobody waits for it any more */
-    LINE_WRITE,
+    LINE_WRITE,      /* of the stored state, outside a reply: the type "save" */
     LINE_CALL,
     LINE_SEND,
     LINE_HANDOFF,   /* the response to begin_handoff */

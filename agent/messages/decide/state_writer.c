@@ -682,7 +682,7 @@ enum write_outcome state_writer_end_request(struct state_writer *writer,
         return WRITE_PENDING;
     }
     enum write_outcome outcome = outcome_of(response->refusal);
-    /* Like an outage, a full disk is not the fault of a process that just saves. */
+    /* Like an outage, a full disk is not the fault of a process that just writes. */
     if (outcome == WRITE_NO_SPACE && writer->sent.has_own_write && !writer->sent.has_reply) {
         state_writer_fail_request(writer, false);
         writer->has_timed_out = true;
@@ -724,7 +724,7 @@ uint64_t state_writer_timeout_ms(const struct state_writer *writer)
     return oldest->since_ms + WRITE_TIMEOUT_MS;
 }
 
-/* Changes are dropped only to give a caller a definite result. A process that just saves keeps
+/* Changes are dropped only to give a caller a definite result. A process that just writes keeps
  * running through an outage. */
 enum write_outcome state_writer_time_out(struct state_writer *writer)
 {

@@ -21,6 +21,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/lease/test_lease_holder.c \
 	tests/unit/agent/lease/test_vouches.c \
 	tests/unit/agent/lease/test_witness_packet.c \
+	tests/unit/agent/leave/test_leave_state.c \
 	tests/unit/agent/leave/test_stop_signal.c \
 	tests/unit/agent/life/scenario.c tests/unit/agent/life/scenario.h \
 	tests/unit/agent/life/test_assignment_events.c \

@@ -46,6 +46,7 @@ Suite *suite_agent_http(void);
 Suite *suite_channel_line(void);
 Suite *suite_channel(void);
 Suite *suite_stop_signal(void);
+Suite *suite_leave_state(void);
 Suite *suite_copy_rules(void);
 
 #endif

@@ -25,7 +25,7 @@ int main(void)
         suite_isolation,      suite_witness_packet,
         suite_agent_http,     suite_channel_line,
         suite_channel,        suite_stop_signal,
-        suite_copy_rules,
+        suite_copy_rules,     suite_leave_state,
     };
     return suites_run(suites, sizeof suites / sizeof suites[0]);
 }

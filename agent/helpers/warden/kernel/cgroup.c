@@ -200,10 +200,10 @@ static bool try_out(const char **what)
             good = start_probe(directory);
         }
     }
-    int saved = errno;
+    int cause = errno;
     close(directory);
     cgroup_remove(&probe);
-    errno = saved;
+    errno = cause;
     return good;
 }
 
@@ -367,9 +367,9 @@ int cgroup_make(const struct process *process)
     }
     int directory = openat(base.directory, entry, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) {
-        int saved = errno;
+        int cause = errno;
         unlinkat(base.directory, entry, AT_REMOVEDIR);
-        errno = saved;
+        errno = cause;
     }
     return directory;
 }

@@ -91,7 +91,7 @@ void limits_open(const char *id)
         has_cgroup2[i] = cgroup_enable(warden_resource_name(i));
         if (!has_cgroup2[i]) open_cgroup1((enum warden_resource)i, id);
         if (!files_store_path(warden_resource_name(i), bases[i]))
-            log_warning("cannot save the path of the %s cgroup: %s", warden_resource_name(i),
+            log_warning("cannot write the path of the %s cgroup: %s", warden_resource_name(i),
                         log_why(errno));
     }
     reserve_memory();
@@ -185,9 +185,9 @@ bool limits_prepare(struct process *process, const struct warden_start *start, i
         if (force == WARDEN_CGROUP1)
             done = set_cgroup1(resource, start->limits[i], &start->identity);
         if (done) continue;
-        int saved = errno;
+        int cause = errno;
         limits_remove(process);
-        errno = saved;
+        errno = cause;
         return false;
     }
     return true;

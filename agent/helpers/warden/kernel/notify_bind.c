@@ -27,9 +27,9 @@ int notify_bind(const char *path)
     int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (descriptor < 0) return -1;
     if (!bind_for_all_users(descriptor, &address)) {
-        int saved = errno;
+        int cause = errno;
         close(descriptor);
-        errno = saved;
+        errno = cause;
         return -1;
     }
     return descriptor;

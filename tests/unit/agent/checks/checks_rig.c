@@ -75,8 +75,9 @@ void checks_rig_set_up(void)
     directory = g_dir_make_tmp("brood-checks-XXXXXX", NULL);
     uv_loop_init(&loop);
     runner_request_locate(WARDEN_PATH); /* no cgroups here, so a runner starts each command */
-    launch = launch_new("n1", directory, PORT_RANGE_DEFAULT);
-    checks = child_checks_open(&loop, launch, &hooks);
+    launch = launch_new("n1", directory, NULL, PORT_RANGE_DEFAULT, false);
+    static const struct warden_facts without_cgroups;
+    checks = child_checks_open(&loop, &without_cgroups, launch, &hooks);
     brood__child_spec__init(&spec);
     brood__ready__init(&readiness);
     brood__health__init(&health);

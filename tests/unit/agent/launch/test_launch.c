@@ -20,7 +20,7 @@ static Brood__ChildStatus status;
 static void set_up(void)
 {
     directory = g_dir_make_tmp("brood-launch-XXXXXX", NULL);
-    launch = launch_new("n1", directory, PORT_RANGE_DEFAULT);
+    launch = launch_new("n1", directory, NULL, PORT_RANGE_DEFAULT, false);
     brood__child_status__init(&status);
     status.incarnation = 2;
 }
