@@ -1,5 +1,5 @@
 #include "cli/setup/host_erase.h"
-#include "agent/records/store.h"
+#include "agent/saves/copy_records.h"
 #include "cli/options/config_file.h"
 #include "cli/setup/host_context.h"
 #include "controlplane/server/identity_file.h"
