@@ -207,7 +207,7 @@ static Brood__SavedFiles *saved_files_of(const struct child_record *child, size_
         MESSAGE_APPEND(files, versions, message_copy(&versions[i].base));
     }
     files->error = g_strdup(child->rare->save_error);
-    if (child_has_unsaved_files(child)) files->unsaved_on = g_strdup(child->rare->files_on);
+    if (child_has_unsaved_files(child)) files->unsaved_on = g_strdup(child_files_on(child));
     return files;
 }
 

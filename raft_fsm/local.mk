@@ -102,6 +102,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/blobs.c raft_fsm/store/blobs.h \
 	raft_fsm/store/changes.c raft_fsm/store/changes.h \
 	raft_fsm/store/child_files.c raft_fsm/store/child_files.h \
+	raft_fsm/store/copy_state.c raft_fsm/store/copy_state.h \
 	raft_fsm/store/child_map.c raft_fsm/store/child_map.h \
 	raft_fsm/store/data_claims.c raft_fsm/store/data_claims.h \
 	raft_fsm/store/data_locations.c raft_fsm/store/data_locations.h \

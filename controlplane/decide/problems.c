@@ -6,6 +6,7 @@
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
@@ -198,10 +199,10 @@ static void evaluate_failed_keys(const struct workload *service, struct problem_
 
 static void evaluate_saves(struct problem_search *search, const struct child_record *child)
 {
-    if (child->rare->save_error != NULL)
+    if (copy_has_failed(child->rare->copy_state))
         problem_raise_child(search->list, PROBLEM_SAVE_FAILED, child,
                             "its files on '%s' are not saved: %s",
-                            reason_text(child->rare->copy_on), child->rare->save_error);
+                            reason_text(child_copy_on(child)), child->rare->save_error);
 }
 
 static void evaluate_files_of_sleeper(struct problem_search *search,

@@ -206,6 +206,7 @@ bool adoption_confirm(struct state *state, const struct child_record *child)
             next->wanted_index = state->index;
             next->assigned_generation = next->generation;
             next->held = must_hold(next, recovery->seen);
+            data_record_left_behind(state, next);
             data_follow_assignment(state, next);
         }
     } else if (child_runs_lost_spec(next) && !child_is_left_to_finish(next)) {

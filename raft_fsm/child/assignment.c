@@ -554,6 +554,7 @@ void child_begin_assignment(struct state *state, struct child_record *next, cons
     child_end_overlap(next, node); /* its agent kills the older process first */
     child_transition(next, ON_PLACED);
     child_settle(state, next);
+    data_record_left_behind(state, next);
     copy_begin_assignment(state, next);
     data_follow_assignment(state, next);
 }

@@ -41,7 +41,7 @@ static bool check_binding(const struct state *state, const struct child_record *
                           const char *to, struct fault *fault)
 {
     const Brood__DataLocation *binding = child_binding(child);
-    const char *unsaved_on = child->rare->save_error != NULL ? child->rare->copy_on : NULL;
+    const char *unsaved_on = copy_has_failed(child->rare->copy_state) ? child_copy_on(child) : NULL;
     if (child->spec->saved && unsaved_on != NULL && g_strcmp0(to, unsaved_on) != 0) {
         fault_set(fault, FAULT_CONFLICT, "/rebind",
                   "'%s' has changes on '%s' that could not be saved (%.120s)", child->name,

@@ -15,6 +15,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/workers.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -72,7 +73,7 @@ static struct child_record *successor_of(struct state *state, const struct child
     worker_keep_awake(state, next);
     if (removed->is_worker) {
         g_clear_pointer(&next->rare->data, message_free);
-        string_set(&next->rare->files_on, NULL);
+        child_change_copy(next, COPY_FILES_GONE, 0, NULL);
         string_set(&next->rare->worker_failure, NULL);
         next->rare->worked_spec = next->rare->worker_retries = 0;
         next->rare->exits_at_once = next->rare->woken_for_trial = false;

@@ -33,19 +33,9 @@ static struct key_record *record_of_child(const struct child_record *child)
     record->create_index = child->create_index;
     record->number = rare->key_number;
     record->epoch = child->epoch;
-    record->copy_epoch = child->copy_epoch;
-    record->has_files = rare->files_on != NULL;
-    shared_string_set(&record->node, child->copy_epoch != 0 ? rare->copy_on : rare->files_on);
+    key_take_copy(record, child_file_copy(child));
     if (rare->data != NULL) record->data = message_copy(&rare->data->base);
-    record->rare = message_new(&brood__child_rare__descriptor);
-    record->rare->save_error = g_strdup(rare->save_error);
     return record;
-}
-
-static Brood__ChildRare *edit_rare(struct key_record *record)
-{
-    if (record->rare == NULL) record->rare = message_new(&brood__child_rare__descriptor);
-    return record->rare;
 }
 
 static bool has_new_parameters(const struct state *state, const struct child_record *worker)
@@ -79,10 +69,7 @@ static void give_record(struct state *state, struct child_record *next,
     if (next->is_worker) give_key(state, next, record);
     files_record_change(state, next->name, next->files, record->files);
     saved_files_set(&next->files, saved_files_ref(record->files));
-    next->copy_epoch = record->copy_epoch;
-    string_set(&rare->copy_on, record->copy_epoch != 0 ? record->node : NULL);
-    string_set(&rare->files_on, record->has_files ? record->node : NULL);
-    string_set(&rare->save_error, record->rare != NULL ? record->rare->save_error : NULL);
+    child_take_copy(next, key_file_copy(record));
     g_clear_pointer(&rare->data, message_free);
     const struct spec *spec = next->spec;
     if (record->data != NULL && (spec->bound || spec->saved || record->data->n_paths > 0))
@@ -218,16 +205,16 @@ static bool supersedes(const struct state *state, const struct holder *holder,
         return claim->copy->copy_epoch == 0 && record->epoch == 0 && claim->node != NULL &&
                !saved_files_has_versions(record->files);
     /* A node's copy is at least as new as the versions that it has saved. */
-    bool is_on_no_node = record->copy_epoch == 0 && !record->has_files;
+    bool is_on_no_node = key_file_copy(record).node == NULL;
     return claim->epoch > record->epoch ||
            (claim->epoch == record->epoch && claim->node != NULL && is_on_no_node);
 }
 
 static void forget_copy(struct key_record *record)
 {
-    record->copy_epoch = 0;
-    shared_string_set(&record->node, NULL);
     key_forget_unsaved_files(record);
+    key_change_copy(record, COPY_REVOKED, 0, NULL);
+    shared_string_set(&record->node, NULL);
 }
 
 static void follow_key(const struct state *state, struct key_record *record,
@@ -237,7 +224,7 @@ static void follow_key(const struct state *state, struct key_record *record,
     record->epoch = MAX(record->epoch, claim->epoch);
     if (worker_name_key(copy->name) == NULL) return;
     if (copy->n_parameters > 0 && state_files_may_be_lost(state, claim->epoch))
-        PARAMETERS_SET(edit_rare(record), PARAMETERS_OF(copy));
+        PARAMETERS_SET(key_edit_rare(record), PARAMETERS_OF(copy));
     if (!state_files_may_be_lost(state, copy->files_id)) return;
     if (state_files_may_be_lost(state, copy->key_index)) record->create_index = copy->key_index;
     if (copy->has_key_number) record->number = copy->key_number;
@@ -273,7 +260,8 @@ static bool merge_version(const struct state *state, struct holder *holder,
     struct key_record *record = holder->record;
     Brood__FilesVersion version = *claim->copy->version;
     Brood__FilesVersion newest = saved_files_newest(record->files);
-    bool is_own = record->copy_epoch != 0 && record->copy_epoch == claim->copy->copy_epoch;
+    bool is_own =
+        copy_is_issued(record->copy_state) && record->copy_epoch == claim->copy->copy_epoch;
     if (!is_own && !is_replacement(claim) &&
         !state_files_may_be_lost(state, upload_index(&version)))
         return false;
@@ -284,7 +272,7 @@ static bool merge_version(const struct state *state, struct holder *holder,
         saved_files_set(&record->files, saved_files_retain_newest(record->files));
     saved_files_set(&record->files, saved_files_add(record->files, &version, LIMIT_FILES_VERSIONS));
     /* It covers what had not been saved at the time of the backup. */
-    if (is_own && record->rare != NULL && record->rare->save_error != NULL &&
+    if (is_own && copy_has_failed(record->copy_state) &&
         state_files_may_be_lost(state, upload_index(&version)))
         key_forget_unsaved_files(record);
     if (is_own || !supersedes(state, holder, claim)) return true;
@@ -313,18 +301,18 @@ static bool was_replaced(const struct key_record *record, const Brood__FilesCopy
 static void record_unsaved(struct key_record *record, const struct claim *claim)
 {
     const Brood__FilesCopy *copy = claim->copy;
-    record->has_files = true;
+    key_change_copy(record, COPY_FILES_KEPT, 0, NULL);
     data_locate_unsaved(&record->data, claim->node, claim->epoch);
     if (copy->is_local) return;
     g_autofree char *error = copy_bound_text(copy->error != NULL ? copy->error : ERROR_NOT_STORED);
-    string_set(&edit_rare(record)->save_error, error);
+    key_change_copy(record, COPY_SAVE_FAILED, 0, error);
 }
 
 static bool merge_copy(const struct state *state, struct holder *holder, const struct claim *claim)
 {
     struct key_record *record = holder->record;
     const Brood__FilesCopy *copy = claim->copy;
-    bool is_own = record->copy_epoch != 0 && record->copy_epoch == copy->copy_epoch &&
+    bool is_own = copy_is_issued(record->copy_state) && record->copy_epoch == copy->copy_epoch &&
                   g_str_equal(record->node, claim->node->name);
     bool is_unsaved = copy->is_local || copy->unsaved || has_later_version(record, copy);
     if (is_own) {
@@ -334,12 +322,13 @@ static bool merge_copy(const struct state *state, struct holder *holder, const s
             holder->child->epoch == claim->epoch)
             return false;
         if (upload_index(&newest) >= state->era.index) return false;
-        if (claim->epoch <= record->epoch && (!is_unsaved || record->has_files)) return false;
+        if (claim->epoch <= record->epoch && (!is_unsaved || copy_has_files(record->copy_state)))
+            return false;
     } else {
         if (!supersedes(state, holder, claim) || was_replaced(record, copy)) return false;
         forget_copy(record);
-        record->copy_epoch = copy->copy_epoch;
         shared_string_set(&record->node, claim->node->name);
+        if (copy->copy_epoch != 0) key_change_copy(record, COPY_ISSUED, copy->copy_epoch, NULL);
     }
     follow_key(state, record, claim);
     if (is_unsaved) record_unsaved(record, claim);
@@ -477,8 +466,7 @@ static void drop_versions(struct state *state, const Brood__MissingObjects *miss
     struct saved_files *rest = saved_files_without(owner.files, missing->ids, missing->n_ids);
     uint64_t number = saved_files_newest(rest).number;
     bool is_removed = owner.key != NULL && owner.table->head->kind != TABLE(SLEEPERS);
-    bool awaits_node = number == 0 && owner.copy_on != NULL &&
-                       files_copy_is_valid(state, &owner, owner.copy_on, owner.copy_epoch);
+    bool awaits_node = number == 0 && files_have_valid_copy(state, &owner);
     if (number == 0 && !awaits_node) saved_files_set(&rest, saved_files_add(rest, &newest, 1));
     owner_record_save(state, &owner, rest, false);
     state_find_files(state, missing->name, missing->files_id, &owner);

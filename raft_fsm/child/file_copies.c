@@ -48,12 +48,6 @@ Brood__FilesAssignment *child_files_assignment(const struct child_record *child)
 
 /* ------------------------------------------------------ the start of an assignment */
 
-static void set_copy(struct child_record *next, uint64_t copy_epoch)
-{
-    next->copy_epoch = copy_epoch;
-    string_set(&next->rare->copy_on, copy_epoch != 0 ? next->node : NULL);
-}
-
 static void assign_copy(const struct state *state, struct child_record *next)
 {
     Brood__FilesAssignment *files = message_new(&brood__files_assignment__descriptor);
@@ -88,19 +82,21 @@ void copy_begin_assignment(struct state *state, struct child_record *next)
     Brood__ChildRare *rare = next->rare;
     const struct spec *spec = next->spec;
     bool is_rebind = child_binding(next) != NULL && child_binding(next)->rebind;
-    bool has_files_here = g_strcmp0(rare->files_on, next->node) == 0;
+    bool has_files_here = g_strcmp0(child_files_on(next), next->node) == 0;
     bool keeps_unsaved = has_files_here && child_has_unsaved_files(next) && !is_rebind;
-    if (is_rebind || !has_valid_copy(state, next)) set_copy(next, 0);
-    if (!spec->saved || !keeps_unsaved) string_set(&rare->save_error, NULL);
-    if (!spec->saved && !(spec->bound && saved_files_has_versions(next->files))) {
+    bool needs_copy = spec->saved || (spec->bound && saved_files_has_versions(next->files));
+    if (!spec->saved || !keeps_unsaved) child_change_copy(next, COPY_ERROR_ENDED, 0, NULL);
+    if (is_rebind || !has_valid_copy(state, next)) child_change_copy(next, COPY_REVOKED, 0, NULL);
+    if (!has_files_here || (needs_copy && !keeps_unsaved))
+        child_change_copy(next, COPY_FILES_GONE, 0, NULL);
+    if (!needs_copy) {
         string_set(&rare->restore_error, NULL);
         return;
     }
-    if (has_files_here && !keeps_unsaved) string_set(&rare->files_on, NULL);
-    if (next->copy_epoch == 0) set_copy(next, state->index);
+    if (!copy_is_issued(rare->copy_state)) child_change_copy(next, COPY_ISSUED, state->index, NULL);
     assign_copy(state, next);
     /* The directory was last written without saves, or an operator has chosen it. */
-    if ((keeps_unsaved && rare->save_error == NULL) || (is_rebind && spec->bound))
+    if (rare->copy_state == FILE_COPY(CHANGED) || (is_rebind && spec->bound))
         MESSAGE_SET(next->assigned->files, adopts_directory, true);
     retain_before_release(state, next);
 }
@@ -120,8 +116,9 @@ void copy_adopt_assignment(struct state *state, struct child_record *next,
     }
     bool is_own = files != NULL && files->files_id == child_files_id(next) &&
                   files->copy_epoch != 0 && files->copy_epoch <= live->epoch;
-    set_copy(next, is_own ? files->copy_epoch : 0);
+    child_change_copy(next, COPY_REVOKED, 0, NULL);
     if (!is_own) return;
+    child_change_copy(next, COPY_ISSUED, files->copy_epoch, NULL);
     assign_copy(state, next);
     if (next->spec->saved) child_forget_unsaved_files(next); /* its agent saves the copy again */
 }
@@ -133,7 +130,8 @@ static char *reported_save_error(const struct child_record *child, const Brood__
 {
     if (status->saves != NULL && status->saves->error != NULL)
         return copy_bound_text(status->saves->error);
-    return child_has_unsaved_files(child) ? g_strdup(child->rare->save_error) : NULL;
+    return child->rare->copy_state == FILE_COPY(STRANDED) ? g_strdup(child->rare->save_error)
+                                                          : NULL;
 }
 
 static char *reported_restore_error(const struct child_record *child,
@@ -172,8 +170,8 @@ bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus
 static void child_record_unsaved(const struct state *state, struct child_record *next,
                                  uint64_t epoch, const char *error)
 {
-    string_set(&next->rare->files_on, next->rare->copy_on);
-    string_set(&next->rare->save_error, error);
+    child_change_copy(next, COPY_SAVE_FAILED, 0, error);
+    child_change_copy(next, COPY_FILES_KEPT, 0, NULL);
     data_locate_unsaved(&next->rare->data, state_node(state, next->rare->copy_on), epoch);
 }
 
@@ -183,12 +181,12 @@ void copy_apply_status(struct state *state, struct child_record *next,
     if (!saves_valid_copy(next)) return;
     g_autofree char *save_error = reported_save_error(next, status);
     g_autofree char *restore_error = reported_restore_error(next, status);
-    string_set(&next->rare->save_error, save_error);
+    child_change_copy(next, save_error != NULL ? COPY_SAVE_FAILED : COPY_ERROR_ENDED, 0,
+                      save_error);
     string_set(&next->rare->restore_error, restore_error);
     /* Without a version, it could only start empty elsewhere. Its next save will cover the files.
      */
-    if (save_error != NULL && !saved_files_has_versions(next->files) &&
-        !child_has_unsaved_files(next))
+    if (next->rare->copy_state == FILE_COPY(FAILING) && !saved_files_has_versions(next->files))
         child_record_unsaved(state, next, next->epoch - 1, save_error);
     if (!has_newly_set_aside(next, status)) return;
     g_autofree char *text = copy_describe_set_aside(next->node);
@@ -201,7 +199,7 @@ void copy_apply_status(struct state *state, struct child_record *next,
 static void record_lost_node(struct state *state, struct child_record *next)
 {
     if (child_has_unsaved_files(next)) return; /* it waits for the node */
-    string_set(&next->rare->save_error, NULL);
+    child_change_copy(next, COPY_ERROR_ENDED, 0, NULL);
     Brood__FilesVersion newest = saved_files_newest(next->files);
     if (newest.number == 0) return;
     uint64_t age_ms = state->stamp_ms - MIN(newest.saved_at, state->stamp_ms);
@@ -222,8 +220,8 @@ static char *find_final_error(const struct child_record *child, const Brood__Chi
     if (saves != NULL && saves->error != NULL) return copy_bound_text(saves->error);
     bool was_restoring = child->rare->restore_error != NULL && !status->has_started_at;
     /* It is still bound, and with an error its next start would not adopt the directory. */
-    bool awaits_adoption = child->assigned->files->adopts_directory &&
-                           child_has_unsaved_files(child) && child->rare->save_error == NULL;
+    bool awaits_adoption =
+        child->assigned->files->adopts_directory && child->rare->copy_state == FILE_COPY(CHANGED);
     if (was_restoring || awaits_adoption || child_has_never_run(child, status)) return NULL;
     return g_strdup(ERROR_INCOMPLETE);
 }
@@ -264,8 +262,8 @@ void copy_disown(struct state *state, struct child_record *next)
 {
     files_record_release(state, next->name, next->files, next->copy_epoch);
     saved_files_set(&next->files, NULL);
-    set_copy(next, 0);
-    string_set(&next->rare->save_error, NULL);
+    child_change_copy(next, COPY_ERROR_ENDED, 0, NULL);
+    child_change_copy(next, COPY_REVOKED, 0, NULL);
     string_set(&next->rare->restore_error, NULL);
     if (next->spec->saved) child_forget_unsaved_files(next);
 }
@@ -274,7 +272,7 @@ void copies_abandon_node(struct state *state, const char *node)
 {
     g_autoptr(GPtrArray) children = children_collect(walk_children(state, NULL));
     EACH_POINTER (const struct child_record, child, children) {
-        if (!child->spec->saved || g_strcmp0(child->rare->files_on, node) != 0) continue;
+        if (!child->spec->saved || g_strcmp0(child_files_on(child), node) != 0) continue;
         struct child_record *next = child_copy(child);
         child_forget_unsaved_files(next);
         child_store(state, next, "state");
@@ -293,9 +291,8 @@ void owner_record_unsaved(struct state *state, const struct files_owner *owner, 
         return;
     }
     struct key_record *next = key_copy(owner->key);
-    next->has_files = true;
-    if (next->rare == NULL) next->rare = message_new(&brood__child_rare__descriptor);
-    string_set(&next->rare->save_error, error);
+    key_change_copy(next, COPY_SAVE_FAILED, 0, error);
+    key_change_copy(next, COPY_FILES_KEPT, 0, NULL);
     data_locate_unsaved(&next->data, state_node(state, next->node), epoch);
     key_table_put(owner->table, next);
     state->children_index = state->index;
@@ -311,9 +308,8 @@ static bool key_is_local(const struct state *state, const struct files_owner *ow
 void owner_record_save(struct state *state, const struct files_owner *owner,
                        struct saved_files *files, bool covers_copy)
 {
-    bool settles = covers_copy && (owner->unsaved_on != NULL || owner->save_error != NULL);
-    const char *name = owner->child != NULL ? owner->child->name : owner->key->name;
-    if (files != NULL) files_record_change(state, name, owner->files, files);
+    bool settles = covers_copy && (owner->unsaved_on != NULL || copy_has_failed(owner->copy.state));
+    if (files != NULL) files_record_change(state, owner->name, owner->files, files);
     if (owner->child != NULL) {
         struct child_record *next = child_copy(owner->child);
         if (files != NULL) saved_files_set(&next->files, files);
@@ -359,10 +355,7 @@ static void notify_of_loss(struct state *state, const char *node, const char *na
 void owner_record_loss(struct state *state, const struct files_owner *owner)
 {
     files_request_sweep(state);
-    if (owner->copy_on != NULL &&
-        files_copy_is_valid(state, owner, owner->copy_on, owner->copy_epoch))
-        notify_of_loss(state, owner->copy_on,
-                       owner->child != NULL ? owner->child->name : owner->key->name);
+    if (files_have_valid_copy(state, owner)) notify_of_loss(state, owner->copy.node, owner->name);
     struct saved_files *files = saved_files_lose_newest(owner->files);
     if (owner->child == NULL) {
         owner_record_save(state, owner, files, false);

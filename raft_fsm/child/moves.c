@@ -8,6 +8,7 @@
 #include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/rollouts.h"
@@ -495,7 +496,7 @@ static bool surge_blocks_drain(const struct state *state, const struct child_rec
 static bool stays_with_data(const struct child_record *child)
 {
     const Brood__DataLocation *binding = child_binding(child);
-    return binding != NULL ? !binding->rebind : child->rare->save_error != NULL;
+    return binding != NULL ? !binding->rebind : copy_has_failed(child->rare->copy_state);
 }
 
 /* A sidecar is decided afterwards, by inherit_action. */

@@ -97,9 +97,8 @@ static void restore_files(struct state *state, struct child_record *next, uint64
     struct saved_files *files = saved_files_repeat(next->files, &version, state->stamp_ms);
     files_record_change(state, next->name, next->files, files);
     saved_files_set(&next->files, files);
-    next->copy_epoch = 0;
-    string_set(&next->rare->copy_on, NULL);
     child_forget_unsaved_files(next);
+    child_change_copy(next, COPY_REVOKED, 0, NULL);
 }
 
 static void discard(struct state *state, struct child_record *next)

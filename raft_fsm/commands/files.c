@@ -90,7 +90,7 @@ static bool covers_unsaved_files(const struct files_owner *owner, const Brood__C
     if (owner->unsaved_on == NULL) return true;
     if (save->has_epoch && save->epoch != unsaved_epoch(owner))
         return save->epoch > unsaved_epoch(owner);
-    if (save->is_final) return owner->save_error != NULL;
+    if (save->is_final) return copy_has_failed(owner->copy.state);
     return !save->has_epoch && is_assigned_to(owner, save->node) &&
            owner->child->assigned->saves_release != 0;
 }
@@ -191,8 +191,8 @@ static bool check_existing(const struct state *state, const Brood__ReplaceFiles 
     if (child_is_asleep(child) &&
         !worker_check_record(state, state_service_of(state, child), child_key(child), fault))
         return false;
-    const char *node = child_has_unsaved_files(child) ? child->rare->files_on : NULL;
-    if (child->rare->save_error != NULL) node = child->rare->copy_on;
+    const char *node = child_has_unsaved_files(child) ? child_files_on(child) : NULL;
+    if (copy_has_failed(child->rare->copy_state)) node = child_copy_on(child);
     if (node == NULL || command->abandon_data) return true;
     fault_set(fault, FAULT_CONFLICT, "/abandon_data", "'%s' has files on '%s' that are not saved",
               child->name, node);
@@ -278,9 +278,8 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
     trial_keep(next);
     replace_versions(state, next, command);
     record_replacement(state, next, command);
-    next->copy_epoch = 0;
-    string_set(&next->rare->copy_on, NULL);
     child_forget_unsaved_files(next);
+    child_change_copy(next, COPY_REVOKED, 0, NULL);
     if (next->rare->restore_error != NULL) string_set(&next->rare->worker_failure, NULL);
     string_set(&next->rare->restore_error, NULL);
     bool restarts = next->node != NULL && !next->want_down;
@@ -300,9 +299,9 @@ static bool has_other_use(const struct state *state, const char *node, const cha
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     if (child == NULL) return false;
     if (!child->spec->saved)
-        return child->rare->save_error == NULL && data_is_in_use(state, name, node);
-    return child->copy_epoch == 0 && child_has_unsaved_files(child) &&
-           g_str_equal(child->rare->files_on, node);
+        return !copy_has_failed(child->rare->copy_state) && data_is_in_use(state, name, node);
+    return !copy_is_issued(child->rare->copy_state) && child_has_unsaved_files(child) &&
+           g_str_equal(child_files_on(child), node);
 }
 
 static bool owes_report(const struct state *state, const char *node)
@@ -339,7 +338,7 @@ static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const c
     if (files_copy_is_valid(state, owner, node, copy->copy_epoch)) return VERDICT(CURRENT);
     if (!is_adopted) return VERDICT(KEEP);
     /* It may be newer than the recovered versions, or be all that a removed child has. */
-    if (state_index_is_lost(state, copy->copy_epoch) && owner->copy_epoch < copy->copy_epoch)
+    if (state_index_is_lost(state, copy->copy_epoch) && owner->copy.epoch < copy->copy_epoch)
         return VERDICT(KEEP);
     /* If the store has lost the newest version, a former copy may be all that is left of it. */
     if (saved_files_newest(owner->files).lost) return VERDICT(KEEP);
@@ -390,7 +389,7 @@ static bool is_damaged_binding(const struct state *state, const struct files_own
                                const char *node, const Brood__FilesCopy *copy)
 {
     if (!copy->set_aside || g_strcmp0(owner->unsaved_on, node) != 0) return false;
-    if (copy->copy_epoch != owner->copy_epoch) return false;
+    if (copy->copy_epoch != owner->copy.epoch) return false;
     Brood__FilesVersion newest = saved_files_newest(owner->files);
     return copy->epoch >= unsaved_epoch(owner) && copy->epoch < state->era.index &&
            files_version_is_later(copy->version, &newest);
@@ -416,11 +415,11 @@ static enum copy_news find_news(const struct state *state, const char *node,
     if (copy->epoch < unsaved_epoch(owner) || copy->epoch > state->index) return NEWS_NONE;
     if (copy->unsaved && copy->error != NULL) {
         g_autofree char *error = copy_bound_text(copy->error);
-        return g_strcmp0(error, owner->save_error) != 0 ? NEWS_UNSAVED : NEWS_NONE;
+        return g_strcmp0(error, owner->copy.error) != 0 ? NEWS_UNSAVED : NEWS_NONE;
     }
     uint64_t number = copy->version != NULL ? copy->version->number : 0;
     bool is_saved = !copy->unsaved && number == saved_files_newest(owner->files).number;
-    return is_saved && owner->save_error != NULL ? NEWS_SAVED : NEWS_NONE;
+    return is_saved && copy_has_failed(owner->copy.state) ? NEWS_SAVED : NEWS_NONE;
 }
 
 bool files_copy_has_news(const struct state *state, const char *node, const Brood__FilesCopy *copy)

@@ -341,7 +341,7 @@ bool check_node_is_dispensable(const struct state *state, const char *node, stru
 {
     g_autofree char *data = claims_describe_node(state, node);
     EACH_CHILD (child, walk_assigned(state, node, 0))
-        if (data == NULL && child->rare->save_error != NULL)
+        if (data == NULL && copy_has_failed(child->rare->copy_state))
             data = g_strdup_printf("the last save of %s has failed", child->name);
     if (data == NULL) return true;
     fault_set(fault, FAULT_CONFLICT, "/abandon_data",

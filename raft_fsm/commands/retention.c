@@ -4,6 +4,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts.h"
@@ -28,7 +29,7 @@ static void remove_departed_nodes(struct state *state)
     keep(expired, state->lease_parameters->unfenced_node);
     if (g_tree_nnodes(expired) == 0) return;
     EACH_CHILD (child, walk_children(state, NULL)) {
-        keep(expired, child->rare->files_on);
+        keep(expired, child_files_on(child));
         if (child->rare->data != NULL) keep(expired, child->rare->data->node);
         EACH_REPEATED (const Brood__Overlap, overlap, child->rare, overlaps)
             keep(expired, overlap->node);

@@ -3,6 +3,7 @@
 #include "lib/model/saved_files.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/snapshot/snapshot_fields.h"
+#include "raft_fsm/store/copy_state.h"
 
 /* struct key_record and SnapshotKey */
 #define KEY_FIELDS(COPY, to, from)                                                                 \
@@ -19,7 +20,7 @@
     COPY(to, from, worked_spec);                                                                   \
     COPY(to, from, exits_at_once);                                                                 \
     COPY(to, from, has_run);                                                                       \
-    COPY(to, from, has_files);                                                                     \
+    COPY(to, from, copy_state);                                                                    \
     COPY(to, from, is_deleted)
 
 void key_append(GByteArray *bytes, const Brood__KeyTable *head, const struct key_record *key)
@@ -66,8 +67,6 @@ static const char *check_key(const Brood__SnapshotKey *message)
     bool has_keys = message->kind == TABLE(SLEEPERS) || message->kind == TABLE(REMOVED_KEYS);
     if (has_keys && g_strcmp0(service, message->workload) != 0)
         return "a key does not have the name of a worker";
-    if ((message->has_files || message->copy_epoch != 0) && message->node == NULL)
-        return "a key has files, but no node";
     if (message->rare != NULL && message->rare->data != NULL)
         return "a key has its data location in the wrong field";
     if (message->stored != NULL && !stored_state_check(message->stored, &fault))
@@ -94,6 +93,10 @@ const char *key_restore(struct state *state, Brood__SnapshotKey *message)
     key->node = string_cache_get(state->strings, message->node);
     key->data = g_steal_pointer(&message->data);
     key->rare = g_steal_pointer(&message->rare);
+    if (!copy_is_consistent(key_file_copy(key))) {
+        key_unref(key);
+        return "the fields of a key's copy contradict its state";
+    }
     key_table_put(table, key);
     return NULL;
 }

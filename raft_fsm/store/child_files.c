@@ -21,19 +21,19 @@ static uint64_t key_files_id(const struct key_record *key)
 }
 
 /* Files that a disposable child has begun afresh on another node do not replace its versions. */
-static bool continues_versions(const struct saved_files *files, uint64_t copy_epoch)
+static bool is_unsaved(Brood__ChildRare__CopyState copy, const struct saved_files *files)
 {
-    return copy_epoch != 0 || !saved_files_has_versions(files);
+    return copy_has_files(copy) && (copy_is_issued(copy) || !saved_files_has_versions(files));
 }
 
 bool child_has_unsaved_files(const struct child_record *child)
 {
-    return child->rare->files_on != NULL && continues_versions(child->files, child->copy_epoch);
+    return is_unsaved(child->rare->copy_state, child->files);
 }
 
 bool key_has_unsaved_files(const struct key_record *key)
 {
-    return key->has_files && continues_versions(key->files, key->copy_epoch);
+    return is_unsaved(key->copy_state, key->files);
 }
 
 /* A location is also needed for shared storage, and for the rollback to a state directory. */
@@ -45,8 +45,7 @@ static bool is_only_for_files(const Brood__DataLocation *data)
 void child_forget_unsaved_files(struct child_record *next)
 {
     Brood__ChildRare *rare = next->rare;
-    string_set(&rare->files_on, NULL);
-    string_set(&rare->save_error, NULL);
+    child_change_copy(next, COPY_SETTLED, 0, NULL);
     if (!next->spec->saved || next->spec->has_shared || rare->data == NULL) return;
     rare->data->rebind = false;
     if (is_only_for_files(rare->data)) g_clear_pointer(&rare->data, message_free);
@@ -54,8 +53,7 @@ void child_forget_unsaved_files(struct child_record *next)
 
 void key_forget_unsaved_files(struct key_record *next)
 {
-    next->has_files = false;
-    if (next->rare != NULL) string_set(&next->rare->save_error, NULL);
+    key_change_copy(next, COPY_SETTLED, 0, NULL);
     if (is_only_for_files(next->data) && next->data->n_marks == 0)
         g_clear_pointer(&next->data, message_free);
 }
@@ -63,12 +61,11 @@ void key_forget_unsaved_files(struct key_record *next)
 struct files_owner child_as_files_owner(const struct child_record *child)
 {
     return (struct files_owner){
+        .name = child->name,
         .child = child,
         .files = child->files,
-        .copy_epoch = child->copy_epoch,
-        .copy_on = child->rare->copy_on,
-        .unsaved_on = child_has_unsaved_files(child) ? child->rare->files_on : NULL,
-        .save_error = child->rare->save_error,
+        .copy = child_file_copy(child),
+        .unsaved_on = child_has_unsaved_files(child) ? child->rare->copy_on : NULL,
         .data = child->rare->data,
     };
 }
@@ -82,13 +79,12 @@ static bool find_in_workload(const struct state *state, char *workload, const ch
         if (key == NULL || key_files_id(key) != files_id) continue;
         if (key->files == NULL && worker_name_key(name) == NULL) continue; /* it has only a state */
         *owner = (struct files_owner){
+            .name = key->name,
             .key = key,
             .table = table,
             .files = key->files,
-            .copy_epoch = key->copy_epoch,
-            .copy_on = key->copy_epoch != 0 ? key->node : NULL,
+            .copy = key_file_copy(key),
             .unsaved_on = key_has_unsaved_files(key) ? key->node : NULL,
-            .save_error = key->rare != NULL ? key->rare->save_error : NULL,
             .data = key->data,
         };
         return true;
@@ -120,8 +116,8 @@ bool files_copy_is_valid(const struct state *state, const struct files_owner *ow
                          const char *node, uint64_t copy_epoch)
 {
     const struct node_record *record = state_node(state, node);
-    if (record == NULL || copy_epoch == 0 || copy_epoch != owner->copy_epoch ||
-        g_strcmp0(owner->copy_on, node) != 0)
+    if (record == NULL || !copy_is_issued(owner->copy.state) || copy_epoch != owner->copy.epoch ||
+        strcmp(owner->copy.node, node) != 0)
         return false;
     /* An agent with another id gets a new record, and its disk may hold an old copy. */
     if (record->create_index <= copy_epoch) return true;
@@ -131,6 +127,12 @@ bool files_copy_is_valid(const struct state *state, const struct files_owner *ow
         return true;
     if (owner->child != NULL && g_strcmp0(owner->child->node, node) == 0) return true;
     return owner->unsaved_on != NULL && data_is_on(owner->data, record);
+}
+
+bool files_have_valid_copy(const struct state *state, const struct files_owner *owner)
+{
+    return copy_is_issued(owner->copy.state) &&
+           files_copy_is_valid(state, owner, owner->copy.node, owner->copy.epoch);
 }
 
 bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,
@@ -148,7 +150,7 @@ bool files_may_read(const struct state *state, const char *node, const char *nam
     struct files_owner owner;
     if (child == NULL || g_strcmp0(child->node, node) != 0) return false;
     if (!state_find_files(state, name, files_id, &owner) ||
-        !files_copy_is_valid(state, &owner, node, owner.copy_epoch))
+        !files_copy_is_valid(state, &owner, node, owner.copy.epoch))
         return false;
     /* After a recovery, only the node's own word says that it was given the child. */
     if (state_index_is_lost(state, child->epoch)) {

@@ -12,7 +12,7 @@
 #define BROOD_RAFT_FSM_STORE_CHILD_FILES_H
 
 #include "lib/model/saved_files.h"
-#include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/copy_state.h"
 
 /* The index at which the child was created, unless it has inherited or was given its files. */
 uint64_t child_files_id(const struct child_record *child);
@@ -21,14 +21,13 @@ bool key_has_unsaved_files(const struct key_record *key);
 
 /* A view of the record that owns some files. Its pointers are borrowed until the state changes. */
 struct files_owner {
+    const char *name;
     const struct child_record *child; /* exactly one of these two is set */
     const struct key_record *key;
     struct key_table *table; /* of `key` */
     const struct saved_files *files;
-    uint64_t copy_epoch;
-    const char *copy_on;    /* the node to which that was issued, or NULL */
+    struct file_copy copy;
     const char *unsaved_on; /* the node that has its unsaved files, or NULL */
-    const char *save_error;
     const Brood__DataLocation *data;
 };
 struct files_owner child_as_files_owner(const struct child_record *child);
@@ -38,6 +37,8 @@ bool state_find_files(const struct state *state, const char *name, uint64_t file
 /* Whether the copy that `node` made under `copy_epoch` is the valid one. */
 bool files_copy_is_valid(const struct state *state, const struct files_owner *owner,
                          const char *node, uint64_t copy_epoch);
+/* Whether any node has a valid copy. */
+bool files_have_valid_copy(const struct state *state, const struct files_owner *owner);
 
 /* Whether a version has the object, even one of a removed child that may come back. */
 bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,

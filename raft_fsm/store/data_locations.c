@@ -78,7 +78,7 @@ bool data_is_in_use(const struct state *state, const char *name, const char *nod
         if (g_strcmp0(child->rare->runs[i]->node, node) == 0) return true;
     return g_strcmp0(child->node != NULL ? child->node : child->previous_node, node) == 0 ||
            g_strcmp0(child->rare->move_to, node) == 0 ||
-           g_strcmp0(child->rare->copy_on, node) == 0 ||
+           g_strcmp0(child_copy_on(child), node) == 0 ||
            (child->rare->data != NULL && strcmp(child->rare->data->node, node) == 0);
 }
 
@@ -199,16 +199,19 @@ static bool is_unbound_on_purpose(const struct spec *spec)
     return message->has_files && message->files == FILES(DISPOSABLE);
 }
 
+void data_record_left_behind(struct state *state, const struct child_record *next)
+{
+    const char *data_on = next->rare->data != NULL ? next->rare->data->node : NULL;
+    if (next->spec->bound) record_left_behind(state, next, "its data stays", data_on);
+    else if (has_local_data(next))
+        record_left_behind(state, next, "its state directory and BROOD_DATA_DIR stay", data_on);
+    else record_left_behind(state, next, "its files in BROOD_DATA_DIR stay", child_files_on(next));
+}
+
 void data_follow_assignment(struct state *state, struct child_record *next)
 {
     const struct node_record *node = state_node(state, next->node);
     const Brood__DataLocation *data = next->rare->data;
-    const char *data_on = data != NULL ? data->node : NULL;
-    if (next->spec->bound) record_left_behind(state, next, "its data stays", data_on);
-    else if (has_local_data(next))
-        record_left_behind(state, next, "its state directory and BROOD_DATA_DIR stay", data_on);
-    else record_left_behind(state, next, "its files in BROOD_DATA_DIR stay", next->rare->files_on);
-    if (g_strcmp0(next->rare->files_on, next->node) != 0) string_set(&next->rare->files_on, NULL);
     bool is_rebind = data != NULL && data->rebind, moves = is_rebind || !data_is_on(data, node);
     if (moves && (next->spec->bound || next->spec->has_state || next->spec->has_shared))
         relocate(next, node, state->index);
@@ -222,9 +225,9 @@ bool data_set_rebind(const struct state *state, struct child_record *next, const
                      bool rebinds)
 {
     /* The final save of a running child may fail too. */
-    if (rebinds && next->spec->saved && next->node != NULL && next->rare->save_error != NULL &&
-        child_binding(next) == NULL) {
-        string_set(&next->rare->files_on, next->node);
+    if (rebinds && next->spec->saved && next->node != NULL &&
+        copy_has_failed(next->rare->copy_state) && child_binding(next) == NULL) {
+        child_change_copy(next, COPY_FILES_KEPT, 0, NULL);
         data_locate_unsaved(&next->rare->data, state_node(state, next->node), next->epoch - 1);
     }
     rebinds =
@@ -242,9 +245,9 @@ bool data_set_rebind(const struct state *state, struct child_record *next, const
 static void follow_unsaved_files(const struct state *state, struct child_record *next)
 {
     if (!child_has_unsaved_files(next)) return;
-    const struct node_record *node = state_node(state, next->rare->files_on);
+    const struct node_record *node = state_node(state, child_files_on(next));
     const Brood__DataLocation *data = next->rare->data;
-    bool is_located = data != NULL && strcmp(data->node, next->rare->files_on) == 0;
+    bool is_located = data != NULL && strcmp(data->node, child_files_on(next)) == 0;
     if (node == NULL || (!is_located && node->create_index > next->epoch))
         child_forget_unsaved_files(next);
     else if (!is_located) data_locate_unsaved(&next->rare->data, node, next->epoch);
@@ -260,8 +263,8 @@ void data_follow_spec(const struct state *state, struct child_record *next)
         return;
     }
     /* If all of its files are saved, any node can restore them. */
-    if (next->node == NULL && next->rare->files_on == NULL &&
-        (next->copy_epoch != 0 || next->files != NULL))
+    if (next->node == NULL && !copy_has_files(next->rare->copy_state) &&
+        (copy_is_issued(next->rare->copy_state) || next->files != NULL))
         return;
     bool has_started = next->started_at_ms != 0;
     const char *last = next->node == NULL && has_started ? next->previous_node : next->node;
@@ -287,10 +290,12 @@ static const char *storage_warning(const struct child_record *child,
     return is_known ? status->runner->storage_warning : child->assigned->storage_warning;
 }
 
-/* Files that are being saved are not tied to the node. */
+/* Files that are being saved are not tied to the node. Nor are those of a removed process whose
+ * successor has inherited a copy on another node. */
 static bool keeps_unsaved_files(const struct child_record *child, const Brood__ChildStatus *status)
 {
-    return status->keeps_files && child->assigned->saves_release == 0;
+    return status->keeps_files && child->assigned->saves_release == 0 &&
+           strcmp(child_copy_on(child) ?: child->node, child->node) == 0;
 }
 
 bool data_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
@@ -298,7 +303,7 @@ bool data_has_changes(const struct child_record *child, const Brood__ChildStatus
     if (g_strcmp0(storage_warning(child, status), child->assigned->storage_warning) != 0)
         return true;
     return has_new_marks(child, status) ||
-           (keeps_unsaved_files(child, status) && child->rare->files_on == NULL);
+           (keeps_unsaved_files(child, status) && !copy_has_files(child->rare->copy_state));
 }
 
 void data_apply_status(struct child_record *next, const Brood__ChildStatus *status)
@@ -308,8 +313,9 @@ void data_apply_status(struct child_record *next, const Brood__ChildStatus *stat
     g_autofree char *warning = g_strdup(storage_warning(next, status));
     string_set(&next->assigned->storage_warning, warning);
     if (data != NULL && status->has_started_at) data->provisional = false;
-    if (next->assigned->saves_release == 0 && (status->keeps_files || status->ended))
-        string_set(&next->rare->files_on, status->keeps_files ? next->node : NULL);
+    if (keeps_unsaved_files(next, status)) child_change_copy(next, COPY_FILES_KEPT, 0, NULL);
+    else if (next->assigned->saves_release == 0 && status->ended)
+        child_change_copy(next, COPY_FILES_GONE, 0, NULL);
 }
 
 /* A start time alone does not prove that: an agent may die before it records one. */
@@ -502,10 +508,10 @@ const char *data_check_invariants(const struct state *state)
         if (child->spec->bound && stays &&
             !data_is_on(child->rare->data, state_node(state, child->node)))
             return "a bound child is not on the node that has its data";
-        if (child->removing && (child->files != NULL || child->copy_epoch != 0))
+        if (child->removing && (child->files != NULL || child_copy_on(child) != NULL))
             return "a child that is being removed owns saved files";
-        if ((child->copy_epoch != 0) != (child->rare->copy_on != NULL))
-            return "a copy epoch was issued to no node";
+        if (!copy_is_consistent(child_file_copy(child)))
+            return "the fields of a child's copy contradict its state";
         if (child->assigned->saves_release != 0 && child->assigned->files == NULL)
             return "an assignment saves files, but has no copy";
         if (g_hash_table_contains(state->retained->by_name, child->name))

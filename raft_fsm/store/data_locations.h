@@ -42,7 +42,9 @@ const Brood__DataLocation *data_retained(const struct state *state, const char *
 
 /* ---- For raft_fsm/ alone. `next` is an edited copy, which the caller stores. */
 
-/* It has just been assigned to next->node. Adds an event if that leaves data behind. */
+/* Both are called when it has been assigned to next->node. The first adds an event if that leaves
+ * data behind. */
+void data_record_left_behind(struct state *state, const struct child_record *next);
 void data_follow_assignment(struct state *state, struct child_record *next);
 /* Requests or cancels a rebind to `node`, which may be NULL. A child without a location
  * needs one to get a state directory apart from another child's. Returns whether one is pending. */

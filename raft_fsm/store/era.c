@@ -5,6 +5,7 @@
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "lib/model/saved_files.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/worker_places.h"
@@ -114,7 +115,7 @@ static bool has_its_files(const struct state *state, const struct child_record *
     if (state_has_adopted_files(state)) return true;
     if (!is_saved && !(child->is_worker && child->spec->bound && child->rare->data == NULL))
         return true;
-    const char *copy_on = child->rare->copy_on;
+    const char *copy_on = child_copy_on(child);
     const struct node_record *own = copy_on != NULL ? state_node(state, copy_on) : NULL;
     if (child_is_found(child) && state->era.store_reviewed && own != NULL &&
         own->files_report != FILES_REPORT(AWAITED))

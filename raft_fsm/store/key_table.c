@@ -33,6 +33,12 @@ struct key_record *key_copy(const struct key_record *key)
     return copy;
 }
 
+Brood__ChildRare *key_edit_rare(struct key_record *key)
+{
+    if (key->rare == NULL) key->rare = message_new(&brood__child_rare__descriptor);
+    return key->rare;
+}
+
 void key_discard_state(struct key_record *key)
 {
     g_autoptr(stored_state_scope) stored = key->stored;
@@ -112,8 +118,8 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
     case KEYS_HEALTHY: return key->incarnation > 0 && key_failure(key) == NULL;
     case KEYS_FAILING: return is_failing(key);
     case KEYS_WITH_FILE_ERROR:
-        return key->rare != NULL &&
-               (key->rare->save_error != NULL || key->rare->restore_error != NULL);
+        return copy_has_failed(key->copy_state) ||
+               (key->rare != NULL && key->rare->restore_error != NULL);
     case KEYS_ON_TRIAL: return key->rare != NULL && key->rare->trial != NULL;
     case KEYS_WITH_RECEIPTS: return stored_state_receipt_bytes(key->stored) > 0;
     case KEYS_WITHOUT_ALARM: return key->wake_at_ms == 0;
@@ -164,8 +170,9 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
     if (key_has_unsaved_files(key) && (key->data == NULL || !key->data->rebind))
         count_in_set(table->unsaved, key->node, key, one_more);
     if (key->data != NULL) count_in(table->by_node, g_strdup(key->data->node), one_more);
-    else if (key->has_files) count_in(table->by_node, g_strdup(key->node), one_more);
-    else if (key->copy_epoch != 0 && key->files != NULL)
+    else if (copy_has_files(key->copy_state))
+        count_in(table->by_node, g_strdup(key->node), one_more);
+    else if (copy_is_issued(key->copy_state) && key->files != NULL)
         count_in(table->copies, g_strdup(key->node), one_more);
 }
 

@@ -11,6 +11,8 @@
 /* A record with all other fields zero. It may be edited until it is put into a table. */
 struct key_record *key_record_new(const char *name);
 struct key_record *key_copy(const struct key_record *key);
+/* The rare fields of a record that is being edited, which gets them if it has none. */
+Brood__ChildRare *key_edit_rare(struct key_record *key);
 /* Deletes the state and the alarm of a record that is being edited. */
 void key_discard_state(struct key_record *key);
 /* Any thread. */

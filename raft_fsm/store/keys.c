@@ -130,7 +130,6 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     MESSAGE_BORROW(&kept, joined, rare);
     MESSAGE_BORROW(&kept, parameters, rare);
     kept.parameters_index = rare->parameters_index;
-    kept.save_error = rare->save_error;
     kept.restore_error = rare->restore_error;
     if (rare->killed_index > worker->epoch) {
         kept.killed_index = rare->killed_index;
@@ -146,16 +145,10 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     bool is_needed = kept.worker_failure != NULL || kept.failed_ms != 0 ||
                      kept.stopped_by_supervisor || kept.move_to != NULL || kept.recovery != NULL ||
                      kept.conflict_state != NULL || kept.n_joined > 0 || kept.killed_index != 0 ||
-                     kept.incident != NULL || kept.n_parameters > 0 || kept.save_error != NULL ||
-                     kept.restore_error != NULL || kept.trial != NULL;
+                     kept.incident != NULL || kept.n_parameters > 0 ||
+                     copy_has_failed(rare->copy_state) || kept.restore_error != NULL ||
+                     kept.trial != NULL;
     return is_needed ? message_copy(&kept.base) : NULL;
-}
-
-static const char *last_node(const struct child_record *worker)
-{
-    if (worker->copy_epoch != 0) return worker->rare->copy_on;
-    if (worker->node != NULL) return worker->node;
-    return worker->rare->files_on != NULL ? worker->rare->files_on : worker->previous_node;
 }
 
 void sleeper_store(struct state *state, const struct child_record *worker)
@@ -176,11 +169,10 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     key->has_run = worker->has_run;
     key->stored = stored_state_ref(worker->stored);
     key->files = saved_files_ref(worker->files);
-    key->copy_epoch = worker->copy_epoch;
     key->wake_at_ms = sleeper_wake_at_ms(state, worker->stored);
-    key->node = string_cache_get(state->strings, last_node(worker));
-    key->has_files = worker->rare->files_on != NULL;
+    key->node = string_cache_get(state->strings, worker->rare->copy_on ?: worker->node ?: worker->previous_node);
     key->rare = lasting_rare_fields(state, worker);
+    key_take_copy(key, child_file_copy(worker));
     if (worker->rare->data != NULL) {
         key->data = message_copy(&worker->rare->data->base);
         if (worker->node != NULL) key->data->provisional = false; /* it may have started */
@@ -253,9 +245,7 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     }
     next->previous_node = shared_string_ref(key->node);
     next->files = saved_files_ref(key->files);
-    next->copy_epoch = key->copy_epoch;
-    if (key->copy_epoch != 0) string_set(&next->rare->copy_on, key->node);
-    if (key->has_files) string_set(&next->rare->files_on, key->node);
+    child_take_copy(next, key_file_copy(key));
     if (key->data != NULL) next->rare->data = message_copy(&key->data->base);
     data_follow_spec(state, next);
     follow_recovery(state, table, next);

@@ -33,9 +33,9 @@ struct key_record {
     uint32_t number; /* see dynamic_users.h */
     bool exits_at_once;
     bool has_run;
-    bool has_files;  /* on `node`, which are not saved */
-    bool is_deleted; /* only `stored` and `used_ms` are left: see key_table_keep_receipts */
-    char name[];     /* of the worker */
+    uint8_t copy_state; /* of its files on `node`: see copy_state.h */
+    bool is_deleted;    /* only `stored` and `used_ms` are left: see key_table_keep_receipts */
+    char name[];        /* of the worker */
 };
 /* The key itself. */
 const char *key_text(const struct key_record *key);

@@ -89,25 +89,21 @@ static void file_table(struct state *state, struct key_table *table, const struc
 static bool has_files_to_keep(const struct child_record *child)
 {
     return saved_files_has_versions(child->files) ||
-           (child->spec->saved && (child->copy_epoch != 0 || child_has_unsaved_files(child)));
+           (child->spec->saved && (child_copy_on(child) != NULL || child_has_unsaved_files(child)));
 }
 
 /* A record that is not a key has `files` even without versions, because they carry the id. */
 static void copy_files_of_child(struct key_record *record, const struct child_record *child)
 {
-    const Brood__ChildRare *rare = child->rare;
     record->files =
         child->files != NULL ? saved_files_ref(child->files) : saved_files_new(child->create_index);
     record->release = child->release;
     record->epoch = child->epoch;
-    record->copy_epoch = child->copy_epoch;
-    record->has_files = child_has_unsaved_files(child);
-    shared_string_set(&record->node, record->has_files ? rare->files_on : rare->copy_on);
+    bool is_unsaved = child_has_unsaved_files(child);
+    if (is_unsaved || child_copy_on(child) != NULL) key_take_copy(record, child_file_copy(child));
+    if (!is_unsaved) key_change_copy(record, COPY_SETTLED, 0, NULL);
     if (child->spec->saved && child_binding(child) != NULL)
-        record->data = message_copy(&rare->data->base);
-    if (!record->has_files || rare->save_error == NULL) return;
-    record->rare = message_new(&brood__child_rare__descriptor);
-    record->rare->save_error = g_strdup(rare->save_error);
+        record->data = message_copy(&child->rare->data->base);
 }
 
 void removed_data_keep(struct state *state, const struct workload *workload,
@@ -127,8 +123,7 @@ void removed_data_keep(struct state *state, const struct workload *workload,
     record->stored = stored_state_ref(child->stored);
     if (has_files_to_keep(child)) copy_files_of_child(record, child);
     if (child->rare->trial != NULL) {
-        if (record->rare == NULL) record->rare = message_new(&brood__child_rare__descriptor);
-        record->rare->trial = message_copy(&child->rare->trial->base);
+        key_edit_rare(record)->trial = message_copy(&child->rare->trial->base);
         record->rare->trial->spec = 0; /* whichever spec returns, it gets the earlier data */
     }
     const struct spec *spec = workload->wanted->spec;
@@ -186,10 +181,7 @@ static void inherit_files(const struct state *state, struct child_record *next,
 {
     Brood__ChildRare *rare = next->rare;
     saved_files_set(&next->files, saved_files_ref(record->files));
-    next->copy_epoch = record->copy_epoch;
-    string_set(&rare->copy_on, record->copy_epoch != 0 ? record->node : NULL);
-    string_set(&rare->files_on, record->has_files ? record->node : NULL);
-    string_set(&rare->save_error, record->rare != NULL ? record->rare->save_error : NULL);
+    child_take_copy(next, key_file_copy(record));
     if (next->node == NULL) {
         shared_string_set(&next->previous_node, record->node);
         next->epoch = record->epoch;

@@ -106,7 +106,7 @@ struct child_record {
     struct prefetch *prefetch;   /* NULL, unless an older generation is still running */
     struct stored_state *stored; /* NULL: none */
     struct saved_files *files;   /* its versions; NULL: none */
-    uint64_t copy_epoch;         /* see child_files.h */
+    uint64_t copy_epoch;         /* see copy_state.h */
     uint64_t generation;
     uint64_t spec_ms; /* steady time at which this generation was made */
     uint64_t create_index, modify_index;

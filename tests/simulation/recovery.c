@@ -103,9 +103,9 @@ static void review_store(void *data)
 static void give_up_lost_files(const struct child_record *child)
 {
     if (!child_has_unsaved_files(child) || child->rare->restore_error == NULL) return;
-    if (!node_named(child->rare->files_on)->disk.has_lost_power && objects_have_survived()) return;
+    if (!node_named(child_files_on(child))->disk.has_lost_power && objects_have_survived()) return;
     Brood__Command *command =
-        workload_child(child->name, BROOD__CHILD_REQUEST__KIND__MOVE, child->rare->files_on);
+        workload_child(child->name, BROOD__CHILD_REQUEST__KIND__MOVE, child_files_on(child));
     MESSAGE_SET(command->child_request, rebind, true);
     workload_submit(command, NULL, NULL);
 }

@@ -267,14 +267,14 @@ static const char *handoff_failure(const struct child_record *child)
 /* Whether a failed save has made the child start on its old node again, after the index `since`. */
 static bool has_returned_unsaved(const struct child_record *child, uint64_t since)
 {
-    return child->epoch > since && child->rare->save_error != NULL &&
-           child_has_unsaved_files(child) && g_strcmp0(child->node, child->rare->files_on) == 0;
+    return child->epoch > since && copy_has_failed(child->rare->copy_state) &&
+           child_has_unsaved_files(child) && g_strcmp0(child->node, child_files_on(child)) == 0;
 }
 
 /* The user may be about to give up the machine that has the only copy. */
 static void evaluate_final_save(struct evaluation *evaluation, const struct child_record *child)
 {
-    if (child->node != NULL || child->rare->save_error == NULL) return;
+    if (child->node != NULL || !copy_has_failed(child->rare->copy_state)) return;
     evaluation_find(evaluation, OUTCOME(FAILED), 0,
                     "%s has stopped, but its files could not be saved: %s", child->name,
                     child->rare->save_error);

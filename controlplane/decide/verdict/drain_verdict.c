@@ -5,6 +5,7 @@
 #include "controlplane/decide/verdict/evaluation.h"
 #include "lib/base/message.h"
 #include "raft_fsm/child/surge.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
@@ -28,7 +29,7 @@ static bool record_if_bound(struct evaluation *evaluation, const struct child_re
 {
     const Brood__DataLocation *binding = child_binding(child);
     if (binding == NULL || binding->rebind || !child_wants_to_run(child)) return false;
-    if (child->rare->save_error != NULL)
+    if (copy_has_failed(child->rare->copy_state))
         evaluation_note(evaluation, "%s is not moved, because its save has failed: %s", child->name,
                         child->rare->save_error);
     else
@@ -137,7 +138,7 @@ static void evaluate_evicted(const struct child_record *child, struct evaluation
     } else if (child_waiting_for(child) == WAITING_FOR(PLACEMENT)) {
         record_if_bound(evaluation, child);
         evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s has not been placed yet", child->name);
-    } else if (child->rare->save_error != NULL && !child_wants_to_run(child)) {
+    } else if (copy_has_failed(child->rare->copy_state) && !child_wants_to_run(child)) {
         evaluation_find(evaluation, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
                         "%s is empty, but the files of %s are not saved: %s", child->previous_node,
                         child->name, child->rare->save_error);
@@ -232,7 +233,7 @@ void evaluate_stranded_keys(struct evaluation *evaluation, const char *event, ui
         EACH_POINTER (const struct stranded_keys, keys, stranded) {
             if (!have_needed_node(state, keys, node)) continue;
             evaluation_note(evaluation, "%s: %s", keys->first->name, keys->text);
-            if (keys->first->rare->save_error != NULL)
+            if (copy_has_failed(keys->first->rare->copy_state))
                 evaluation_note(evaluation, "%s is not moved, because its save has failed: %s",
                                 keys->first->name, keys->first->rare->save_error);
             evaluation_find(evaluation, OUTCOME(UNPLACED), grace_ms, "%s %s, but %s cannot wake",

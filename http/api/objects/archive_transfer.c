@@ -63,7 +63,7 @@ static char *describe_unsaved(const struct archive_transfer *transfer,
     }
     if (child_has_unsaved_files(child))
         return g_strdup_printf("'%s' has files on '%s' that are not saved", child->name,
-                               child->rare->files_on);
+                               child_files_on(child));
     if (child->spec->saved || !saved_files_has_versions(child->files)) return NULL;
     return g_strdup_printf("the files of '%s' are no longer saved", child->name);
 }

@@ -11,6 +11,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_child_map.c \
 	tests/unit/raft_fsm/test_children.c \
 	tests/unit/raft_fsm/test_cluster.c \
+	tests/unit/raft_fsm/test_copy_state.c \
 	tests/unit/raft_fsm/test_defects.c \
 	tests/unit/raft_fsm/era_rig.c tests/unit/raft_fsm/era_rig.h \
 	tests/unit/raft_fsm/test_era.c \
