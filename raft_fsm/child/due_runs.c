@@ -14,39 +14,28 @@
 #define LATENESS_TOLERATED_MS 60000
 #define ERROR_RETRY_MS 60000
 
-#define REASON_RECOVERED                                                                           \
-    "the cluster was recovered from an older copy, and this run may already have happened"
-
 /* ----------------------------------------------------------------- outcomes */
 
-static void omit(struct state *state, struct child_record *next, const struct omission *omission)
-{
-    Brood__ScheduleRecord *record = next->rare->schedule;
-    if (omission->state == RUN(SKIPPED)) record->skipped += omission->count;
-    else record->missed += omission->count;
-    run_omit(state, next, omission);
-}
-
 static void omit_one(struct state *state, struct child_record *next, uint64_t due_at_ms,
-                     Brood__Run__State outcome, const char *reason)
+                     Brood__ChildRare__Omission cause)
 {
-    omit(state, next, &(struct omission){outcome, due_at_ms, due_at_ms, 1, reason});
+    run_omit(state, next, &(struct omission){cause, due_at_ms, due_at_ms, 1});
 }
 
-/* Why no due time starts a run at present; NULL if one can. */
-static const char *suspension_of(const struct child_record *child)
+/* Why no due time starts a run at present, if that is so. */
+static Brood__ChildRare__Omission suspension_of(const struct child_record *child)
 {
-    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) return "the job was stopped";
-    return child->rare->schedule->paused ? "the schedule was paused" : NULL;
+    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) return OMISSION(JOB_STOPPED);
+    return child->rare->schedule->paused ? OMISSION(SCHEDULE_PAUSED) : OMISSION(NOT_OMITTED);
 }
 
-/* Why the overlap policy allows no further run at present; NULL if it allows one. */
-static const char *overlap_refusal(const struct child_record *child,
-                                   const Brood__Schedule *schedule)
+/* Why the overlap policy allows no further run at present, if that is so. */
+static Brood__ChildRare__Omission overlap_refusal(const struct child_record *child,
+                                                  const Brood__Schedule *schedule)
 {
-    if (child_current_run(child) == NULL) return NULL;
-    if (schedule->overlap == OVERLAP(SKIP)) return "the previous run had not ended";
-    return child_queued_run(child) != NULL ? "another run was already queued" : NULL;
+    if (child_current_run(child) == NULL) return OMISSION(NOT_OMITTED);
+    if (schedule->overlap == OVERLAP(SKIP)) return OMISSION(RUN_OPEN);
+    return child_queued_run(child) != NULL ? OMISSION(RUN_QUEUED) : OMISSION(NOT_OMITTED);
 }
 
 /* How long after its due time a run may start. `missed: skip` does not shorten the wait for the
@@ -75,16 +64,12 @@ static void begin(struct state *state, struct child_record *next, const Brood__S
 static void handle_older(struct state *state, struct child_record *next,
                          const Brood__AdvanceSchedules__Item *item)
 {
-    struct omission omission = {RUN(MISSED), item->older_first_at, item->older_last_at,
-                                item->older_count,
-                                "the leader did not start the run before the next run was due"};
-    if (item->older_first_at <= next->rare->schedule->unknown_until_at) {
-        omission.reason = REASON_RECOVERED;
-    } else if (suspension_of(next) != NULL) {
-        omission.state = RUN(SKIPPED);
-        omission.reason = suspension_of(next);
-    }
-    omit(state, next, &omission);
+    struct omission omission = {suspension_of(next), item->older_first_at, item->older_last_at,
+                                item->older_count};
+    if (item->older_first_at <= next->rare->schedule->unknown_until_at)
+        omission.cause = OMISSION(RECOVERED);
+    if (omission.cause == OMISSION(NOT_OMITTED)) omission.cause = OMISSION(NEXT_DUE);
+    run_omit(state, next, &omission);
 }
 
 /* Whether this due time already has a run. Possible only after rewind_to_present. */
@@ -95,25 +80,24 @@ static bool has_run(const struct child_record *child, uint64_t due_at_ms)
     return false;
 }
 
+static Brood__ChildRare__Omission find_omission(const struct state *state,
+                                                const struct child_record *child,
+                                                const Brood__Schedule *schedule, uint64_t due_at_ms)
+{
+    if (due_at_ms <= child->rare->schedule->unknown_until_at) return OMISSION(RECOVERED);
+    if (has_run(child, due_at_ms)) return OMISSION(RAN_EARLY);
+    if (suspension_of(child) != OMISSION(NOT_OMITTED)) return suspension_of(child);
+    if (state->stamp_ms > due_at_ms + lateness_allowed_ms(schedule, false))
+        return OMISSION(PAST_DEADLINE);
+    return overlap_refusal(child, schedule);
+}
+
 static void handle_newest(struct state *state, struct child_record *next, uint64_t due_at_ms)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    const char *suspension = suspension_of(next), *overlap = overlap_refusal(next, spec->schedule);
-    if (due_at_ms <= next->rare->schedule->unknown_until_at) {
-        omit_one(state, next, due_at_ms, RUN(MISSED), REASON_RECOVERED);
-    } else if (has_run(next, due_at_ms)) {
-        omit_one(state, next, due_at_ms, RUN(SKIPPED),
-                 "this run was already started earlier, when the leader's clock was ahead");
-    } else if (suspension != NULL) {
-        omit_one(state, next, due_at_ms, RUN(SKIPPED), suspension);
-    } else if (state->stamp_ms > due_at_ms + lateness_allowed_ms(spec->schedule, false)) {
-        omit_one(state, next, due_at_ms, RUN(MISSED),
-                 "the leader did not start the run before its deadline");
-    } else if (overlap != NULL) {
-        omit_one(state, next, due_at_ms, RUN(SKIPPED), overlap);
-    } else {
-        begin(state, next, spec->schedule, due_at_ms);
-    }
+    Brood__ChildRare__Omission cause = find_omission(state, next, spec->schedule, due_at_ms);
+    if (cause == OMISSION(NOT_OMITTED)) begin(state, next, spec->schedule, due_at_ms);
+    else omit_one(state, next, due_at_ms, cause);
 }
 
 static void mark_handled(Brood__ScheduleRecord *record, uint64_t due_at_ms)
@@ -126,7 +110,7 @@ static void mark_handled(Brood__ScheduleRecord *record, uint64_t due_at_ms)
  * allows. The agent ends the run after that. */
 static bool expects_success(const struct child_record *child)
 {
-    if (suspension_of(child) != NULL) return false;
+    if (suspension_of(child) != OMISSION(NOT_OMITTED)) return false;
     if (child->state != BROOD__CHILD_STATE__RUNNING) return true;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
     return spec->time_limit_ms == 0;
@@ -171,8 +155,7 @@ void schedule_reset(struct state *state, struct child_record *next)
 {
     Brood__ScheduleRecord *record = next->rare->schedule;
     if (record != NULL && record->next_due_at != 0 && record->next_due_at <= state->stamp_ms) {
-        omit_one(state, next, record->next_due_at, RUN(MISSED),
-                 "the schedule was changed before a leader started the run");
+        omit_one(state, next, record->next_due_at, OMISSION(SCHEDULE_CHANGED));
         mark_handled(record, record->next_due_at);
     }
     if (!next->spec->scheduled) {
@@ -211,9 +194,10 @@ static bool check_trigger(const struct child_record *child, struct fault *fault)
         fault_set(fault, FAULT_CONFLICT, "", "'%s' is stopped", child->name);
         return fault_advise(fault, ADVICE_START_FIRST, child->name, NULL);
     }
-    const char *refusal = overlap_refusal(child, spec->schedule);
-    if (refusal == NULL) return true;
-    return fault_set(fault, FAULT_CONFLICT, "", "'%s' was not triggered: %s", child->name, refusal);
+    Brood__ChildRare__Omission refusal = overlap_refusal(child, spec->schedule);
+    if (refusal == OMISSION(NOT_OMITTED)) return true;
+    return fault_set(fault, FAULT_CONFLICT, "", "'%s' was not triggered: %s", child->name,
+                     omission_reason(refusal));
 }
 
 bool check_schedule_request(const struct child_record *child, Brood__ChildRequest__Kind kind,
@@ -291,7 +275,7 @@ void schedules_begin_era(struct state *state)
         struct child_record *next = child_copy(children->pdata[i]);
         Brood__ScheduleRecord *record = next->rare->schedule;
         record->unknown_until_at = MAX(record->unknown_until_at, state->stamp_ms);
-        runs_cancel_waiting(state, next, REASON_RECOVERED);
+        runs_cancel_waiting(state, next, omission_reason(OMISSION(RECOVERED)));
         child_store(state, next, "schedule");
     }
 }

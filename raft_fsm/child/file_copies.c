@@ -18,13 +18,16 @@ char *copy_bound_text(const char *text)
     return g_utf8_make_valid(text, (gssize)strnlen(text, TEXT_BYTES_MAX));
 }
 
-char *copy_describe_set_aside(const char *node)
+void copy_record_set_aside(struct state *state, struct child_record *next, const char *node)
 {
-    g_autofree char *text = g_strdup_printf(
+    g_autofree char *what = g_strdup_printf(
         "'%s' has set aside changes to its files that were never saved, and it continues without "
         "them",
         node);
-    return advice_append(text, ADVICE_LIST_DATA, node, NULL);
+    g_autofree char *text = advice_append(what, ADVICE_LIST_DATA, node, NULL);
+    child_record_incident(state, next, text);
+    string_set(&next->rare->set_aside_on, node);
+    state_record_child(state, next, "data_left_behind", text);
 }
 
 /* Whether the child still has the files and the copy epoch with which it was assigned. */
@@ -148,8 +151,7 @@ static char *reported_restore_error(const struct child_record *child,
 static bool has_newly_set_aside(const struct child_record *child, const Brood__ChildStatus *status)
 {
     if (status->saves == NULL || status->saves->set_aside == NULL) return false;
-    g_autofree char *text = copy_describe_set_aside(child->node);
-    return g_strcmp0(child->rare->incident, text) != 0;
+    return g_strcmp0(child->rare->set_aside_on, child->node) != 0;
 }
 
 static bool saves_valid_copy(const struct child_record *child)
@@ -188,10 +190,7 @@ void copy_apply_status(struct state *state, struct child_record *next,
      */
     if (next->rare->copy_state == FILE_COPY(FAILING) && !saved_files_has_versions(next->files))
         child_record_unsaved(state, next, next->epoch - 1, save_error);
-    if (!has_newly_set_aside(next, status)) return;
-    g_autofree char *text = copy_describe_set_aside(next->node);
-    child_record_incident(state, next, text);
-    state_record_child(state, next, "data_left_behind", text);
+    if (has_newly_set_aside(next, status)) copy_record_set_aside(state, next, next->node);
 }
 
 /* -------------------------------------------------------- the end of an assignment */

@@ -19,6 +19,8 @@ void copy_adopt_assignment(struct state *state, struct child_record *next,
 bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
 void copy_apply_status(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status);
+/* Records the incident and the event that `node` has set aside its unsaved changes. */
+void copy_record_set_aside(struct state *state, struct child_record *next, const char *node);
 /* Its assignment is about to end. `status` is the last one, or NULL if the node is gone. If the
  * files belong to another record, that one is changed at once. */
 void copy_end_assignment(struct state *state, struct child_record *next,
@@ -43,7 +45,5 @@ void owner_record_loss(struct state *state, const struct files_owner *owner);
 
 /* An agent's text, cut to a length that the state can hold for every key. For g_free. */
 char *copy_bound_text(const char *text);
-/* The incident of a child whose unsaved changes `node` has set aside. For g_free. */
-char *copy_describe_set_aside(const char *node);
 
 #endif

@@ -28,6 +28,7 @@ static Brood__Run *add_run(const struct state *state, struct child_record *next,
     run->create_index = state->index;
     if (due_at_ms != 0) MESSAGE_SET(run, due_at, due_at_ms);
     MESSAGE_APPEND(rare, runs, run);
+    rare->omission = OMISSION(NOT_OMITTED);
     return run;
 }
 
@@ -141,15 +142,46 @@ Brood__Run *run_begin(struct state *state, struct child_record *next, uint64_t d
     return add_run(state, next, due_at_ms);
 }
 
+static const struct omitted_run {
+    Brood__Run__State state;
+    const char *reason;
+} omitted_runs[] = {
+    [OMISSION(JOB_STOPPED)] = {RUN(SKIPPED), "the job was stopped"},
+    [OMISSION(SCHEDULE_PAUSED)] = {RUN(SKIPPED), "the schedule was paused"},
+    [OMISSION(RUN_OPEN)] = {RUN(SKIPPED), "the previous run had not ended"},
+    [OMISSION(RUN_QUEUED)] = {RUN(SKIPPED), "another run was already queued"},
+    [OMISSION(
+        RAN_EARLY)] = {RUN(SKIPPED),
+                       "this run was already started earlier, when the leader's clock was ahead"},
+    [OMISSION(NEXT_DUE)] = {RUN(MISSED),
+                            "the leader did not start the run before the next run was due"},
+    [OMISSION(PAST_DEADLINE)] = {RUN(MISSED),
+                                 "the leader did not start the run before its deadline"},
+    [OMISSION(SCHEDULE_CHANGED)] = {RUN(MISSED),
+                                    "the schedule was changed before a leader started the run"},
+    [OMISSION(RECOVERED)] =
+        {RUN(MISSED),
+         "the cluster was recovered from an older copy, and this run may already have happened"},
+};
+
+const char *omission_reason(Brood__ChildRare__Omission cause)
+{
+    return omitted_runs[cause].reason;
+}
+
 void run_omit(struct state *state, struct child_record *next, const struct omission *omission)
 {
+    const struct omitted_run *row = &omitted_runs[omission->cause];
+    if (row->state == RUN(SKIPPED)) next->rare->schedule->skipped += omission->count;
+    else next->rare->schedule->missed += omission->count;
     Brood__Run *run = last_record(next);
-    if (run == NULL || run->state != omission->state ||
-        strcmp(run->reason, omission->reason) != 0 || run->last_due_at >= omission->first_due_at_ms)
+    if (run == NULL || run->state != row->state || next->rare->omission != omission->cause ||
+        run->last_due_at >= omission->first_due_at_ms)
         run = add_run(state, next, omission->first_due_at_ms);
+    next->rare->omission = omission->cause;
     MESSAGE_SET(run, due_count, run->due_count + omission->count);
     MESSAGE_SET(run, last_due_at, omission->last_due_at_ms);
-    end_run(state, next, run, omission->state, omission->reason);
+    end_run(state, next, run, row->state, row->reason);
     announce(state, next, run);
 }
 

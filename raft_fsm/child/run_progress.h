@@ -11,15 +11,17 @@
  * it; none may be queued yet. `due_at_ms` is 0 if no schedule has caused it. The child must not be
  * permanent, and must be desired to run. Returns the run, which `next` owns. */
 Brood__Run *run_begin(struct state *state, struct child_record *next, uint64_t due_at_ms);
+#define OMISSION(cause) BROOD__CHILD_RARE__OMISSION__##cause
+/* The cause in words. Static. */
+const char *omission_reason(Brood__ChildRare__Omission cause);
 /* Consecutive due times for which nothing is started. */
 struct omission {
-    Brood__Run__State state; /* RUN(SKIPPED) or RUN(MISSED) */
+    Brood__ChildRare__Omission cause;
     uint64_t first_due_at_ms, last_due_at_ms;
     uint64_t count; /* at least 1 */
-    const char *reason;
 };
-/* Records them as one run that has ended; in the newest record, if that has the same state and
- * reason. */
+/* Counts them in the schedule, and records them as one run that was skipped or missed; in the
+ * newest record, if that has the same cause. */
 void run_omit(struct state *state, struct child_record *next, const struct omission *omission);
 /* Stops the current run, which ends as stopped with `reason`: at once if it has no node, otherwise
  * when its processes are gone. A run must be queued, and takes its place then. So to replace a run,

@@ -376,11 +376,9 @@ static bool lacks_incident(const struct state *state, const struct files_owner *
     if (owner->key != NULL && state_sleeper(state, owner->key->name) != owner->key) return false;
     if (owner->key != NULL && state_child(state, owner->key->name) != NULL) return false;
     const Brood__ChildRare *rare = owner_rare(owner);
-    if (rare == NULL || rare->incident == NULL) return true;
-    g_autofree char *text = copy_describe_set_aside(node);
-    if (g_str_equal(rare->incident, text)) return false;
+    if (rare == NULL || rare->set_aside_on == NULL) return true;
     /* It replaces the warning that changes may be lost, but two nodes must not take turns. */
-    return !g_str_has_prefix(rare->incident, "'") ||
+    return !g_str_equal(rare->set_aside_on, node) &&
            state->steady_ms >= rare->incident_ms + RECENT_MS;
 }
 
@@ -452,10 +450,8 @@ static void record_set_aside(struct state *state, const char *node, const char *
 {
     const struct child_record *child = sleeper_load(state, name);
     if (child == NULL) return;
-    g_autofree char *text = copy_describe_set_aside(node);
     struct child_record *next = child_copy(child);
-    child_record_incident(state, next, text);
-    state_record_child(state, next, "data_left_behind", text);
+    copy_record_set_aside(state, next, node);
     child_store(state, next, NULL);
 }
 

@@ -60,6 +60,7 @@ const char *child_recent_incident(const struct child_record *child, uint64_t now
 void child_record_incident(const struct state *state, struct child_record *next, const char *text)
 {
     string_set(&next->rare->incident, text);
+    string_set(&next->rare->set_aside_on, NULL);
     next->rare->incident_ms = state->steady_ms;
 }
 

@@ -138,6 +138,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     if (child_recent_incident(worker, state->steady_ms) != NULL) {
         kept.incident = rare->incident;
         kept.incident_ms = rare->incident_ms;
+        kept.set_aside_on = rare->set_aside_on;
         kept.state_lost_index = rare->state_lost_index;
         kept.handoff_error = rare->handoff_error;
     }

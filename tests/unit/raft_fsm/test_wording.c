@@ -13,7 +13,7 @@ static uint64_t rollout; /* the newest */
 
 static bool is_for_people(const char *field)
 {
-    static const char *const others[] = {"given_up", "misplaced", "last_failure", NULL};
+    static const char *const others[] = {"given_up", "misplaced", "last_failure", "incident", NULL};
     return g_str_has_suffix(field, "reason") || g_str_has_suffix(field, "error") ||
            g_strv_contains(others, field);
 }
