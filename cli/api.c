@@ -5,12 +5,10 @@
 #include "cli/trust.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/memory_file.h"
-#include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/client/endpoints.h"
 #include "lib/model/json/json.h"
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -1,5 +1,6 @@
 #include "controlplane/peer_reports.h"
 #include "lib/base/clock.h"
+#include "lib/base/compare.h"
 #include "lib/base/each.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
@@ -73,12 +74,6 @@ struct peer_report *peer_reports_get(struct peer_reports *reports, uint64_t serv
     return is_fresh ? g_atomic_rc_box_acquire(report) : NULL;
 }
 
-static int compare_dates(const void *one, const void *other)
-{
-    uint64_t first = *(const uint64_t *)one, second = *(const uint64_t *)other;
-    return (first > second) - (first < second);
-}
-
 uint64_t peer_reports_date_ms(struct peer_reports *reports, uint64_t own_date_ms, uint64_t now_ms)
 {
     g_autoptr(GArray) dates = g_array_new(FALSE, FALSE, sizeof(uint64_t));
@@ -89,7 +84,7 @@ uint64_t peer_reports_date_ms(struct peer_reports *reports, uint64_t own_date_ms
         uint64_t date_ms = report->date_ms + age_ms;
         if (age_ms <= PEER_REPORT_MAX_AGE_MS) g_array_append_val(dates, date_ms);
     }
-    g_array_sort(dates, compare_dates);
+    g_array_sort(dates, compare_uint64s);
     uint64_t lower_ms = g_array_index(dates, uint64_t, (dates->len - 1) / 2);
     uint64_t upper_ms = g_array_index(dates, uint64_t, dates->len / 2);
     if (own_date_ms + AGREEMENT_MS < lower_ms) return lower_ms;

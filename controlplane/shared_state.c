@@ -1,6 +1,5 @@
 #include "controlplane/shared_state.h"
 #include "raft_fsm/commands/permissions.h"
-#include "raft_fsm/store/access.h"
 
 #include "controlplane/consensus/raft_node.h"
 #include "lib/base/clock.h"

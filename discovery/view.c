@@ -333,8 +333,7 @@ static void send_query(uv_timer_t *timer)
     }
     if (watch->index == 0) { /* otherwise it stays with the server that responded */
         if (!acquire_turn(watch)) return;
-        g_free(watch->server);
-        watch->server = g_strdup(endpoints_current(view->options.endpoints));
+        string_set(&watch->server, endpoints_current(view->options.endpoints));
     }
     uint64_t index = watch->cursor == NULL ? watch->index : 0;
     g_autoptr(GString) path = g_string_new(watch->path);

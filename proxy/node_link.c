@@ -59,8 +59,7 @@ static void on_broken(const char *reason, void *data)
         (link->failures < EAGER_FAILURES && strcmp(reason, link->error) != 0))
         g_warning("cannot reach the agent node=%s address=%s: %s", link->node->name,
                   link->node->http, reason);
-    g_free(link->error);
-    link->error = g_strdup(reason);
+    string_set(&link->error, reason);
     disconnect(link, LINK_WAITING);
     uint64_t pause_ms = MIN((uint64_t)link->failures * NODE_LINK_TICK_MS, RECONNECT_MAX_MS);
     link->due_ms = now_ms + (is_used(link) ? pause_ms : UNUSED_RECONNECT_MS);

@@ -4,7 +4,6 @@
 #include "proxy/node_link_internal.h"
 #include "proxy/upstream_pool.h"
 #include <errno.h>
-#include <string.h>
 
 #define FENCES_PER_EPOCH 65536
 #define UNRESPONSIVE_MS 2000 /* without a PONG, after which the node gets no new requests */

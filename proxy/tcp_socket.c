@@ -1,7 +1,6 @@
 #include "proxy/tcp_socket.h"
 #include "lib/base/handles.h"
 #include "lib/base/proxy.h"
-#include <string.h>
 #include <unistd.h>
 
 #define READ_BYTES 60000     /* with a head or a chunk's framing, this still fits into 64 KiB */

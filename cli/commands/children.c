@@ -5,7 +5,6 @@
 #include "cli/manifest/manifest_set.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
-#include "cli/pages.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
 #include "lib/base/each.h"
@@ -184,11 +183,9 @@ static int act_on_children(struct api *api, char **names, int count, const struc
         g_array_append_val(all, pending);
     }
     int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
-    for (guint i = 0; i < all->len; i++) {
-        struct pending *pending = &g_array_index(all, struct pending, i);
+    EACH_ELEMENT (struct pending, pending, all)
         if (pending->exit_code == EXIT_DONE)
             worst = exit_code_worse(worst, await_action(api, pending, action, deadline_ms));
-    }
     return worst;
 }
 

@@ -13,7 +13,6 @@
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/client/client.h"
-#include "lib/client/endpoints.h"
 #include "lib/model/auth/join_token.h"
 #include "lib/model/json/json.h"
 #include "lib/tls/issue.h"

@@ -1,7 +1,6 @@
 /* call, send: messages to a child's channel by its name, or to all members of a group. */
 #include "cli/command.h"
 #include "cli/output/show.h"
-#include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include <stdio.h>
 #include <string.h>

@@ -3,10 +3,8 @@
 #include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
 #include "cli/rollout_request.h"
-#include "cli/wait/wait.h"
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #define NOT_GIVEN UINT64_MAX
 

@@ -7,7 +7,6 @@
 #include "cli/wait/job.h"
 #include "cli/wait/wait.h"
 #include <stdio.h>
-#include <string.h>
 
 #define ONE_OFF_RETAIN_MS (24 * 3600 * 1000)
 #define INPUT_ADVICE                                                                               \

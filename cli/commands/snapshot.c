@@ -16,6 +16,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
@@ -358,9 +359,8 @@ static const struct cli_option restore_options[] = {
 static bool is_empty(const char *path, GError **error)
 {
     g_autoptr(GDir) directory = g_dir_open(path, 0, error);
-    const char *name;
     if (directory == NULL) return false;
-    while ((name = g_dir_read_name(directory)) != NULL) {
+    EACH_FILE_NAME (name, directory) {
         if (g_strv_contains((const char *[]){"lock", "lost+found", "tls", NULL}, name)) continue;
         return error_set(error, ERROR_FAILED,
                          "'%s' is not empty: it contains '%s'; choose a new directory, because a "
@@ -441,10 +441,8 @@ static void print_valid_tokens(const struct state *state)
     g_autoptr(GPtrArray) tokens = tokens_valid(state, clock_wall_ms());
     if (tokens->len == 0) return;
     puts("These tokens are valid, even if they were revoked after the snapshot was saved:");
-    for (guint i = 0; i < tokens->len; i++) {
-        const Brood__Token *token = tokens->pdata[i];
+    EACH_POINTER (const Brood__Token, token, tokens)
         printf("  %s (%s)\n", token->name, token->id);
-    }
     puts("If you revoked a token or node after the snapshot was saved, revoke it again.\n"
          "Then run 'brood token confirm'.");
 }

@@ -1,7 +1,6 @@
 /* status: the cluster's health, as a summary for people and an exit code for monitoring. */
 #include "cli/command.h"
 #include "cli/output/show.h"
-#include "cli/output/table.h"
 #include "cli/resource.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

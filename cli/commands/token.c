@@ -7,7 +7,6 @@
 #include "controlplane/server/token_files.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
-#include "lib/model/spec/spec.h"
 #include <stdio.h>
 
 static struct {

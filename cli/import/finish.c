@@ -233,8 +233,7 @@ static void sort(struct import *import, GHashTable *originals)
     g_autoptr(GHashTable) visited = g_hash_table_new(NULL, NULL);
     struct order order = {originals, visited, g_ptr_array_new(), false};
     g_ptr_array_sort(all, compare_priorities);
-    for (guint i = 0; i < all->len; i++) {
-        struct draft *child = all->pdata[i];
+    EACH_POINTER (struct draft, child, all) {
         if (child->left_out) continue;
         if (is_temporary_daemon(child)) order.has_temporary_daemon = true;
         invert_before(&order, child);
@@ -268,10 +267,8 @@ void import_finish(struct import *import)
     if (import->error != NULL) return;
     sort(import, originals);
     guint kept = 0;
-    for (guint i = 0; i < import->losses->len; i++) {
-        struct import_loss *loss = import->losses->pdata[i];
+    EACH_POINTER (struct import_loss, loss, import->losses)
         if (loss->leaves_out || !loss->child->left_out) import->losses->pdata[kept++] = loss;
-    }
     g_ptr_array_set_size(import->losses, (gint)kept);
     g_ptr_array_sort(import->losses, compare_losses);
 }

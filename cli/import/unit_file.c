@@ -1,5 +1,6 @@
 /* unit_file.c — where a unit's files are, their syntax, and specifiers: systemd.unit(5). */
 #include "cli/import/unit.h"
+#include "lib/base/compare.h"
 
 #define UNIT_TYPES "service|timer|path|socket"
 
@@ -179,15 +180,10 @@ static void find_drop_ins(struct import *import, const char *directory, const ch
     }
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    return strcmp(a, b);
-}
-
 void unit_parse_drop_ins(struct unit *unit)
 {
     struct import *import = unit->import;
-    g_autoptr(GTree) found = g_tree_new(compare_names);
+    g_autoptr(GTree) found = g_tree_new_with_data(compare_keys, NULL);
     const cJSON *directories = unit_directories(import, path_directory(import, unit->path));
     const cJSON *names = names_with_drop_ins(unit);
     JSON_EACH (directory, directories)

@@ -6,7 +6,6 @@
 #include "cli/manifest/plan_text.h"
 #include "cli/options/field_options.h"
 #include "cli/output/show.h"
-#include "cli/secret_input.h"
 #include "lib/base/each.h"
 #include "lib/client/call.h"
 #include "lib/model/manifest/documents.h"

@@ -1,7 +1,6 @@
 #include "cli/options/node_labels.h"
 #include "lib/base/error.h"
 #include "lib/model/spec/constraint.h"
-#include "lib/model/spec/spec.h"
 #include <string.h>
 
 bool node_labels_check(char *const *labels, const char *node, GError **error)

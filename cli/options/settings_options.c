@@ -17,8 +17,7 @@ static bool accept_value(const struct cli_option *option, const char *text, GErr
 
 static bool parse_directory(const struct cli_option *option, const char *text, GError **error)
 {
-    g_free(given.snapshot_dir);
-    given.snapshot_dir = g_strdup(text);
+    string_set(&given.snapshot_dir, text);
     return accept_value(option, text, error);
 }
 
@@ -51,15 +50,13 @@ static bool parse_names(const struct cli_option *option, const char *text, GErro
 
 static bool parse_proxy_url(const struct cli_option *option, const char *text, GError **error)
 {
-    g_free(given.proxy_url);
-    given.proxy_url = g_strdup(text);
+    string_set(&given.proxy_url, text);
     return accept_value(option, text, error);
 }
 
 static bool parse_public_key(const struct cli_option *option, const char *text, GError **error)
 {
-    g_free(given.recovery_public_key);
-    given.recovery_public_key = g_strdup(text);
+    string_set(&given.recovery_public_key, text);
     return accept_value(option, text, error);
 }
 

@@ -1,5 +1,4 @@
 #include "cli/output/usage_text.h"
-#include "cli/output/show.h"
 #include "lib/model/human.h"
 #include <inttypes.h>
 #include <stdio.h>

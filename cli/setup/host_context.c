@@ -1,7 +1,6 @@
 #include "cli/setup/host_context.h"
 #include "cli/context.h"
 #include "cli/options/config_file.h"
-#include "lib/base/error.h"
 #include <stdio.h>
 
 static bool uses_own_server(const struct host *host, const struct context *context)

@@ -1,7 +1,6 @@
 #include "cli/wait/rollout_wait.h"
 #include "cli/command.h"
 #include "cli/output/field_text.h"
-#include "cli/output/table.h"
 #include "cli/wait/rollout_log.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"

@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/threads/job_pool.h"
@@ -243,8 +244,7 @@ static char **source_urls(const struct blob_store *store, const struct blob_copy
 {
     GPtrArray *urls = g_ptr_array_new();
     const struct state *state = shared_state_read(store->plane->state);
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_SERVER (server, state) {
         if (server->id == store->options.server_id || server->awaited) continue;
         g_ptr_array_insert(urls, server->id == copy->from ? 0 : -1,
                            g_strdup_printf("%s://%s/v1/blobs/%s/content",
@@ -395,8 +395,7 @@ struct blob_store *blob_store_open(const struct blob_store_options *options,
     g_cond_init(&store->unclaimed);
     g_autoptr(GDir) listing = g_dir_open(store->folder, 0, NULL);
     if (listing == NULL) return store;
-    const char *name;
-    while ((name = g_dir_read_name(listing)) != NULL) {
+    EACH_FILE_NAME (name, listing) {
         g_autofree char *path = g_build_filename(store->folder, name, NULL);
         struct stat status;
         if (g_str_has_suffix(name, ".part")) unlink(path);

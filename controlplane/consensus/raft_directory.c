@@ -1,6 +1,7 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/new_file.h"
 
 #include <errno.h>
@@ -70,9 +71,7 @@ static bool has_snapshot_of(const char *files, uint64_t term, uint64_t index)
     g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
     g_autofree char *prefix =
         g_strdup_printf("snapshot-%" G_GUINT64_FORMAT "-%" G_GUINT64_FORMAT "-", term, index);
-    if (directory == NULL) return false;
-    const char *name;
-    while ((name = g_dir_read_name(directory)) != NULL) {
+    EACH_FILE_NAME (name, directory) {
         struct stat metadata, data;
         if (!g_str_has_prefix(name, prefix) || g_str_has_suffix(name, ".meta")) continue;
         g_autofree char *data_path = g_build_filename(files, name, NULL);
@@ -89,9 +88,8 @@ static bool has_snapshot_of(const char *files, uint64_t term, uint64_t index)
 static bool remove_log_up_to(const char *files, uint64_t index, GError **error)
 {
     g_autoptr(GDir) directory = g_dir_open(files, 0, error);
-    const char *name;
     if (directory == NULL) return false;
-    while ((name = g_dir_read_name(directory)) != NULL) {
+    EACH_FILE_NAME (name, directory) {
         unsigned long long first, last;
         int used = 0;
         bool closed = sscanf(name, "%llu-%llu%n", &first, &last, &used) == 2 && name[used] == '\0';
@@ -261,9 +259,7 @@ static bool find_snapshot(const char *data_dir, struct stat *newest)
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
     g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
     bool found = false;
-    if (directory == NULL) return false;
-    const char *name;
-    while ((name = g_dir_read_name(directory)) != NULL) {
+    EACH_FILE_NAME (name, directory) {
         struct stat status;
         g_autofree char *path = g_build_filename(files, name, NULL);
         bool snapshot = g_str_has_prefix(name, "snapshot-") && !g_str_has_suffix(name, ".meta");
@@ -292,9 +288,8 @@ bool raft_directory_empty_files(const char *data_dir, GError **error)
 {
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
     g_autoptr(GDir) directory = g_dir_open(files, 0, error);
-    const char *name;
     if (directory == NULL) return false;
-    while ((name = g_dir_read_name(directory)) != NULL) {
+    EACH_FILE_NAME (name, directory) {
         g_autofree char *path = g_build_filename(files, name, NULL);
         if (unlink(path) != 0) return fail_errno(error, "remove", path);
     }

@@ -1,6 +1,7 @@
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_segment.h"
 #include "lib/base/error.h"
+#include "lib/base/files/directory_files.h"
 
 #include <glib/gstdio.h>
 #include <limits.h>
@@ -104,9 +105,8 @@ static int compare_snapshots(const void *a, const void *b)
 static bool list_files(struct reading *reading)
 {
     g_autoptr(GDir) directory = g_dir_open(reading->files, 0, &reading->error);
-    const char *name;
     if (directory == NULL) return false;
-    while ((name = g_dir_read_name(directory)) != NULL) {
+    EACH_FILE_NAME (name, directory) {
         record_segment(reading, name);
         record_snapshot(reading, name);
     }

@@ -4,6 +4,7 @@
 #include "controlplane/consensus/raft_recovery.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
@@ -63,9 +64,8 @@ static bool copy_file(const char *source, const char *target, GError **error)
 static bool copy_files(const char *source, const char *target, GError **error)
 {
     g_autoptr(GDir) directory = g_dir_open(source, 0, error);
-    const char *name;
     if (directory == NULL) return false;
-    while ((name = g_dir_read_name(directory)) != NULL) {
+    EACH_FILE_NAME (name, directory) {
         g_autofree char *from = g_build_filename(source, name, NULL);
         g_autofree char *to = g_build_filename(target, name, NULL);
         if (!copy_file(from, to, error)) return false;

@@ -1,6 +1,5 @@
 #include "controlplane/decide/bootstrap.h"
 #include "lib/base/message.h"
-#include "lib/model/json/json.h"
 #include <glib.h>
 #include <string.h>
 

@@ -157,8 +157,7 @@ static bool seals_differently(const struct state *state, const Brood__ServerReco
 static void evaluate_secrets_keys(struct problem_list *list, const struct state *state)
 {
     const Brood__ServerRecord *usual = state_server_with_usual_keys(state);
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_SERVER (server, state) {
         if (!server_keys_are_known(server)) continue;
         const char *missing = state_key_missing_on(state, server);
         g_autofree char *keys = server_describe_keys(server);

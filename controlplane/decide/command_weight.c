@@ -1,5 +1,4 @@
 #include "controlplane/decide/command_weight.h"
-#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/store/keys.h"

@@ -16,10 +16,8 @@ static bool holds(const struct key_facts *facts, const char *key)
 
 static bool is_held_elsewhere(const struct state *state, uint64_t own_id, const char *key)
 {
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
+    EACH_SERVER (server, state)
         if (server->id != own_id && server_has_key(server, key)) return true;
-    }
     return false;
 }
 
@@ -34,9 +32,8 @@ static bool knows_own_keys(const struct state *state, const struct key_facts *fa
 /* This happens when a backup is restored with a later key file, or the files are edited by hand. */
 static bool uses_superseded_key(const struct state *state, const struct key_facts *facts)
 {
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
-        if (server->awaited || server->leaving) continue;
+    EACH_SERVER (server, state) {
+        if (!server_is_member(server)) continue;
         if (server->n_secrets_keys == 0 || g_strcmp0(server->secrets_keys[0], facts->keys[0]) != 0)
             return false;
     }

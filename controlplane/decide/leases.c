@@ -477,8 +477,7 @@ bool leases_may_have_heard(const struct leases *leases, const char *node, uint64
 void leases_excuse_stall(struct leases *leases, uint64_t stall_ms, uint64_t now_ms)
 {
     if (stall_ms <= JUMP_MS) return;
-    for (guint i = 0; i < leases->items->len; i++) {
-        struct lease *lease = g_ptr_array_index(leases->items, i);
+    EACH_POINTER (struct lease, lease, leases->items) {
         if (lease->over) continue;
         restart(lease, now_ms, (uint64_t)lease_parameters_duration_ms(leases->parameters));
         lease->assumed = true;

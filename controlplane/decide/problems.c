@@ -5,7 +5,6 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
-#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
@@ -23,7 +22,6 @@
 
 #define SLEEPERS_MAX 100
 #define CHILD(state) BROOD__CHILD_STATE__##state
-#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
 #define READ BROOD__RULE__RIGHT__READ
 
 #define CHILDREN_IN_DETAIL 5 /* children listed in a node's problem */

@@ -191,9 +191,8 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
 /* Workers come after other children, in the order in which they were woken. */
 static int compare_wakes(const void *a, const void *b)
 {
-    uint64_t left = ((const struct child_record *)a)->rare->woken_index;
-    uint64_t right = ((const struct child_record *)b)->rare->woken_index;
-    return (left > right) - (left < right);
+    const struct child_record *left = a, *right = b;
+    return compare_unsigned(left->rare->woken_index, right->rare->woken_index);
 }
 
 static void list_unplaced(struct reconciler *reconciler)

@@ -72,8 +72,7 @@ Brood__Authority *rotation_finish(const struct state *state, const struct rotati
     Brood__Authority *next = message_copy(&state_authority(state)->base);
     next->version++;
     next->has_rotating_since_ms = false;
-    g_free(next->bundle);
-    next->bundle = g_strdup(next->certificate);
+    string_set(&next->bundle, next->certificate);
     return next;
 }
 

@@ -4,7 +4,6 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/spec/constraint.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
@@ -103,8 +102,7 @@ struct refusals {
 static GArray *count_refusals(const GArray *candidates)
 {
     GArray *counted = g_array_new(FALSE, FALSE, sizeof(struct refusals));
-    for (guint i = 0; i < candidates->len; i++) {
-        const struct candidate *at = &g_array_index(candidates, struct candidate, i);
+    EACH_ELEMENT (const struct candidate, at, candidates) {
         guint j = 0;
         while (j < counted->len &&
                !is_refused_alike(g_array_index(counted, struct refusals, j).first, at)) {
@@ -125,13 +123,11 @@ static const struct candidate *find_nearest_miss(const struct scheduler *schedul
 {
     const struct candidate *nearest = NULL;
     uint64_t needed = child->spec->rare->memory_bytes;
-    for (guint i = 0; i < scheduler->candidates->len; i++) {
-        const struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
+    EACH_ELEMENT (const struct candidate, at, scheduler->candidates)
         if (at->refusal.lacks_memory &&
             (nearest == NULL || memory_free_for(at->load.memory, child, needed) >
                                     memory_free_for(nearest->load.memory, child, needed)))
             nearest = at;
-    }
     return nearest;
 }
 
@@ -338,20 +334,16 @@ static void rank_all(struct scheduler *scheduler)
 {
     scheduler->rankings =
         g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)g_sequence_free);
-    for (guint i = 0; i < scheduler->candidates->len; i++) {
-        struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
+    EACH_ELEMENT (struct candidate, at, scheduler->candidates)
         if (state_node_refuses(at->load.node, NULL, NULL) == NULL) add_rank(scheduler, at);
-    }
 }
 
 /* Takes the nodes that have replicas of `spread` out of the rankings, and adds them to `taken`. */
 static void unrank(struct scheduler *scheduler, const struct spread *spread, GPtrArray *taken)
 {
     if (spread == NULL) return;
-    GHashTableIter each;
-    g_hash_table_iter_init(&each, spread->by_node);
-    for (void *node; g_hash_table_iter_next(&each, &node, NULL);) {
-        struct candidate *at = find_named(scheduler, ((const struct node_record *)node)->name);
+    EACH_HASH_KEY (const struct node_record, node, spread->by_node) {
+        struct candidate *at = find_named(scheduler, node->name);
         if (at->rank == NULL) continue;
         g_clear_pointer(&at->rank, g_sequence_remove);
         g_ptr_array_add(taken, at);
@@ -383,9 +375,7 @@ static struct candidate *find_first_ranked(struct scheduler *scheduler, const st
     const struct spread *spread = spread_of(scheduler, child, NULL);
     if (spread != scheduler->ranked) rank_by(scheduler, spread);
     struct candidate *best = NULL;
-    GHashTableIter each;
-    g_hash_table_iter_init(&each, scheduler->rankings);
-    for (void *ranking; g_hash_table_iter_next(&each, NULL, &ranking);) {
+    EACH_HASH_VALUE (GSequence, ranking, scheduler->rankings) {
         struct candidate *first = g_sequence_get(g_sequence_get_begin_iter(ranking));
         if (best == NULL || compare_ranks(first, best, scheduler) < 0) best = first;
     }

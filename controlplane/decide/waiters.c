@@ -1,5 +1,6 @@
 #include "controlplane/decide/waiters.h"
 
+#include "lib/base/compare.h"
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 
@@ -32,9 +33,7 @@ static bool is_same_name(const char *a, const char *b)
 static bool in_groups(const char *group, const struct waiter_groups *groups)
 {
     if (groups == NULL || !groups->known) return true;
-    for (size_t i = 0; i < groups->count; i++)
-        if (strcmp(groups->names[i], group) == 0) return true;
-    return false;
+    return strings_contain((char *const *)groups->names, groups->count, group);
 }
 
 static bool changes_name(const char *name, const struct event *event)

@@ -1,7 +1,6 @@
 #include "controlplane/decide/worker_problems.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/wake.h"
-#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/worker_places.h"

@@ -1,4 +1,5 @@
 #include "controlplane/objects/object_batch.h"
+#include "lib/base/compare.h"
 #include <stdlib.h>
 
 #define THREADS 8
@@ -13,20 +14,14 @@ GArray *object_batch_new(void)
     return g_array_new(FALSE, FALSE, sizeof(struct object_name));
 }
 
-static int compare_ids(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
-    return (left > right) - (left < right);
-}
-
 void object_ids_sort(GArray *ids)
 {
-    g_array_sort(ids, compare_ids);
+    g_array_sort(ids, compare_uint64s);
 }
 
 bool object_ids_contain(const GArray *ids, uint64_t id)
 {
-    return ids->len > 0 && bsearch(&id, ids->data, ids->len, sizeof id, compare_ids) != NULL;
+    return ids->len > 0 && bsearch(&id, ids->data, ids->len, sizeof id, compare_uint64s) != NULL;
 }
 
 static void run_task(void *name, void *data)

@@ -1,7 +1,6 @@
 #include "controlplane/objects/object_http.h"
 #include "controlplane/objects/object_cipher.h"
 #include "lib/base/error.h"
-#include "lib/base/lock_scope.h"
 #include "lib/base/origin.h"
 #include "lib/client/call.h"
 #include "lib/client/curl_tls.h"

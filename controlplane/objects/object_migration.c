@@ -1,7 +1,6 @@
 #include "controlplane/objects/object_migration.h"
 #include "controlplane/objects/object_batch.h"
 #include "lib/base/clock.h"
-#include "lib/base/error.h"
 #include "lib/base/message.h"
 #include <inttypes.h>
 

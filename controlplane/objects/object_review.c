@@ -1,6 +1,6 @@
 #include "controlplane/objects/object_review.h"
 #include "controlplane/objects/object_batch.h"
-#include "controlplane/objects/object_references.h"
+#include "lib/base/compare.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/child_files.h"
@@ -22,16 +22,13 @@ struct review {
 
 static int compare_owners(const struct object_name *left, const struct object_name *right)
 {
-    int order = strcmp(left->child, right->child);
-    return order != 0 ? order
-                      : (left->files_id > right->files_id) - (left->files_id < right->files_id);
+    return strcmp(left->child, right->child) ?: compare_unsigned(left->files_id, right->files_id);
 }
 
 static int compare_names(const void *a, const void *b)
 {
     const struct object_name *left = a, *right = b;
-    int order = compare_owners(left, right);
-    return order != 0 ? order : (left->id > right->id) - (left->id < right->id);
+    return compare_owners(left, right) ?: compare_unsigned(left->id, right->id);
 }
 
 /* ------------------------------------------------------------------ commands */

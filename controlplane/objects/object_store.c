@@ -24,24 +24,17 @@ static bool is_voter(const struct server_peer *peers, size_t count, uint64_t id)
     return false;
 }
 
-static bool stays(const Brood__ServerRecord *server)
-{
-    return !server->awaited && !server->leaving;
-}
-
 /* A majority is one of the voters, so that saves need no server that Raft does not need. Servers
  * that are leaving do not count, and if no voter stays, their successors do. */
 static void add_servers(struct store_view *view, const struct state *state,
                         const struct server_peer *peers, size_t count)
 {
     size_t voters = 0, counted = 0;
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
-        voters += stays(server) && is_voter(peers, count, server->id);
-    }
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
-        bool counts = stays(server) && (voters == 0 || is_voter(peers, count, server->id));
+    EACH_SERVER (server, state)
+        voters += server_is_member(server) && is_voter(peers, count, server->id);
+    EACH_SERVER (server, state) {
+        bool counts =
+            server_is_member(server) && (voters == 0 || is_voter(peers, count, server->id));
         counted += counts;
         if (server->id == view->status.id) view->self_counts = counts;
         if (server->id == view->status.id || server->awaited) continue;

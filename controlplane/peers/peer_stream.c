@@ -170,8 +170,7 @@ void peer_stream_hand_over(struct peer_connection *connection)
     if (connection->role == PEER_ACCEPTOR) {
         stream->accepted(&stream->transport, connection->id, connection->hello.address, given);
     } else {
-        struct raft_uv_connect *request = connection->request;
-        connection->request = NULL;
+        struct raft_uv_connect *request = g_steal_pointer(&connection->request);
         watch_hangup(stream, given, connection->id);
         connection->connected(request, given, 0);
     }

@@ -290,8 +290,7 @@ static void copy_blobs(struct backup_blobs *blobs, const char *folder)
     GError *error = NULL;
     if (snapshot->n_blobs == 0) return;
     if (make_folder(folder, &error)) {
-        for (size_t i = 0; i < snapshot->n_blobs; i++) {
-            const Brood__Blob *blob = snapshot->blobs[i];
+        EACH_REPEATED (const Brood__Blob, blob, snapshot, blobs) {
             g_autoptr(GError) cause = NULL;
             if (copy_blob(folder, blob->sha256, source, &cause)) continue;
             if (blob->used) record_failure(blobs, &blobs->failure, g_steal_pointer(&cause));

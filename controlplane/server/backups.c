@@ -1,5 +1,4 @@
 #include "controlplane/server/backups.h"
-#include "controlplane/controlplane.h"
 #include "controlplane/decide/disk_reserve.h"
 #include "controlplane/objects/object_store.h"
 #include "controlplane/recovery_key.h"
@@ -394,8 +393,7 @@ static void record_backup(struct backups *backups, uint64_t at_ms)
 
 static void job_finish(struct backups *backups)
 {
-    struct job *job = backups->job;
-    backups->job = NULL;
+    struct job *job = g_steal_pointer(&backups->job);
     hold_objects(backups, 0);
     if (job->is_complete) record_backup(backups, job->at_ms);
     if (job->error == NULL) {
@@ -444,8 +442,7 @@ static void change_folder(struct backups *backups, const char *folder)
         job_pool_close(backups->pool);
         backups->pool = job_pool_open(backups->timer.loop, 1);
     }
-    g_free(backups->folder);
-    backups->folder = g_strdup(folder);
+    string_set(&backups->folder, folder);
     backups->listed = false;
     backups->failed_ms = 0;
     backups->published = (struct backup_status){0};

@@ -37,9 +37,11 @@ bool cluster_client_open(struct cluster_client *client, GError **error)
     return true;
 }
 
-void cluster_client_run(struct cluster_client *client)
+void *cluster_client_run(void *data)
 {
+    struct cluster_client *client = data;
     uv_run(&client->loop, UV_RUN_DEFAULT);
+    return NULL;
 }
 
 void cluster_client_stop(struct cluster_client *client)
@@ -126,34 +128,30 @@ bool cluster_client_is_rejection(const struct call_response *response)
     return response->problem.code != NULL && !response->problem.retryable && response->status < 500;
 }
 
+static void get(struct cluster_client *client, const char *address, const char *path,
+                const ProtobufCMessageDescriptor *type, cluster_client_done done)
+{
+    const struct call_request request = {
+        .method = "GET", .server = address, .path = path, .response_type = type};
+    send_request(client, request, done);
+}
+
 void cluster_client_get_self(struct cluster_client *client, const char *address,
                              cluster_client_done done)
 {
-    const struct call_request request = {.method = "GET",
-                                         .server = address,
-                                         .path = "/v1/cluster/self",
-                                         .response_type = &brood__server_self__descriptor};
-    send_request(client, request, done);
+    get(client, address, "/v1/cluster/self", &brood__server_self__descriptor, done);
 }
 
 void cluster_client_get_cluster(struct cluster_client *client, const char *address,
                                 cluster_client_done done)
 {
-    const struct call_request request = {.method = "GET",
-                                         .server = address,
-                                         .path = "/v1/cluster",
-                                         .response_type = &brood__cluster__descriptor};
-    send_request(client, request, done);
+    get(client, address, "/v1/cluster", &brood__cluster__descriptor, done);
 }
 
 void cluster_client_get_own_view(struct cluster_client *client, const char *address,
                                  cluster_client_done done)
 {
-    const struct call_request request = {.method = "GET",
-                                         .server = address,
-                                         .path = "/v1/cluster?stale",
-                                         .response_type = &brood__cluster__descriptor};
-    send_request(client, request, done);
+    get(client, address, "/v1/cluster?stale", &brood__cluster__descriptor, done);
 }
 
 void cluster_client_add_server(struct cluster_client *client, const char *address,

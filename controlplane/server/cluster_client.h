@@ -36,7 +36,7 @@ void cluster_client_stop(struct cluster_client *client);
 /* The steps of cluster_client_wait without signal handling, for a dedicated thread. Any thread may
  * cancel. */
 bool cluster_client_open(struct cluster_client *client, GError **error);
-void cluster_client_run(struct cluster_client *client);
+void *cluster_client_run(void *client); /* returns NULL, so that it can be a thread */
 void cluster_client_cancel(struct cluster_client *client);
 void cluster_client_close(struct cluster_client *client);
 

@@ -223,8 +223,7 @@ static void read_members(struct era_exchange *exchange, const struct server_stat
     const char *cluster_id = state_settings(state).cluster_id;
     /* A server that replays the log passes through the members of earlier eras. */
     if (cluster_id[0] != '\0' && state_era(state).id == exchange->plane->era_id) {
-        g_free(exchange->cluster_id);
-        exchange->cluster_id = g_strdup(cluster_id);
+        string_set(&exchange->cluster_id, cluster_id);
         g_strfreev(exchange->members);
         exchange->members = state_server_addresses(state);
     }
@@ -259,12 +258,6 @@ static void on_tick(void *data)
     if (status.leads) announce_to_former_servers(exchange);
 }
 
-static void *run(void *client)
-{
-    cluster_client_run(client);
-    return NULL;
-}
-
 /* ---- opening and closing */
 
 static void copy_identity(struct era_exchange *exchange, const struct server_identity *identity)
@@ -286,7 +279,7 @@ static bool start(struct era_exchange *exchange, GError **error)
     if (exchange->announcer == NULL) return false;
     client_set_tls(exchange->announcer, exchange->client.tls);
     client_skip_verification(exchange->announcer);
-    exchange->thread = background_thread_start("era", run, &exchange->client, error);
+    exchange->thread = background_thread_start("era", cluster_client_run, &exchange->client, error);
     return exchange->thread != NULL;
 }
 

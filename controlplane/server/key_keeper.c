@@ -5,7 +5,6 @@
 #include "lib/base/random.h"
 #include "lib/base/threads/background.h"
 #include "raft_fsm/store/key_rotation.h"
-#include "raft_fsm/store/sealed_secrets.h"
 
 #define TICK_MS 250
 #define REQUEST_TIMEOUT_MS 3000
@@ -140,12 +139,6 @@ static void on_tick(void *data)
     deliver(keeper, recipients, secret_keys_line(keys, rotation->key));
 }
 
-static void *run(void *client)
-{
-    cluster_client_run(client);
-    return NULL;
-}
-
 struct key_keeper *key_keeper_open(struct controlplane *plane, struct key_file *file, uint64_t id,
                                    struct tls_watch *tls, GError **error)
 {
@@ -159,7 +152,7 @@ struct key_keeper *key_keeper_open(struct controlplane *plane, struct key_file *
                                   .file = file,
                                   .id = id};
     if (!cluster_client_open(&keeper->client, error)) return NULL;
-    keeper->thread = background_thread_start("keys", run, &keeper->client, error);
+    keeper->thread = background_thread_start("keys", cluster_client_run, &keeper->client, error);
     if (keeper->thread != NULL) return g_steal_pointer(&keeper);
     cluster_client_close(&keeper->client);
     return NULL;

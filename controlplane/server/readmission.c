@@ -70,8 +70,7 @@ static void report_waiting(struct readmission *readmission, const char *why)
         g_autofree char *whole = g_strdup_printf("%s; waiting to be readmitted under a new id: %s",
                                                  readmission->damage, why);
         server_status_fail(readmission->board, whole);
-        g_free(readmission->reason);
-        readmission->reason = g_strdup(why);
+        string_set(&readmission->reason, why);
     }
     readmission->logged_ms = now;
     g_warning("server %" G_GUINT64_FORMAT
@@ -245,10 +244,8 @@ static bool write_successor(const char *data_dir, const char *aside, const Brood
         brood__server__free_unpacked(self->members[i], NULL);
     self->n_members = 0;
     g_clear_pointer(&self->members, g_free);
-    g_free(self->phase);
-    self->phase = g_strdup(BOOTSTRAP_PREPARED);
-    g_free(self->token);
-    self->token = g_strdup(kept->token);
+    string_set(&self->phase, BOOTSTRAP_PREPARED);
+    string_set(&self->token, kept->token);
     MESSAGE_APPEND(self, former_ids, kept->old_id);
     self->id = kept->new_id;
     return json_file_write(data_dir, IDENTITY_FILE, &self->base, error);

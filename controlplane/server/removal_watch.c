@@ -76,8 +76,7 @@ static void on_cluster(const struct call_response *response, void *data)
      * that, unless this server has never stored its cluster's id. */
     const Brood__ServerSelf *self = watch->identity->self;
     if (cluster->era_id > self->era_id && self->cluster_id != NULL) return;
-    for (size_t i = 0; i < cluster->n_servers; i++) {
-        const Brood__ClusterServer *server = cluster->servers[i];
+    EACH_REPEATED (const Brood__ClusterServer, server, cluster, servers) {
         if (!server->has_id) return;
         if (server->id != watch->id) continue;
         /* The leader may be silent only because it does not know where this server is. */
@@ -224,10 +223,8 @@ static void on_tick(void *data)
     if (state_server_may_take_name(state, watch->id, watch->name)) needs_report = true;
     bool token_revoked = is_token_revoked(watch, state);
     /* Without a leader nothing is known to be committed, and the state may be empty. */
-    if (state_settings(state).cluster_id[0] != '\0') {
-        g_free(watch->cluster_id);
-        watch->cluster_id = g_strdup(state_settings(state).cluster_id);
-    }
+    if (state_settings(state).cluster_id[0] != '\0')
+        string_set(&watch->cluster_id, state_settings(state).cluster_id);
     g_auto(GStrv) addresses = g_new0(char *, state_server_count(state) + 1);
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
@@ -267,12 +264,6 @@ static void on_tick(void *data)
     query_others(watch, watch->addresses);
 }
 
-static void *run(void *client)
-{
-    cluster_client_run(client);
-    return NULL;
-}
-
 static void watch_free(struct removal_watch *watch)
 {
     g_strfreev(watch->addresses);
@@ -309,7 +300,8 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
         /* Without a certificate this is the only server, so the requests go to itself. */
         if (strcmp(client_scheme(watch->client.http), "http") == 0)
             client_set_token(watch->client.http, tokens->local);
-        watch->thread = background_thread_start("removal", run, &watch->client, error);
+        watch->thread =
+            background_thread_start("removal", cluster_client_run, &watch->client, error);
         if (watch->thread != NULL) return watch;
         cluster_client_close(&watch->client);
     }

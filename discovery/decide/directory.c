@@ -1,4 +1,5 @@
 #include "discovery/decide/directory.h"
+#include "lib/base/each.h"
 
 struct directory {
     GHashTable *names;    /* name → Brood__Name */
@@ -20,8 +21,7 @@ struct directory *directory_new(const GPtrArray *names)
     directory->services = g_hash_table_new(g_str_hash, g_str_equal);
     directory->groups =
         g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)g_ptr_array_unref);
-    for (guint i = 0; i < names->len; i++) {
-        Brood__Name *member = names->pdata[i];
+    EACH_POINTER (Brood__Name, member, names) {
         g_hash_table_insert(directory->names, member->name, member);
         for (size_t j = 0; j < member->n_groups; j++)
             if (g_strcmp0(member->groups[j], member->service) != 0)

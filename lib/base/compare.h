@@ -25,6 +25,12 @@ static inline int compare_strings(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
+/* The same for an array of uint64_t. */
+static inline int compare_uint64s(const void *a, const void *b)
+{
+    return compare_unsigned(*(const uint64_t *)a, *(const uint64_t *)b);
+}
+
 /* Whether `text` is one of the `count` strings. */
 static inline bool strings_contain(char *const *strings, size_t count, const char *text)
 {

@@ -1,5 +1,5 @@
 #include "lib/base/message.h"
-#include <glib.h>
+#include <string.h>
 
 void *message_new(const ProtobufCMessageDescriptor *descriptor)
 {
@@ -117,4 +117,28 @@ void message_borrow_fields(ProtobufCMessage *to, const ProtobufCMessage *from)
                (const char *)from + source->quantifier_offset,
                repeated ? sizeof(size_t) : sizeof(protobuf_c_boolean));
     }
+}
+
+static int compare_entries(gconstpointer a, gconstpointer b, gpointer unused G_GNUC_UNUSED)
+{
+    const ProtobufCMessage *const *left = a, *const *right = b;
+    size_t offset = (*left)->descriptor->fields[0].offset;
+    return strcmp(G_STRUCT_MEMBER(char *, *left, offset), G_STRUCT_MEMBER(char *, *right, offset));
+}
+
+void message_sort_entries(void *entries, size_t count)
+{
+    ProtobufCMessage **all = entries;
+    for (size_t i = 1; i < count; i++) {
+        if (compare_entries(&all[i - 1], &all[i], NULL) <= 0) continue;
+        g_qsort_with_data(all, (gint)count, sizeof all[0], compare_entries, NULL);
+        return;
+    }
+}
+
+void string_set(char **string, const char *value)
+{
+    char *copy = g_strdup(value);
+    g_free(*string);
+    *string = copy;
 }

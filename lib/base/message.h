@@ -25,8 +25,13 @@ bool message_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
 /* Sets each field of `to` that `from`, a message of another type, has with the same name and type.
  * The copy is shallow: `to` must not be freed, nor outlive `from`. */
 void message_borrow_fields(ProtobufCMessage *to, const ProtobufCMessage *from);
+/* Sorts an array of messages by their first field, a string. Equal ones keep their order. */
+void message_sort_entries(void *entries, size_t count);
 /* Bytes of one value of the field in its message, or in its array. */
 size_t message_value_size(const ProtobufCFieldDescriptor *field);
+
+/* Replaces a g_malloc'ed string with a copy of `value`, which may be NULL or part of it. */
+void string_set(char **string, const char *value);
 
 /* Sets an optional number, bool or enum together with its has_ flag. */
 #define MESSAGE_SET(message, field, value)                                                         \

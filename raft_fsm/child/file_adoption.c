@@ -466,7 +466,8 @@ static void drop_versions(struct state *state, const Brood__MissingObjects *miss
     struct saved_files *rest = saved_files_without(owner.files, missing->ids, missing->n_ids);
     uint64_t number = saved_files_newest(rest).number;
     bool is_removed = owner.key != NULL && owner.table->head->kind != TABLE(SLEEPERS);
-    bool awaits_node = number == 0 && files_have_valid_copy(state, &owner);
+    bool awaits_node =
+        number == 0 && files_copy_is_valid(state, &owner, owner.copy.node, owner.copy.epoch);
     if (number == 0 && !awaits_node) saved_files_set(&rest, saved_files_add(rest, &newest, 1));
     owner_record_save(state, &owner, rest, false);
     state_find_files(state, missing->name, missing->files_id, &owner);

@@ -354,7 +354,8 @@ static void notify_of_loss(struct state *state, const char *node, const char *na
 void owner_record_loss(struct state *state, const struct files_owner *owner)
 {
     files_request_sweep(state);
-    if (files_have_valid_copy(state, owner)) notify_of_loss(state, owner->copy.node, owner->name);
+    if (files_copy_is_valid(state, owner, owner->copy.node, owner->copy.epoch))
+        notify_of_loss(state, owner->copy.node, owner->name);
     struct saved_files *files = saved_files_lose_newest(owner->files);
     if (owner->child == NULL) {
         owner_record_save(state, owner, files, false);

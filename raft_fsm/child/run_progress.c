@@ -8,7 +8,6 @@
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
-#include <string.h>
 
 #define CLOCK_STEP_MS 1000 /* a smaller difference between two clocks is ignored */
 

@@ -1,6 +1,5 @@
 #include "raft_fsm/child/workers.h"
 #include "lib/base/message.h"
-#include "lib/model/spec/parameters.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/restarts.h"

@@ -280,8 +280,8 @@ static Brood__WorkerRequest *request_for_key(const Brood__ChildRequest *command)
     return message_copy(&request.base);
 }
 
-static bool check_key_request(const struct state *state, const Brood__ChildRequest *command,
-                              const Brood__WorkerRequest *request, struct apply_result *result)
+static bool check_request_for_key(const struct state *state, const Brood__ChildRequest *command,
+                                  const Brood__WorkerRequest *request, struct apply_result *result)
 {
     if (!check_worker_request(state, request, result)) return false;
     g_autoptr(child_scope) worker = state_child_or_sleeper(state, command->name);
@@ -296,8 +296,8 @@ static bool check_key_request(const struct state *state, const Brood__ChildReque
     return child_request_check(state, worker, command, &result->fault);
 }
 
-static void apply_key_request(struct state *state, const Brood__ChildRequest *command,
-                              const Brood__WorkerRequest *request, struct apply_result *result)
+static void apply_request_for_key(struct state *state, const Brood__ChildRequest *command,
+                                  const Brood__WorkerRequest *request, struct apply_result *result)
 {
     apply_worker_request(state, request, result);
     if (command->kind != BROOD__CHILD_REQUEST__KIND__START) return;
@@ -330,7 +330,7 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
                          struct apply_result *result)
 {
     message_autofree Brood__WorkerRequest *for_key = request_for_key(command);
-    if (for_key != NULL) return check_key_request(state, command, for_key, result);
+    if (for_key != NULL) return check_request_for_key(state, command, for_key, result);
     if (command->n_parameters > 0)
         return fault_set(&result->fault, FAULT_INVALID, "/parameters",
                          "only a worker, which is named SERVICE/KEY, has parameters");
@@ -366,7 +366,7 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
         rollouts_record_stop(state, command->name);
     message_autofree Brood__WorkerRequest *for_key = request_for_key(command);
     if (for_key != NULL) {
-        apply_key_request(state, command, for_key, result);
+        apply_request_for_key(state, command, for_key, result);
     } else if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&
                state_single_child(state, command->name) != NULL &&
                state_service(state, command->name) == NULL) {

@@ -21,7 +21,6 @@
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/rollouts.h"
-#include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
 
 #define READ BROOD__RULE__RIGHT__READ

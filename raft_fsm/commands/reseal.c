@@ -3,7 +3,6 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
-#include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/object_settings.h"

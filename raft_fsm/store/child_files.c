@@ -115,10 +115,11 @@ bool state_find_files(const struct state *state, const char *name, uint64_t file
 bool files_copy_is_valid(const struct state *state, const struct files_owner *owner,
                          const char *node, uint64_t copy_epoch)
 {
-    const struct node_record *record = state_node(state, node);
-    if (record == NULL || !copy_is_issued(owner->copy.state) || copy_epoch != owner->copy.epoch ||
+    if (!copy_is_issued(owner->copy.state) || copy_epoch != owner->copy.epoch ||
         strcmp(owner->copy.node, node) != 0)
         return false;
+    const struct node_record *record = state_node(state, node);
+    if (record == NULL) return false;
     /* An agent with another id gets a new record, and its disk may hold an old copy. */
     if (record->create_index <= copy_epoch) return true;
     /* A recovered state may have learned of the node only after the copy was made. */
@@ -127,12 +128,6 @@ bool files_copy_is_valid(const struct state *state, const struct files_owner *ow
         return true;
     if (owner->child != NULL && g_strcmp0(owner->child->node, node) == 0) return true;
     return owner->unsaved_on != NULL && data_is_on(owner->data, record);
-}
-
-bool files_have_valid_copy(const struct state *state, const struct files_owner *owner)
-{
-    return copy_is_issued(owner->copy.state) &&
-           files_copy_is_valid(state, owner, owner->copy.node, owner->copy.epoch);
 }
 
 bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,

@@ -34,11 +34,9 @@ struct files_owner child_as_files_owner(const struct child_record *child);
 /* Returns false if the files are gone for good, or never existed. Cost: O(log n). */
 bool state_find_files(const struct state *state, const char *name, uint64_t files_id,
                       struct files_owner *owner);
-/* Whether the copy that `node` made under `copy_epoch` is the valid one. */
+/* Whether the copy that `node` made under `copy_epoch` is valid. Accepts NULL with 0. */
 bool files_copy_is_valid(const struct state *state, const struct files_owner *owner,
                          const char *node, uint64_t copy_epoch);
-/* Whether any node has a valid copy. */
-bool files_have_valid_copy(const struct state *state, const struct files_owner *owner);
 
 /* Whether a version has the object, even one of a removed child that may come back. */
 bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,

@@ -12,8 +12,6 @@
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
-#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
-
 /* ----------------------------------------------------------------- bindings */
 
 static const char *agent_id_of(const struct node_record *node)

@@ -11,7 +11,6 @@
 #include "raft_fsm/store/workloads_internal.h"
 
 #define CHILD(state) BROOD__CHILD_STATE__##state
-#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
 
 /* The failure of a job is a result rather than a difference, and a job is left to finish. */
 enum drift child_drift(const struct child_record *child)

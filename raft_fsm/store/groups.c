@@ -43,8 +43,7 @@ bool apart_names(const char *entry, const struct child_record *child)
 
 static const void *next_only(struct record_walk *walk)
 {
-    const void *only = walk->ahead;
-    walk->ahead = NULL;
+    const void *only = g_steal_pointer(&walk->ahead);
     return only;
 }
 

@@ -129,6 +129,12 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
     }
 }
 
+static void count_in_index(struct name_set *index, const struct key_record *key, bool one_more)
+{
+    if (one_more) name_set_put(index, (char *)key->name);
+    else name_set_remove(index, key->name);
+}
+
 static void count_in_set(GTree *sets, const char *set, const struct key_record *key, bool one_more)
 {
     struct name_set *keys = g_tree_lookup(sets, set);
@@ -136,15 +142,8 @@ static void count_in_set(GTree *sets, const char *set, const struct key_record *
         keys = name_set_new_ordered(strcmp);
         g_tree_insert(sets, g_strdup(set), keys);
     }
-    if (one_more) name_set_put(keys, (char *)key->name);
-    else name_set_remove(keys, key->name);
+    count_in_index(keys, key, one_more);
     if (name_set_count(keys) == 0) g_tree_remove(sets, set);
-}
-
-static void count_in_index(struct name_set *index, const struct key_record *key, bool one_more)
-{
-    if (one_more) name_set_put(index, (char *)key->name);
-    else name_set_remove(index, key->name);
 }
 
 static void count_key(struct key_table *table, const struct key_record *key, bool one_more)

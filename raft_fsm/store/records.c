@@ -1,6 +1,5 @@
 #include "raft_fsm/store/records.h"
 #include "lib/base/compare.h"
-#include "lib/base/message.h"
 #include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"
@@ -15,13 +14,6 @@
 #include "raft_fsm/store/waiting_moves.h"
 #include "raft_fsm/store/worker_health.h"
 #include <string.h>
-
-void string_set(char **string, const char *value)
-{
-    char *copy = g_strdup(value);
-    g_free(*string);
-    *string = copy;
-}
 
 void strings_set(char ***strings, size_t *string_count, char *const *values, size_t count)
 {
@@ -553,11 +545,6 @@ void node_set_reason(struct node_record *node, const char *reason)
     node->claims_ignored = false;
 }
 
-static int compare_labels(const void *a, const void *b)
-{
-    return strcmp((*(Brood__StringEntry *const *)a)->key, (*(Brood__StringEntry *const *)b)->key);
-}
-
 static void add_label(Brood__AgentRegistration *registration, const char *key, const char *value)
 {
     Brood__StringEntry *label = message_new(&brood__string_entry__descriptor);
@@ -578,7 +565,7 @@ void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels
         if (!label_is_platform(labels[i]->key)) add_label(own, labels[i]->key, labels[i]->value);
     if (own->arch != NULL) add_label(own, LABEL_ARCH, own->arch);
     if (own->os != NULL) add_label(own, LABEL_OS, own->os);
-    if (own->n_labels > 1) qsort(own->labels, own->n_labels, sizeof *own->labels, compare_labels);
+    message_sort_entries(own->labels, own->n_labels);
 }
 
 /* An agent sends its labels at every registration. Unless they changed, keep the current ones,

@@ -3,6 +3,7 @@
 #ifndef BROOD_RAFT_FSM_STORE_RECORDS_H
 #define BROOD_RAFT_FSM_STORE_RECORDS_H
 
+#include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "raft_fsm/store/state.h"
 
@@ -68,8 +69,6 @@ void *record_copy_part(void *copy, const void *record, size_t first, size_t end)
  * g_hash_table_replace, and removes an entry whose count has become 0. */
 void count_in(GHashTable *counts, void *key, bool one_more);
 bool counts_equal(GHashTable *counts, GHashTable *others);
-/* Replaces a g_malloc'ed string; `value` NULL clears it. */
-void string_set(char **string, const char *value);
 /* Replaces a repeated string field of a message with a copy of `values`, which may borrow from it.
  * An empty field is NULL, as in a new message. */
 #define STRINGS_SET(message, field, values, count)                                                 \

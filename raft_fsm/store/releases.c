@@ -6,7 +6,6 @@
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/serving.h"
-#include "raft_fsm/store/workloads.h"
 #include <string.h>
 
 /* What an entry costs besides its spec and rule. No sizeof: all servers must count alike. */

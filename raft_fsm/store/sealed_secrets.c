@@ -45,14 +45,9 @@ void state_each_secret(const struct state *state, secret_visitor visit, void *da
 
 /* ------------------------------------------------------------------ servers */
 
-static bool is_member(const Brood__ServerRecord *server)
-{
-    return !server->awaited && !server->leaving;
-}
-
 bool server_keys_are_known(const Brood__ServerRecord *server)
 {
-    return is_member(server) && server->version != NULL; /* both come in one report */
+    return server_is_member(server) && server->version != NULL; /* both come in one report */
 }
 
 bool server_has_key(const Brood__ServerRecord *server, const char *key)
@@ -112,7 +107,7 @@ const Brood__ServerRecord *state_server_with_unknown_keys(const struct state *st
                                                           uint64_t own_id)
 {
     EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
-        if (server->id != own_id && is_member(server) && !server_keys_are_known(server))
+        if (server->id != own_id && server_is_member(server) && !server_keys_are_known(server))
             return server;
     }
     return NULL;

@@ -72,6 +72,7 @@ Brood__ChildSpec *spec_unpack(const struct spec *spec);
 /* The same in an arena (lib/model/arena.h), which then owns it. */
 Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *allocator);
 
+#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
 #define TURN(turn) BROOD__CHILD_RARE__TURN__##turn
 
 #define CHILD_STATES 11
@@ -462,6 +463,11 @@ void state_fill_lease_parameters(const struct state *state, Brood__LeaseParamete
 bool state_witness_is_gone(const struct state *state, const Brood__Witness *witness);
 size_t state_server_count(const struct state *state);
 const Brood__ServerRecord *state_server(const struct state *state, size_t i); /* sorted by id */
+#define EACH_SERVER(server, state)                                                                 \
+    EACH_INDEXED (const Brood__ServerRecord, server, state_server_count(state),                    \
+                  state_server(state, server##_index))
+/* Whether it has joined, and is not leaving. */
+bool server_is_member(const Brood__ServerRecord *server);
 const Brood__ServerRecord *state_find_server(const struct state *state,
                                              uint64_t id); /* NULL: there is none */
 /* The server that has both addresses and is not leaving, or NULL. */

@@ -72,7 +72,7 @@ char **state_server_addresses(const struct state *state)
     char **addresses = g_new0(char *, state_server_count(state) + 1);
     size_t used = 0;
     EACH_POINTER (const Brood__ServerRecord, server, state->servers)
-        if (!server->awaited && !server->leaving) addresses[used++] = g_strdup(server->http);
+        if (server_is_member(server)) addresses[used++] = g_strdup(server->http);
     return addresses;
 }
 
@@ -133,4 +133,9 @@ void state_remove_server(struct state *state, uint64_t id)
     state_load_removed_server(state, id);
     state->cluster_index = state->index;
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "removed", name, -1, -1, NULL);
+}
+
+bool server_is_member(const Brood__ServerRecord *server)
+{
+    return !server->awaited && !server->leaving;
 }

@@ -42,7 +42,7 @@ static char *read_link(const char *path G_GNUC_UNUSED)
 static void check_results(struct import *import)
 {
     const char *yaml = import_yaml(import);
-    g_autoptr(cJSON) documents = yaml_parse(yaml, strlen(yaml), NULL);
+    g_autoptr(cJSON) documents = yaml_parse_source(yaml, strlen(yaml), 0, NULL);
     g_autoptr(cJSON) json = cJSON_Parse(import_json(import));
     g_assert(documents != NULL);
     g_autoptr(GArray) diagnostics = diagnostics_new();

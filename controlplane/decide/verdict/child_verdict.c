@@ -16,7 +16,6 @@
 #include "raft_fsm/store/waiting_moves.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/views/application_views.h"
-#include <string.h>
 
 static bool is_at_rest(const struct child_record *child)
 {

@@ -82,8 +82,7 @@ static void evaluate_remaining(struct evaluation *evaluation, const struct node_
     g_autoptr(GPtrArray) children = state_assigned(evaluation->state, node->name, 0);
     g_autoptr(GHashTable) peers = g_hash_table_new(g_str_hash, g_str_equal);
     bool moves = false, waits = false, awaits_sleep = false;
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         /* One child stands for all that wait for the same peer, or for a node. */
         char *peer = child_move_is_unplaced(child) ? (char *)"" : child->assigned->move_waits_for;
         record_if_bound(evaluation, child);

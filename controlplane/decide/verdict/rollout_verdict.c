@@ -1,6 +1,5 @@
 /* rollout_verdict.c — the verdict on a rollout. */
 #include "controlplane/decide/verdict/evaluation.h"
-#include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/access.h"

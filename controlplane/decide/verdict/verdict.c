@@ -1,6 +1,5 @@
 #include "controlplane/decide/verdict/evaluation.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/rollouts.h"
 
 #define NOTES_MAX 50
 

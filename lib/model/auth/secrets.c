@@ -1,7 +1,6 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/base/message.h"
 #include <glib.h>
-#include <stdlib.h>
 #include <string.h>
 
 const char *secret_name(const Brood__SecretEntry *entry)
@@ -44,8 +43,7 @@ void secret_copy_value(Brood__Secret *to, const Brood__Secret *from)
 {
     secret_set_value(to, g_memdup2(from->value.data, from->value.len), from->value.len);
     to->has_value = from->has_value; /* it may be empty */
-    g_free(to->sealed_with);
-    to->sealed_with = g_strdup(from->sealed_with);
+    string_set(&to->sealed_with, from->sealed_with);
 }
 
 char *secret_digest(const Brood__SecretEntry *entry)
@@ -93,8 +91,7 @@ void secrets_swap(Brood__ChildSpec *a, Brood__ChildSpec *b)
 void secrets_keep_names(Brood__ChildSpec *spec)
 {
     size_t kept = 0;
-    for (size_t i = 0; i < spec->n_secrets; i++) {
-        Brood__SecretEntry *entry = spec->secrets[i];
+    EACH_REPEATED (Brood__SecretEntry, entry, spec, secrets) {
         if (!entry->value->set) {
             message_free(entry);
             continue;
@@ -108,13 +105,6 @@ void secrets_keep_names(Brood__ChildSpec *spec)
     spec->n_secrets = kept;
 }
 
-/* json_sort_entries would make the runner depend on the JSON library. */
-static int compare_variables(const void *a, const void *b)
-{
-    const Brood__SecretEntry *const *left = a, *const *right = b;
-    return strcmp((*left)->key, (*right)->key);
-}
-
 void secrets_add_unmentioned(Brood__ChildSpec *spec, const Brood__ChildSpec *source)
 {
     spec->secrets =
@@ -122,8 +112,7 @@ void secrets_add_unmentioned(Brood__ChildSpec *spec, const Brood__ChildSpec *sou
     EACH_REPEATED (const Brood__SecretEntry, entry, source, secrets)
         if (secrets_find(spec, entry->key) == NULL)
             spec->secrets[spec->n_secrets++] = message_copy(&entry->base);
-    if (spec->n_secrets > 1)
-        qsort(spec->secrets, spec->n_secrets, sizeof(Brood__SecretEntry *), compare_variables);
+    message_sort_entries(spec->secrets, spec->n_secrets);
 }
 
 bool secrets_any_plain(Brood__ChildSpec *const *specs, size_t count)

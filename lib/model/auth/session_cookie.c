@@ -3,7 +3,6 @@
 #include <glib.h>
 #include <gnutls/crypto.h>
 #include <stdbool.h>
-#include <stdint.h>
 #include <string.h>
 
 #define TAG_BYTES 16

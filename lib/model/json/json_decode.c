@@ -22,23 +22,6 @@ const char *json_kind(const cJSON *item)
     }
 }
 
-static int compare_entries(gconstpointer a, gconstpointer b, gpointer unused)
-{
-    (void)unused;
-    return strcmp(json_entry_key(*(ProtobufCMessage *const *)a),
-                  json_entry_key(*(ProtobufCMessage *const *)b));
-}
-
-void json_sort_entries(ProtobufCMessage **entries, size_t count)
-{
-    for (size_t i = 1; i < count; i++) {
-        if (compare_entries(&entries[i - 1], &entries[i], NULL) > 0) {
-            g_qsort_with_data(entries, (gint)count, sizeof entries[0], compare_entries, NULL);
-            return;
-        }
-    }
-}
-
 static bool refuse_kind(const struct json_path *path, struct fault *fault, const char *wanted,
                         const cJSON *item)
 {
@@ -274,7 +257,7 @@ static bool decode_map(const ProtobufCFieldDescriptor *field, const cJSON *objec
         if (!decode_entry(field->descriptor, item, &step, &entries[*count - 1], fault))
             return false;
     }
-    json_sort_entries(entries, *count);
+    message_sort_entries(entries, *count);
     for (size_t i = 1; i < *count; i++) {
         const char *key = json_entry_key(entries[i]);
         if (strcmp(json_entry_key(entries[i - 1]), key) == 0)

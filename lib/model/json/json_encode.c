@@ -109,18 +109,13 @@ static void put_escaped(struct text *text, unsigned char c)
     }
 }
 
-static inline bool is_plain(unsigned char c)
-{
-    return c >= 0x20 && c < 0x80 && c != '"' && c != '\\';
-}
-
 /* Invalid UTF-8 (which can come from a program, but not from a request) is shown as U+FFFD. */
 static void put_string(struct text *text, const char *string)
 {
     text_put_char(text, '"');
     const char *plain = string;
     for (;;) {
-        while (is_plain((unsigned char)*string))
+        while (json_is_plain((unsigned char)*string))
             string++;
         text_put(text, plain, (size_t)(string - plain));
         unsigned char c = (unsigned char)*string;
@@ -199,7 +194,7 @@ static void put_map(struct text *text, ProtobufCMessage *const *entries, size_t 
     for (size_t i = 1; i < count; i++) {
         if (strcmp(json_entry_key(entries[i - 1]), json_entry_key(entries[i])) >= 0) {
             sorted = g_memdup2(entries, count * sizeof entries[0]);
-            json_sort_entries(sorted, count);
+            message_sort_entries(sorted, count);
             entries = sorted;
             break;
         }

@@ -47,9 +47,6 @@ static inline const char *json_entry_key(const ProtobufCMessage *entry)
     return JSON_CONST_MEMBER(char *, entry, entry->descriptor->fields[0].offset);
 }
 
-/* Sorts entries by key. Entries with the same key keep their order. */
-void json_sort_entries(ProtobufCMessage **entries, size_t count);
-
 /* RFC 3339 with any offset and any number of decimals, from 1970 to 9999. */
 bool json_parse_time(const char *text, uint64_t *at_ms);
 
@@ -61,5 +58,11 @@ ProtobufCMessage *json_decode_besides(const ProtobufCMessageDescriptor *type, co
 
 /* "a string", "an array" …: the item's type, for an error message. */
 const char *json_kind(const cJSON *item);
+
+/* Whether the byte stands for itself in a string. */
+static inline bool json_is_plain(unsigned char c)
+{
+    return c >= 0x20 && c < 0x80 && c != '"' && c != '\\';
+}
 
 #endif

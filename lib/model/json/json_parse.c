@@ -61,17 +61,12 @@ static bool scan_escape(struct scan *scan)
     return true;
 }
 
-static bool is_plain(unsigned char c)
-{
-    return c >= 0x20 && c < 0x80 && c != '"' && c != '\\';
-}
-
 static bool scan_string(struct scan *scan)
 {
     scan->position++;
     for (;;) {
         size_t at = scan->position;
-        while (at < scan->size && is_plain((unsigned char)scan->text[at]))
+        while (at < scan->size && json_is_plain((unsigned char)scan->text[at]))
             at++;
         scan->position = at;
         if (at == scan->size) break;

@@ -1,6 +1,5 @@
 #include "lib/model/json/json_text.h"
 #include "lib/model/limits.h"
-#include <glib.h>
 #include <string.h>
 
 static bool is_blank(char c)

@@ -263,11 +263,6 @@ static cJSON *parse(const char *text, size_t size, struct reader reader)
     return NULL;
 }
 
-cJSON *yaml_parse(const char *text, size_t size, GError **error)
-{
-    return parse(text, size, (struct reader){.error = error});
-}
-
 cJSON *yaml_parse_source(const char *text, size_t size, int first_line, GError **error)
 {
     return parse(text, size, (struct reader){.first_line = first_line, .error = error});

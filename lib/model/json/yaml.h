@@ -11,11 +11,8 @@
 #include <stddef.h>
 
 /* The documents of a stream, as a JSON array (empty documents are left out). NULL with an error
- * that names the line. */
-cJSON *yaml_parse(const char *text, size_t size, GError **error);
-
-/* The same, and calls json_set_source for every value. Lines count from `first_line`, which is
- * positive. A member has the line of its key. */
+ * that names the line. Unless `first_line` is 0, calls json_set_source for every value, with lines
+ * that count from it. A member has the line of its key. */
 cJSON *yaml_parse_source(const char *text, size_t size, int first_line, GError **error);
 
 /* Like yaml_parse, for the files of other programs, which may give unquoted scalars a

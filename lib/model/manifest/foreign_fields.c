@@ -1,7 +1,6 @@
 #include "lib/model/manifest/foreign_fields.h"
 #include <glib.h>
 #include <stdbool.h>
-#include <string.h>
 
 #define SPEC "ChildSpec"
 #define CHECK "Ready Health"

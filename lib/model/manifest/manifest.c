@@ -229,8 +229,7 @@ static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
                                     part->application);
     }
     if (spec->application != brood__child_spec__application__default_value)
-        g_free(spec->application);
-    spec->application = g_strdup(part->application);
+        string_set(&spec->application, part->application);
     return true;
 }
 

@@ -1,4 +1,5 @@
 #include "lib/model/manifest/manifest_reader.h"
+#include "lib/base/message.h"
 #include "lib/model/human.h"
 #include "lib/model/json/json_internal.h"
 #include "lib/model/manifest/foreign_fields.h"
@@ -29,13 +30,6 @@ static bool record_fault(struct reader *reader)
 {
     diagnostics_add(reader->diagnostics, reader->tree, &reader->fault);
     return false;
-}
-
-static void replace_string(char **string, const char *text)
-{
-    char *copy = g_strdup(text);
-    g_free(*string);
-    *string = copy;
 }
 
 /* ---------------------------------------------------------------- names */
@@ -166,7 +160,7 @@ static void correct_enum(struct reader *reader, const ProtobufCEnumDescriptor *t
         return; /* the decoder lists the values */
     REFUSE(reader, at, "unknown value '%.64s'; did you mean '%s'?", text, meant);
     convert_text(value);
-    replace_string(&value->valuestring, meant);
+    string_set(&value->valuestring, meant);
 }
 
 /* Converts a singular field, or one item of a list or map. */
@@ -178,7 +172,7 @@ static void convert_value(struct reader *reader, const ProtobufCFieldDescriptor 
     } else if (field->type == PROTOBUF_C_TYPE_STRING && strcmp(field->name, "port") != 0) {
         if (!convert_text(value) || strstr(field->name, "signal") == NULL) return;
         g_autofree char *signal = g_strconcat("SIG", value->valuestring, NULL);
-        if (signal_from_name(signal) != 0) replace_string(&value->valuestring, signal);
+        if (signal_from_name(signal) != 0) string_set(&value->valuestring, signal);
     } else if (field->descriptor == &brood__secret__descriptor) {
         /* `true` is more likely an attempt to keep the stored value than a password. */
         cJSON *text = json_member(value, "value") ?: value;
@@ -202,7 +196,7 @@ static bool convert_secret_names(struct reader *reader, cJSON *list, const struc
                           "a list can contain only names; for values, write {NAME: VALUE}");
     }
     JSON_EACH (item, list) {
-        replace_string(&item->string, item->valuestring);
+        string_set(&item->string, item->valuestring);
         json_set_type(item, cJSON_Object);
     }
     json_set_type(list, cJSON_Object);
@@ -289,7 +283,7 @@ static bool convert_member(struct reader *reader, const struct reader_shape *sha
         return false;
     if (json_member(object, name) != NULL)
         return REFUSE(reader, at, "'%s' and '%s' cannot be used together", key, name);
-    replace_string(&item->string, name);
+    string_set(&item->string, name);
     return true;
 }
 

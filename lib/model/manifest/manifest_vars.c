@@ -1,4 +1,5 @@
 #include "lib/model/manifest/manifest_vars.h"
+#include "lib/base/compare.h"
 #include "lib/base/error.h"
 #include "lib/model/json/json_path.h"
 #include "lib/model/json/json_tree.h"
@@ -261,18 +262,13 @@ static bool fill_key(struct filling *filling, cJSON *member, GTree *taken,
     return true;
 }
 
-static int compare_keys(const void *a, const void *b)
-{
-    return strcmp(a, b);
-}
-
 static void fill_keys(struct filling *filling, cJSON *object, const struct json_path *at)
 {
     bool has_references = false;
     JSON_EACH (member, object)
         has_references |= key_has_reference(member);
     if (!has_references) return;
-    g_autoptr(GTree) taken = g_tree_new(compare_keys);
+    g_autoptr(GTree) taken = g_tree_new_with_data(compare_keys, NULL);
     JSON_EACH (member, object)
         if (!key_has_reference(member)) g_tree_insert(taken, member->string, member);
     JSON_EACH (member, object) {

@@ -4,8 +4,6 @@
 #include "lib/model/file_name.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
-#include <glib.h>
-#include <string.h>
 
 #define HASH_DIGITS 8
 

@@ -128,8 +128,7 @@ void parameters_bind_artifacts(Brood__ChildSpec *spec, struct parameters given)
     EACH_REPEATED (Brood__Artifact, artifact, spec, artifacts) {
         const char *sum = parameters_blob(spec, artifact, given);
         if (sum == NULL || sum == artifact->blob) continue;
-        g_free(artifact->blob);
-        artifact->blob = g_strdup(sum);
+        string_set(&artifact->blob, sum);
     }
 }
 
@@ -202,12 +201,6 @@ bool parameters_differ(const Brood__ChildSpec *spec, struct parameters stored,
     return false;
 }
 
-static int compare_entries(const void *a, const void *b)
-{
-    const Brood__StringEntry *const *left = a, *const *right = b;
-    return strcmp((*left)->key, (*right)->key);
-}
-
 void parameters_merge(Brood__StringEntry ***entries, size_t *count, const Brood__ChildSpec *spec,
                       struct parameters given)
 {
@@ -219,6 +212,6 @@ void parameters_merge(Brood__StringEntry ***entries, size_t *count, const Brood_
         if (entry == NULL) entry = find_entry(stored, declared->name);
         if (entry != NULL) g_ptr_array_add(merged, message_copy(&entry->base));
     }
-    g_ptr_array_sort(merged, compare_entries);
+    message_sort_entries(merged->pdata, merged->len);
     parameters_set(entries, count, (struct parameters){(void *)merged->pdata, merged->len});
 }

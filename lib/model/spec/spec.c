@@ -8,7 +8,6 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/json/json_path.h"
 #include "lib/model/limits.h"
-#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/daemon_client.h"
@@ -21,7 +20,6 @@
 #include "lib/model/spec/spec_checks.h"
 #include "lib/model/spec/spec_helpers.h"
 #include <glib.h>
-#include <string.h>
 
 #define PORT_LABEL_SIZE 32
 #define KEY_SIZE 128

@@ -1,4 +1,5 @@
 #include "lib/model/spec/spec_checks.h"
+#include "lib/base/compare.h"
 #include "lib/model/spec/expose.h"
 #include <string.h>
 
@@ -25,7 +26,5 @@ int64_t spec_ready_timeout_ms(const Brood__ChildSpec *spec)
 bool spec_port_is_local(const Brood__ChildSpec *spec, const char *label)
 {
     if (expose_has_port(spec, label)) return !spec->expose->publish;
-    for (size_t i = 0; i < spec->n_local_ports; i++)
-        if (strcmp(spec->local_ports[i], label) == 0) return true;
-    return false;
+    return strings_contain(spec->local_ports, spec->n_local_ports, label);
 }

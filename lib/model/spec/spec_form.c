@@ -19,7 +19,7 @@ static bool canonicalise_field(const ProtobufCFieldDescriptor *field, ProtobufCM
     if (field->label == PROTOBUF_C_LABEL_REPEATED) {
         size_t count = JSON_MEMBER(size_t, message, field->quantifier_offset);
         if (count > 1 && json_field_is_map(field))
-            json_sort_entries(*(ProtobufCMessage ***)member, count);
+            message_sort_entries(*(ProtobufCMessage ***)member, count);
         for (size_t i = 0; i < count && field->type == PROTOBUF_C_TYPE_MESSAGE; i++)
             canonicalise((*(ProtobufCMessage ***)member)[i]);
         return count > 0;
@@ -181,8 +181,8 @@ Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *sp
 void name_spec_canonicalise(Brood__NameSpec *spec)
 {
     spec->has_ttl_ms = true;
-    json_sort_entries((ProtobufCMessage **)spec->ports, spec->n_ports);
-    json_sort_entries((ProtobufCMessage **)spec->meta, spec->n_meta);
+    message_sort_entries(spec->ports, spec->n_ports);
+    message_sort_entries(spec->meta, spec->n_meta);
 }
 
 static void *allocate(ProtobufCAllocator *arena, size_t size)

@@ -8,7 +8,7 @@
 static void expect_yaml(const char *yaml, const char *json)
 {
     g_autoptr(GError) error = NULL;
-    cJSON *documents = yaml_parse(yaml, strlen(yaml), &error);
+    cJSON *documents = yaml_parse_source(yaml, strlen(yaml), 0, &error);
     ck_assert_msg(documents != NULL, "%s: %s", yaml, error == NULL ? "" : error->message);
     char *text = cJSON_PrintUnformatted(documents);
     ck_assert_str_eq(text, json);
@@ -19,7 +19,7 @@ static void expect_yaml(const char *yaml, const char *json)
 static void expect_refused(const char *yaml, const char *message)
 {
     g_autoptr(GError) error = NULL;
-    cJSON *documents = yaml_parse(yaml, strlen(yaml), &error);
+    cJSON *documents = yaml_parse_source(yaml, strlen(yaml), 0, &error);
     ck_assert_msg(documents == NULL, "'%s' was taken", yaml);
     ck_assert_msg(strstr(error->message, message) != NULL, "%s: %s", yaml, error->message);
 }
@@ -46,7 +46,7 @@ START_TEST(yaml_output_round_trips)
                                "\"list\":[{\"a\":true},[]],\"empty\":{}}";
     cJSON *value = cJSON_Parse(text);
     g_autofree char *yaml = yaml_write(value);
-    cJSON *documents = yaml_parse(yaml, strlen(yaml), NULL);
+    cJSON *documents = yaml_parse_source(yaml, strlen(yaml), 0, NULL);
     ck_assert_msg(cJSON_Compare(cJSON_GetArrayItem(documents, 0), value, true), "%s", yaml);
     cJSON_Delete(documents);
     cJSON_Delete(value);
@@ -87,7 +87,7 @@ START_TEST(any_tree_of_texts_round_trips)
     for (int i = 0; i < 3000; i++) {
         g_autoptr(cJSON) value = random_value(random, 3);
         g_autofree char *yaml = yaml_write(value);
-        g_autoptr(cJSON) documents = yaml_parse(yaml, strlen(yaml), NULL);
+        g_autoptr(cJSON) documents = yaml_parse_source(yaml, strlen(yaml), 0, NULL);
         ck_assert_msg(cJSON_Compare(cJSON_GetArrayItem(documents, 0), value, true), "%.999s", yaml);
     }
 }

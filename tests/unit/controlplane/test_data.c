@@ -12,8 +12,6 @@
 #include "tests/unit/controlplane/data_rig.h"
 #include <string.h>
 
-#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
-
 static void n1_dies(void)
 {
     must(node_change("n1", NODE(LOST)));

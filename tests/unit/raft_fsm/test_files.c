@@ -336,7 +336,9 @@ START_TEST(a_key_with_failing_saves_leaves_a_lost_node_only_if_it_has_a_version)
     MESSAGE_SET(copy, set_aside, true);
     DO(review_files(state, "n1", copy));
     ck_assert_ptr_nonnull(strstr(state_sleeper(state, KEY)->rare->incident, "set aside"));
+    ck_assert_str_eq(state_sleeper(state, KEY)->rare->set_aside_on, "n1");
     ck_assert(!files_copy_has_news(state, "n1", copy));
+    ck_assert(!files_copy_has_news(state, "n2", copy)); /* two nodes do not take turns */
 }
 END_TEST
 

@@ -83,7 +83,7 @@ static void random_value(GRand *random, const ProtobufCFieldDescriptor *field, v
 static void tidy_map(ProtobufCMessage **entries, size_t *count)
 {
     size_t kept = 0;
-    json_sort_entries(entries, *count);
+    message_sort_entries(entries, *count);
     for (size_t i = 0; i < *count; i++)
         if (kept > 0 && strcmp(json_entry_key(entries[kept - 1]), json_entry_key(entries[i])) == 0)
             protobuf_c_message_free_unpacked(entries[i], NULL);
