@@ -134,15 +134,15 @@ static bool change_file(edit_function *edit, const struct context *context, GErr
     g_autoptr(GKeyFile) file = NULL;
     if (flock(lock, LOCK_EX) == 0) file = read_file(error);
     else fail_errno(error, "lock", directory);
-    bool saved = false;
+    bool is_written = false;
     if (file != NULL) {
         if (edit(file, context, error)) {
             g_autofree char *text = g_key_file_to_data(file, NULL, NULL);
-            saved = new_file_replace(path, text, strlen(text), error);
+            is_written = new_file_replace(path, text, strlen(text), error);
         }
     }
     close(lock);
-    return saved;
+    return is_written;
 }
 
 static void write_group(GKeyFile *file, const struct context *context)

@@ -48,7 +48,7 @@ bool context_is_current(const char *name);
  * that is of the same cluster, or has no token. Otherwise it fails with
  * ERROR_STALE, because that token may be the only one of another cluster. */
 bool context_store(const struct context *context, GError **error);
-/* Saves what has been learned about a loaded context. Does nothing if that has been removed or has
+/* Writes what has been learned about a loaded context. Does nothing if that has been removed or has
  * got another token, other `servers` or a later era in the meantime. */
 bool context_update(const struct context *context, GError **error);
 

@@ -7,7 +7,7 @@
 
 bool resource_is_worker(const char *text)
 {
-    g_autofree char *service = worker_name_service(text);
+    g_autofree char *service = key_name_service(text);
     return service != NULL && json_enum_value(&brood__selection__kind__descriptor, service) < 0;
 }
 

@@ -331,14 +331,14 @@ static size_t weigh(const struct proposals *proposals, const struct operation *o
  * batch: the submitting threads would all choose the node that is emptiest at present. */
 static void place_worker(struct wake_placement *placement, struct operation *operation)
 {
-    if (operation->command_kind != BROOD__COMMAND__KIND_WORKER_REQUEST) return;
+    if (operation->command_kind != BROOD__COMMAND__KIND_KEY_REQUEST) return;
     ARENA_SCOPE(arena);
     Brood__Command *command = unpack_command(operation, &arena);
     if (command == NULL) return;
-    const struct node_record *node = wake_placement_choose(placement, command->worker_request);
+    const struct node_record *node = wake_placement_choose(placement, command->key_request);
     if (node == NULL) return;
-    command->worker_request->node = (char *)node->name;
-    MESSAGE_SET(command->worker_request, session, node->session);
+    command->key_request->node = (char *)node->name;
+    MESSAGE_SET(command->key_request, session, node->session);
     raft_node_entry_free(operation->entry);
     operation->entry_size = entry_size(command);
     operation->entry = raft_node_entry_new(operation->entry_size);

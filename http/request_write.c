@@ -205,7 +205,7 @@ static unsigned write_units(const Brood__Command *command)
     switch (command->kind_case) {
     case BROOD__COMMAND__KIND_PUT_CHILD:
     case BROOD__COMMAND__KIND_CHILD_REQUEST:
-    case BROOD__COMMAND__KIND_WORKER_REQUEST:
+    case BROOD__COMMAND__KIND_KEY_REQUEST:
     case BROOD__COMMAND__KIND_PUT_MEMBER:
     case BROOD__COMMAND__KIND_PUT_NAME:
     case BROOD__COMMAND__KIND_DELETE_NAME: return 1;

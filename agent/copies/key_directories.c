@@ -29,7 +29,7 @@ static void add_data_directories(GPtrArray *found, const char *data_dir)
     EACH_FILE_NAME (entry, entries) {
         g_autofree char *name = child_name_of_file(entry);
         g_autofree char *path = g_build_filename(parent, entry, NULL);
-        if (name != NULL && worker_name_key(name) != NULL)
+        if (name != NULL && key_name_key(name) != NULL)
             add_key(found, name, tenancy_current(path), path);
     }
 }

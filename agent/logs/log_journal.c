@@ -85,7 +85,7 @@ static bool send_entry(const struct journal_source *source, enum log_line_stream
 {
     static const char *const priorities[] = {
         [LOG_STDOUT] = "6", [LOG_STDERR] = "3", [LOG_BROOD] = "4"};
-    const char *key = worker_name_key(source->child);
+    const char *key = key_name_key(source->child);
     const GLogField fields[] = {
         {"MESSAGE", text, (gssize)size},
         {"PRIORITY", priorities[stream], -1},

@@ -468,7 +468,7 @@ static struct entry *find_or_add_entry(struct states *states, const char *name, 
     entry = g_new(struct entry, 1);
     *entry = (struct entry){.states = states,
                             .epoch = epoch,
-                            .writer = state_writer_new(worker_name_key(name) != NULL),
+                            .writer = state_writer_new(key_name_key(name) != NULL),
                             .created_ms = states->hooks.date_ms(states->hooks.data),
                             .retry_ms = UINT64_MAX,
                             /* The process of an earlier epoch may still reply. */
@@ -707,7 +707,7 @@ void states_set_send_since(struct states *states, const char *name, uint64_t epo
 bool states_hold_end(struct states *states, const Brood__ChildStatus *status)
 {
     struct entry *entry = find_entry(states, status->name, status->epoch);
-    if (entry == NULL || worker_name_key(status->name) != NULL) return false;
+    if (entry == NULL || key_name_key(status->name) != NULL) return false;
     if (entry->end == END_UNKNOWN && state_writer_has_messages(entry->writer)) {
         entry->end = END_HELD;
         bool has_completed = status->state == BROOD__CHILD_STATE__COMPLETED;

@@ -14,7 +14,7 @@
 #include "lib/base/proc/proc.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/file_name.h"
-#include "lib/model/manifest/worker_key.h"
+#include "lib/model/manifest/key_rules.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/isolation.h"
@@ -526,7 +526,7 @@ static bool check_key(const Brood__Assignment *assignment, struct start_failure 
             missing);
         return false;
     }
-    if (worker_key_check_path(assignment->spec, assignment->key, &fault)) return true;
+    if (key_check_path(assignment->spec, assignment->key, &fault)) return true;
     *failure =
         start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false, "%s", fault.detail);
     return false;

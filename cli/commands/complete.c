@@ -85,7 +85,7 @@ static int offer_list(struct api *api, const struct name_list *list, const char 
 /* Only the first page, because a service can have a million keys. They are sorted by name. */
 static int offer_keys(struct api *api, const char *prefix)
 {
-    g_autofree char *service = worker_name_service(prefix);
+    g_autofree char *service = key_name_service(prefix);
     const struct api_filter filters[] = {
         {"service", service}, {"prefix", prefix}, {"limit", KEYS_OFFERED_MAX}, {0}};
     g_autofree char *path = api_list_path("/v1/children", filters);

@@ -170,7 +170,7 @@ static void write_overview(void)
                           "The default for \\-\\-context\n");
 }
 
-static bool save(const char *directory, const char *name)
+static bool write_page(const char *directory, const char *name)
 {
     g_autoptr(GError) error = NULL;
     g_autofree char *path = g_strconcat(directory, "/", name, ".1", NULL);
@@ -181,17 +181,17 @@ static bool save(const char *directory, const char *name)
 static int run_manual(const struct invocation *call)
 {
     page = g_string_new(NULL);
-    bool saved = true;
-    for (size_t i = 0; saved && commands[i] != NULL; i++) {
+    bool is_written = true;
+    for (size_t i = 0; is_written && commands[i] != NULL; i++) {
         if (commands[i]->summary == NULL) continue;
         g_autofree char *name = page_name(commands[i]->name);
         write_command(commands[i]->same_as != NULL ? commands[i]->same_as : commands[i]);
-        saved = save(call->arguments[0], name);
+        is_written = write_page(call->arguments[0], name);
     }
     write_overview(); /* last, because make uses this page as its target */
-    if (saved) saved = save(call->arguments[0], "brood");
+    if (is_written) is_written = write_page(call->arguments[0], "brood");
     g_string_free(page, TRUE);
-    return saved ? EXIT_DONE : EXIT_FAILED;
+    return is_written ? EXIT_DONE : EXIT_FAILED;
 }
 
 const struct command manual_command = {

@@ -104,7 +104,7 @@ static void store_state(struct watcher *watcher)
 {
     if (!watcher->loaded) return;
     g_autoptr(cJSON) body = cJSON_CreateObject();
-    json_put(body, "meta", notifier_save(watcher->notifier));
+    json_put(body, "meta", notifier_export(watcher->notifier));
     if (watcher->delivery_error != NULL)
         cJSON_AddStringToObject(body, "notifier_error", watcher->delivery_error);
     cJSON_AddStringToObject(body, "address", STATE_ADDRESS);

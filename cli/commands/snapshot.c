@@ -106,7 +106,7 @@ static bool accept_missing_blob(GError **error)
     return true;
 }
 
-/* This is not an error, because the cluster may delete such a blob while the backup is saved. */
+/* This is not an error, because the cluster may delete such a blob while the backup is made. */
 static void warn_skipped(const char *sum, const char *cause)
 {
     fprintf(stderr, "brood: warning: skipped blob %s, which no spec uses: %s\n", sum, cause);
@@ -208,7 +208,7 @@ const struct command snapshot_inspect_command = {
 
 /* ---------------------------------------------------------------- saving */
 
-struct saving {
+struct writing {
     struct new_file *file;
     struct summed_file *blob; /* if set, it receives the bytes instead */
     GError *error;            /* the first one */
@@ -216,10 +216,10 @@ struct saving {
 
 static void on_bytes(const char *bytes, size_t size, void *data)
 {
-    struct saving *saving = data;
-    if (saving->error != NULL) return;
-    if (saving->blob != NULL) summed_file_append(saving->blob, bytes, size, &saving->error);
-    else new_file_write(saving->file, bytes, size, &saving->error);
+    struct writing *writing = data;
+    if (writing->error != NULL) return;
+    if (writing->blob != NULL) summed_file_append(writing->blob, bytes, size, &writing->error);
+    else new_file_write(writing->file, bytes, size, &writing->error);
 }
 
 /* Keeps the cluster from deleting the objects of the snapshot while they are downloaded. */
@@ -250,11 +250,11 @@ static bool renew_hold(void *data, GError **error G_GNUC_UNUSED)
 static bool download(struct api *api, const char *path, struct summed_file *to, GError **error)
 {
     struct api_request request = {.method = "GET", .path = path};
-    struct saving saving = {.blob = to};
+    struct writing writing = {.blob = to};
     g_auto(api_response) response = {0};
-    api_stream(api, &request, on_bytes, &saving, &response);
-    if (saving.error != NULL) {
-        g_propagate_error(error, saving.error);
+    api_stream(api, &request, on_bytes, &writing, &response);
+    if (writing.error != NULL) {
+        g_propagate_error(error, writing.error);
         return false;
     }
     if (response.exit_code == EXIT_DONE) return true;
@@ -278,13 +278,13 @@ static bool download_object(const struct object_name *name, struct summed_file *
 }
 
 /* Verifies the download and adds its files before it replaces an older file, then describes it. */
-static bool check_and_keep(struct saving *saving, struct hold *hold, const char *path)
+static bool check_and_keep(struct writing *writing, struct hold *hold, const char *path)
 {
-    g_autoptr(GMappedFile) map = new_file_map(saving->file, &saving->error);
+    g_autoptr(GMappedFile) map = new_file_map(writing->file, &writing->error);
     if (map == NULL) return false;
     struct snapshot_file_contents contents;
     message_autofree Brood__SnapshotDescription *description =
-        describe(map, &contents, &saving->error);
+        describe(map, &contents, &writing->error);
     if (description == NULL) return false;
     g_autoptr(backup_blobs_scope) blobs = backup_blobs_open(path, &contents);
     struct blob_source source = {.download = download_blob,
@@ -292,9 +292,10 @@ static bool check_and_keep(struct saving *saving, struct hold *hold, const char 
                                  .may_continue = renew_hold,
                                  .skipped = warn_skipped,
                                  .data = hold};
-    if (!backup_blobs_save(blobs, &source, &saving->error) && !accept_missing_blob(&saving->error))
+    if (!backup_blobs_write(blobs, &source, &writing->error) &&
+        !accept_missing_blob(&writing->error))
         return false;
-    if (!new_file_keep(g_steal_pointer(&saving->file), &saving->error)) return false;
+    if (!new_file_keep(g_steal_pointer(&writing->file), &writing->error)) return false;
     backup_blobs_trim(blobs);
     print_description(description);
     return true;
@@ -310,20 +311,20 @@ static int run_snapshot_save(const struct invocation *call)
 {
     const char *path = call->arguments[0];
     int exit_code = EXIT_DONE;
-    struct saving saving = {.file = download_file_open(path, &exit_code)};
-    if (saving.file == NULL) return exit_code;
+    struct writing writing = {.file = download_file_open(path, &exit_code)};
+    if (writing.file == NULL) return exit_code;
     g_auto(api_response) response = {0};
     struct api_request request = {.method = "GET", .path = "/v1/cluster/snapshot"};
     if (options.plain_secrets) request.path = "/v1/cluster/snapshot?plain_secrets";
     struct hold hold = {.api = call->api, .holder = g_random_int() | 1};
     bool is_held = hold_objects(&hold, HOLD_MS);
-    api_stream(call->api, &request, on_bytes, &saving, &response);
+    api_stream(call->api, &request, on_bytes, &writing, &response);
     if (response.exit_code != EXIT_DONE) exit_code = api_fail(&response);
-    else if (saving.error != NULL || !check_and_keep(&saving, &hold, path))
-        exit_code = command_fail(EXIT_FAILED, "cannot save '%s': %s", path, saving.error->message);
+    else if (writing.error != NULL || !check_and_keep(&writing, &hold, path))
+        exit_code = command_fail(EXIT_FAILED, "cannot save '%s': %s", path, writing.error->message);
     if (is_held) hold_objects(&hold, 0);
-    new_file_drop(saving.file);
-    g_clear_error(&saving.error);
+    new_file_drop(writing.file);
+    g_clear_error(&writing.error);
     return exit_code;
 }
 

@@ -11,9 +11,9 @@ int workers_path(const char *name, char **path)
     /* With the key "..", the path would lead to the service itself. */
     struct fault fault;
     if (!child_name_check(name, "", &fault)) return command_fail(EXIT_USAGE, "%s", fault.detail);
-    g_autofree char *service = worker_name_service(name);
+    g_autofree char *service = key_name_service(name);
     g_autofree char *prefix = api_path("/v1/services/", service, "/workers/");
-    *path = api_path(prefix, worker_name_key(name), "");
+    *path = api_path(prefix, key_name_key(name), "");
     return EXIT_DONE;
 }
 

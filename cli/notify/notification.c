@@ -54,7 +54,7 @@ static cJSON *describe_one(const struct notification_change *change, GString *ti
     const Brood__ClusterProblem *problem = change->problem;
     cJSON *message = change_to_json(change);
     append_headline(title, change);
-    /* A problem that was restored from the saved state has no description. */
+    /* A problem that was restored from the stored state has no description. */
     if (!change->resolved && *problem->detail != '\0') {
         cJSON_AddStringToObject(message, "detail", problem->detail);
         cJSON_AddStringToObject(message, "advice", problem->advice);

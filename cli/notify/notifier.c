@@ -11,7 +11,7 @@
 #define OWN_PREFIX "notifier/"
 #define OWN_PROBLEMS_MAX 4
 
-/* The saved state has one line for each problem. Lines are not split between the values of `meta`,
+/* The stored state has one line for each problem. Lines are not split between the values of `meta`,
  * so each value may have room for almost one more. */
 #define LINE_BYTES_MAX 256
 #define STATE_BYTES_MAX                                                                            \
@@ -20,9 +20,9 @@
 #define NOT_ABSENT UINT64_MAX
 
 /* A problem only moves forward, so a message that is due is sent whatever happens afterwards. The
- * values are the letters in the saved state. */
+ * values are the letters in the stored state. */
 enum phase {
-    PHASE_WATCHED = 'w',   /* during the hold-down; not saved */
+    PHASE_WATCHED = 'w',   /* during the hold-down; not stored */
     PHASE_BEGINNING = 'b', /* its message is due */
     PHASE_REPORTED = 'r',
     PHASE_ENDING = 'e', /* the message about its end is due */
@@ -33,13 +33,13 @@ struct entry {
     enum phase phase;
     uint64_t since_ms;                    /* wall clock */
     uint64_t first_seen_ms, absent_at_ms; /* monotonic */
-    size_t saved_size;                    /* of its line, counted in `saved_size` of the notifier */
+    size_t stored_size; /* of its line, counted in `stored_size` of the notifier */
 };
 
 struct notifier {
     uint64_t report_after_ms, resolve_after_ms;
     GTree *entries;     /* problem id -> struct entry */
-    size_t saved_size;  /* if all entries were saved */
+    size_t stored_size; /* if all entries were stored */
     GPtrArray *sending; /* the entries of the message that is being delivered */
     uint64_t retry_at_ms, back_off_ms;
     uint64_t refilled_at_ms; /* when a whole burst is allowed again */
@@ -71,16 +71,16 @@ void notifier_free(struct notifier *notifier)
 
 static void remove_entry(struct notifier *notifier, struct entry *entry)
 {
-    notifier->saved_size -= entry->saved_size;
+    notifier->stored_size -= entry->stored_size;
     g_tree_remove(notifier->entries, entry->problem->id);
 }
 
-/* ---------------------------------------------------------------- the saved state */
+/* ---------------------------------------------------------------- the stored state */
 
 /* A line has the phase, the time, and the id, code, subject type and subject of a problem. */
 #define LINE_FIELDS 6
 
-/* NULL if the problem cannot be saved. */
+/* NULL if the problem cannot be stored. */
 static char *format_line(const Brood__ClusterProblem *problem, enum phase phase, uint64_t since_ms)
 {
     g_autoptr(GString) line = g_string_new(NULL);
@@ -96,7 +96,7 @@ static char *format_line(const Brood__ClusterProblem *problem, enum phase phase,
     return line->len <= LINE_BYTES_MAX ? g_strdup(line->str) : NULL;
 }
 
-/* Adds an entry, or updates the description of one. NULL: the saved state has no room for it. */
+/* Adds an entry, or updates the description of one. NULL: the stored state has no room for it. */
 static struct entry *put_entry(struct notifier *notifier, const Brood__ClusterProblem *problem,
                                uint64_t now_ms, uint64_t since_ms)
 {
@@ -106,7 +106,7 @@ static struct entry *put_entry(struct notifier *notifier, const Brood__ClusterPr
         format_line(problem, PHASE_WATCHED, entry != NULL ? entry->since_ms : since_ms);
     if (line == NULL) return entry;
     size_t size = g_str_has_prefix(id, OWN_PREFIX) ? 0 : strlen(line);
-    size_t total = notifier->saved_size + size - (entry != NULL ? entry->saved_size : 0);
+    size_t total = notifier->stored_size + size - (entry != NULL ? entry->stored_size : 0);
     if (total > STATE_BYTES_MAX) return entry;
     if (entry == NULL) {
         entry = g_new(struct entry, 1);
@@ -118,31 +118,31 @@ static struct entry *put_entry(struct notifier *notifier, const Brood__ClusterPr
     }
     message_free(entry->problem);
     entry->problem = message_copy(&problem->base);
-    entry->saved_size = size;
-    notifier->saved_size = total;
+    entry->stored_size = size;
+    notifier->stored_size = total;
     return entry;
 }
 
-static void flush_lines(cJSON *saved, GString *lines)
+static void flush_lines(cJSON *stored, GString *lines)
 {
     if (lines->len == 0) return;
-    g_autofree char *key = g_strdup_printf("problems-%02d", cJSON_GetArraySize(saved));
-    cJSON_AddStringToObject(saved, key, lines->str);
+    g_autofree char *key = g_strdup_printf("problems-%02d", cJSON_GetArraySize(stored));
+    cJSON_AddStringToObject(stored, key, lines->str);
     g_string_truncate(lines, 0);
 }
 
-cJSON *notifier_save(const struct notifier *notifier)
+cJSON *notifier_export(const struct notifier *notifier)
 {
-    cJSON *saved = cJSON_CreateObject();
+    cJSON *stored = cJSON_CreateObject();
     g_autoptr(GString) lines = g_string_new(NULL);
     EACH_TREE_VALUE (const struct entry, entry, notifier->entries) {
         if (entry->phase == PHASE_WATCHED) continue;
         g_autofree char *line = format_line(entry->problem, entry->phase, entry->since_ms);
-        if (lines->len + strlen(line) > LIMIT_TEXT_BYTES) flush_lines(saved, lines);
+        if (lines->len + strlen(line) > LIMIT_TEXT_BYTES) flush_lines(stored, lines);
         g_string_append(lines, line);
     }
-    flush_lines(saved, lines);
-    return saved;
+    flush_lines(stored, lines);
+    return stored;
 }
 
 static bool restore_line(struct notifier *notifier, const char *line)
@@ -167,11 +167,11 @@ static bool restore_line(struct notifier *notifier, const char *line)
     return entry != NULL;
 }
 
-bool notifier_restore(struct notifier *notifier, Brood__StringEntry *const *saved, size_t count)
+bool notifier_restore(struct notifier *notifier, Brood__StringEntry *const *stored, size_t count)
 {
     bool understood = true;
     for (size_t i = 0; i < count; i++) {
-        g_auto(GStrv) lines = g_strsplit(saved[i]->value, "\n", 0);
+        g_auto(GStrv) lines = g_strsplit(stored[i]->value, "\n", 0);
         for (char **line = lines; *line != NULL; line++) {
             if (**line == '\0') continue;
             if (!restore_line(notifier, *line)) understood = false;

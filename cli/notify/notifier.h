@@ -1,6 +1,6 @@
 /* notifier.h — decides which messages `brood cluster notify` sends, and when. Pure; one thread.
  *
- * The caller repeats: notifier_observe, store notifier_save if it has changed, notifier_next,
+ * The caller repeats: notifier_observe, store notifier_export if it has changed, notifier_next,
  * deliver, notifier_delivered. Storing before the delivery is what gives a message the same id when
  * a successor sends it again. `now_ms` is monotonic; `wall_ms` counts from 1970. */
 #ifndef BROOD_CLI_NOTIFY_NOTIFIER_H
@@ -29,12 +29,12 @@ void notifier_free(struct notifier *notifier);
 /* `problems` is the response to GET /v1/problems, and is copied. `is_complete` is false if no
  * leader has responded: then nothing is known about the problems that are not listed, and none of
  * them ends. The same holds for a code that has more problems than are listed. Those, and problems
- * that do not fit into the saved state, are reported together as one with the code
+ * that do not fit into the stored state, are reported together as one with the code
  * "too_many_problems". */
 void notifier_observe(struct notifier *notifier, const Brood__ClusterProblems *problems,
                       bool is_complete, uint64_t now_ms, uint64_t wall_ms);
 /* Appends a problem of the notifier itself to such a message. `id` begins with "notifier/". The
- * saved state has room for three different ones. */
+ * stored state has room for three different ones. */
 void notifier_add_own_problem(Brood__ClusterProblems *problems, const char *id, const char *code,
                               const char *detail, const char *advice);
 
@@ -46,9 +46,9 @@ void notifier_delivered(struct notifier *notifier, bool succeeded, uint64_t now_
 
 /* What a successor must know, as an object of strings that is valid as `meta` of a registered
  * name. The caller owns it. */
-cJSON *notifier_save(const struct notifier *notifier);
-/* Adds what notifier_save returned to the problems that are known already. Returns false if it has
- * skipped something that it does not understand. */
-bool notifier_restore(struct notifier *notifier, Brood__StringEntry *const *saved, size_t count);
+cJSON *notifier_export(const struct notifier *notifier);
+/* Adds what notifier_export returned to the problems that are known already. Returns false if it
+ * has skipped something that it does not understand. */
+bool notifier_restore(struct notifier *notifier, Brood__StringEntry *const *stored, size_t count);
 
 #endif

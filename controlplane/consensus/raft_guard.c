@@ -171,13 +171,14 @@ static raft_index guard_steer(struct raft_guard *guard, raft_index quorum)
 static void guard_receive_result(struct raft_guard *guard, struct raft_message *message)
 {
     struct raft *raft = guard->raft;
-    raft_index saved = raft->last_stored;
+    raft_index last_stored = raft->last_stored;
     raft_index acknowledged =
         MIN(message->append_entries_result.last_log_index, raft_last_index(raft));
-    raft_index quorum = MIN(guard_quorum_index(raft, message->server_id, acknowledged), saved);
+    raft_index quorum =
+        MIN(guard_quorum_index(raft, message->server_id, acknowledged), last_stored);
     raft->last_stored = guard_steer(guard, quorum);
     guard->receive(guard->io, message);
-    raft->last_stored = saved;
+    raft->last_stored = last_stored;
 }
 
 struct peer *raft_guard_find_peer(struct raft_guard *guard, raft_id id)

@@ -246,7 +246,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     return assignment;
 }
 
-/* Saves the first process of an epoch the round trip of a request for its state. */
+/* Spares the first process of an epoch the round trip of a request for its state. */
 static void add_states(Brood__Assignments *response, const GPtrArray *children)
 {
     size_t bytes = 0;

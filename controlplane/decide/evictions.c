@@ -33,7 +33,7 @@ struct search {
 
 struct evictions {
     GArray *candidates;   /* of the present round */
-    GHashTable *asked;    /* name of a worker → struct request */
+    GHashTable *asked;    /* name of a key → struct request */
     GHashTable *searches; /* name of a service → struct search */
 };
 
@@ -105,7 +105,7 @@ void evictions_record_consent(struct evictions *evictions, const char *name)
 void evictions_record_refusal(struct evictions *evictions, const char *name)
 {
     if (!g_hash_table_remove(evictions->asked, name)) return;
-    g_autofree char *service = worker_name_service(name);
+    g_autofree char *service = key_name_service(name);
     struct search *search = g_hash_table_lookup(evictions->searches, service);
     if (search != NULL) search->refusals += 1;
 }

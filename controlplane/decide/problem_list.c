@@ -188,7 +188,7 @@ static bool names_selected_child(const struct selection *selection,
                                  const Brood__ClusterProblem *problem)
 {
     EACH_REPEATED (const char, name, problem, children) {
-        g_autofree char *service = worker_name_service(name);
+        g_autofree char *service = key_name_service(name);
         if (g_hash_table_contains(selection->workloads, name)) return true;
         if (service != NULL && g_hash_table_contains(selection->workloads, service)) return true;
     }

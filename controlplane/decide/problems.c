@@ -144,11 +144,11 @@ static void evaluate_sleepers(const struct workload *service, struct problem_sea
     EACH_KEY (key, walk_last_keys(search->state, service->name, KEYS_FAILING)) {
         if (examined == SLEEPERS_MAX || key->used_ms + RECENT_MS <= search->now_ms) break;
         examined += 1;
-        g_autoptr(child_scope) worker = key_as_child(search->state, key);
-        const char *incident = child_recent_incident(worker, search->now_ms);
-        if (incident != NULL && selection_has_child(search->selection, worker) &&
-            access_child(search->token, READ, worker, NULL))
-            problem_raise_child(search->list, PROBLEM_CHILD_INCIDENT, worker, "%s", incident);
+        g_autoptr(child_scope) sleeper = key_as_child(search->state, key);
+        const char *incident = child_recent_incident(sleeper, search->now_ms);
+        if (incident != NULL && selection_has_child(search->selection, sleeper) &&
+            access_child(search->token, READ, sleeper, NULL))
+            problem_raise_child(search->list, PROBLEM_CHILD_INCIDENT, sleeper, "%s", incident);
     }
 }
 

@@ -13,11 +13,11 @@ void wake_placement_clear(struct wake_placement *placement)
 
 /* The record that the request would leave, as far as placement depends on it, or NULL. */
 static struct child_record *provisional_worker_new(const struct state *state,
-                                                   const Brood__WorkerRequest *request)
+                                                   const Brood__KeyRequest *request)
 {
     const struct workload *service = state_service(state, request->service);
     if (service == NULL || service->wanted->count != COUNT_ON_DEMAND) return NULL;
-    g_autofree char *name = worker_name(request->service, request->key);
+    g_autofree char *name = key_name(request->service, request->key);
     if (state_child(state, name) != NULL) return NULL;
     const struct key_record *sleeper = state_sleeper(state, name);
     struct child_record *worker = sleeper != NULL
@@ -29,9 +29,9 @@ static struct child_record *provisional_worker_new(const struct state *state,
 }
 
 const struct node_record *wake_placement_choose(struct wake_placement *placement,
-                                                const Brood__WorkerRequest *request)
+                                                const Brood__KeyRequest *request)
 {
-    if (request->kind != BROOD__WORKER_REQUEST__KIND__WAKE) return NULL;
+    if (request->kind != BROOD__KEY_REQUEST__KIND__WAKE) return NULL;
     struct child_record *worker = provisional_worker_new(placement->state, request);
     if (worker == NULL) return NULL;
     if (placement->scheduler == NULL) {

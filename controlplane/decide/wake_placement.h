@@ -17,6 +17,6 @@ void wake_placement_clear(struct wake_placement *placement);
 /* Returns the node for the worker that `request` would create or wake, borrowed from the state.
  * Returns NULL if the request does neither, or if the worker cannot be placed now. */
 const struct node_record *wake_placement_choose(struct wake_placement *placement,
-                                                const Brood__WorkerRequest *request);
+                                                const Brood__KeyRequest *request);
 
 #endif

@@ -14,8 +14,7 @@ static char *explain_delay(const struct state *state, const struct workload *ser
                            const char *name)
 {
     struct fault fault;
-    if (!worker_check_wake(state, service, worker_name_key(name), &fault))
-        return g_strdup(fault.detail);
+    if (!key_check_wake(state, service, key_name_key(name), &fault)) return g_strdup(fault.detail);
     const struct child_record *worker = state_child(state, name);
     const struct key_record *sleeper = state_sleeper(state, name);
     if (child_serves(worker))
@@ -26,7 +25,7 @@ static char *explain_delay(const struct state *state, const struct workload *ser
     if (worker == NULL && service_has_free_place(state, service->name))
         return g_strdup("it was not handled at the last attempt");
     return g_strdup_printf("it waits for another worker to give way (on_demand.max_running is %u)",
-                           worker_limits(service).max_running);
+                           on_demand_limits(service).max_running);
 }
 
 static void find_overdue_alarm(struct problem_list *list, const struct state *state,
@@ -51,7 +50,7 @@ static void report_saturation(struct problem_list *list, const struct state *sta
         problem_raise(list, PROBLEM_WORKERS_REFUSED, service->name, "requests were refused: %s%s%s",
                       cause, near[0] != '\0' ? "; also, " : "", near);
     problem_advise(problem, "%s",
-                   worker_limits(service).idle_ms == 0
+                   on_demand_limits(service).idle_ms == 0
                        ? "raise the limit, stop workers, or set on_demand.idle above 0"
                        : SATURATION_ADVICE);
 }
@@ -61,7 +60,7 @@ void worker_problems_find(struct problem_list *list, const struct state *state,
                           uint64_t now_ms)
 {
     find_overdue_alarm(list, state, service, now_ms);
-    Brood__OnDemand limits = worker_limits(service);
+    Brood__OnDemand limits = on_demand_limits(service);
     struct key_totals totals = state_key_totals(state, service->name);
     bool is_recent = refusals.release == service->wanted->release &&
                      now_ms < refusals.last_ms + WORKER_REFUSAL_MS;

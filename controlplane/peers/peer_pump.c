@@ -6,7 +6,7 @@
  * written, so neither side can fill this server's memory. A write that lasts longer than
  * PEER_STUCK_MS, the end of either side, or a byte that comes the other way, closes both.
  *
- * Most writes complete before more data arrives. To save system calls, reading is stopped only if
+ * Most writes complete before more data arrives. To avoid system calls, reading is stopped only if
  * libuv requests a buffer during a write. */
 #include "controlplane/peers/peer_internal.h"
 

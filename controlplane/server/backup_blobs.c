@@ -301,7 +301,7 @@ static void copy_blobs(struct backup_blobs *blobs, const char *folder)
     record_failure(blobs, &blobs->failure, error);
 }
 
-/* ------------------------------------------------------------------ saving */
+/* ----------------------------------------------------------------- writing */
 
 /* Returns the object's checksum, for g_free; or NULL. */
 static char *obtain_object(struct backup_blobs *blobs, const struct object_name *name,
@@ -326,7 +326,7 @@ static char *obtain_object(struct backup_blobs *blobs, const struct object_name 
     return NULL;
 }
 
-static void save_object(struct backup_blobs *blobs, const struct object_name *name, GError **error)
+static void write_object(struct backup_blobs *blobs, const struct object_name *name, GError **error)
 {
     if (!may_continue(blobs->source, error)) return;
     if (blobs->list == NULL) {
@@ -340,13 +340,14 @@ static void save_object(struct backup_blobs *blobs, const struct object_name *na
     new_file_write(blobs->list, line, strlen(line), error);
 }
 
-bool backup_blobs_save(struct backup_blobs *blobs, const struct blob_source *source, GError **error)
+bool backup_blobs_write(struct backup_blobs *blobs, const struct blob_source *source,
+                        GError **error)
 {
     g_autoptr(GHashTable) earlier_sums = read_lists(source->earlier, blobs->snapshot.description);
     blobs->source = source;
     blobs->earlier_sums = earlier_sums;
     blobs->has_given_up = false;
-    each_object(blobs, save_object); /* first, because the cluster keeps them only for a while */
+    each_object(blobs, write_object); /* first, because the cluster keeps them only for a while */
     GError *failure = NULL;
     if (blobs->list != NULL) new_file_keep(g_steal_pointer(&blobs->list), &failure);
     record_failure(blobs, &blobs->failure, failure);

@@ -21,7 +21,7 @@
 struct blob_source {
     const char *folder;
     bool (*download)(const char *name, struct summed_file *to, void *data, GError **error);
-    /* Only for backup_blobs_save. ERROR_NOT_FOUND and ERROR_DAMAGED mean that the object is lost.
+    /* Only for backup_blobs_write. ERROR_NOT_FOUND and ERROR_DAMAGED mean that the object is lost.
      */
     bool (*download_object)(const struct object_name *name, struct summed_file *to, void *data,
                             GError **error);
@@ -52,8 +52,8 @@ const char *backup_blobs_folder(const struct backup_blobs *blobs);
 
 /* Stores a verified and synced copy of each file, unless it is already there. Creates the directory
  * if there are any files. */
-bool backup_blobs_save(struct backup_blobs *blobs, const struct blob_source *source,
-                       GError **error);
+bool backup_blobs_write(struct backup_blobs *blobs, const struct blob_source *source,
+                        GError **error);
 /* Checks that each needed file has the right checksum. */
 bool backup_blobs_verify(struct backup_blobs *blobs, GError **error);
 /* Decrypts each needed object with the cluster's object key, and discards the result. */
@@ -62,7 +62,7 @@ bool backup_blobs_decrypt(struct backup_blobs *blobs, const char *object_key, GE
 bool backup_blobs_restore(struct backup_blobs *blobs, const char *data_dir,
                           const struct blob_source *source, GError **error);
 
-/* After a failed save: whether the backup has everything except objects that the cluster has lost,
+/* After a failed write: whether the backup has everything except objects that the cluster has lost,
  * so that no later attempt can do better. */
 bool backup_blobs_lacks_only_lost(const struct backup_blobs *blobs);
 /* Deletes partial copies and the files of other snapshots. Errors are ignored. */

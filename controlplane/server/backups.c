@@ -230,7 +230,7 @@ static bool read_object(const struct object_name *name, struct summed_file *to, 
     return good;
 }
 
-/* The state is worth saving even without a file, but such a backup must not replace older ones,
+/* The state is worth writing even without a file, but such a backup must not replace older ones,
  * unless no later one can have the file either. It is marked, so that the next leader reports it.
  */
 static bool store_blobs(struct job *job, const char *path, struct new_file *file, GError **error)
@@ -251,7 +251,7 @@ static bool store_blobs(struct job *job, const char *path, struct new_file *file
                                  .earlier = earlier,
                                  .may_continue = may_continue,
                                  .data = job};
-    job->replaces = backup_blobs_save(blobs, &source, &job->prune_error);
+    job->replaces = backup_blobs_write(blobs, &source, &job->prune_error);
     if (job->replaces) return true;
     job->replaces = backup_blobs_lacks_only_lost(blobs);
     g_prefix_error(&job->prune_error, "the newest backup is incomplete: ");

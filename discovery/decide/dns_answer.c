@@ -216,7 +216,7 @@ static void collect(struct response *response, struct address_set *set, const ch
  * label, so a worker is named by its service and port. */
 static char *target_of(const char *member, const ldns_rdf *address, uint16_t port)
 {
-    g_autofree char *service = worker_name_service(member);
+    g_autofree char *service = key_name_service(member);
     GString *name = g_string_new(service != NULL ? service : member);
     if (service != NULL) g_string_append_printf(name, "-%u", port);
     g_string_append_c(name, '.');

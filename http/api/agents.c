@@ -344,7 +344,7 @@ static void count_refused_states(struct request *request, const GPtrArray *respo
 {
     EACH_POINTER (const Brood__StateResponse, response, responses) {
         if (response->refusal != BROOD__STATE_RESPONSE__REFUSAL__LIMIT) continue;
-        g_autofree char *service = worker_name_service(response->name);
+        g_autofree char *service = key_name_service(response->name);
         if (service == NULL) continue;
         const struct state *state = request_read_lock_again(request);
         refusal_counts_add(request->thread->server->refusal_counts, state, service, true,
@@ -481,9 +481,9 @@ void agents_call(struct request *request)
         response_problem(request, FAULT_INVALID, missing, "'%s' is required", missing + 1);
         return;
     }
-    g_autofree char *service = key == NULL ? worker_name_service(to) : NULL;
+    g_autofree char *service = key == NULL ? key_name_service(to) : NULL;
     if (service != NULL) {
-        key = worker_name_key(to);
+        key = key_name_key(to);
         to = service;
     }
     const struct state *state = request_read_lock(request);

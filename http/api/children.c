@@ -141,7 +141,7 @@ static GPtrArray *read_batch(const struct state *state, const struct request *re
         return state_service_page(state, service, after, SLICES_STEP_RECORDS);
     GPtrArray *batch = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     const char *about = request->about != NULL ? request->about->name : NULL;
-    if (service == NULL && after == NULL && about != NULL && worker_name_key(about) != NULL) {
+    if (service == NULL && after == NULL && about != NULL && key_name_key(about) != NULL) {
         struct child_record *worker = state_child_or_sleeper(state, about);
         if (worker != NULL) g_ptr_array_add(batch, worker);
         return batch;

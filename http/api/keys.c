@@ -26,9 +26,9 @@ struct child_record *keys_find(const struct request *request, const struct state
                                struct fault *fault)
 {
     const char *service = request->arguments[0], *key = request->arguments[1];
-    if (!worker_key_check(key, fault)) return NULL;
+    if (!key_check(key, fault)) return NULL;
     if (!check_service(request, state, fault)) return NULL;
-    g_autofree char *name = worker_name(service, key);
+    g_autofree char *name = key_name(service, key);
     g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
     if (worker != NULL && !worker->removing && g_strcmp0(child_key(worker), key) == 0)
         return g_steal_pointer(&worker);

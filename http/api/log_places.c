@@ -71,7 +71,7 @@ enum log_next log_place_next(const struct state *state, const char *name, uint64
     bool same = child != NULL && log_first_epoch(state, child) == created;
 
     if (same && child->epoch <= epoch) return LOG_NEXT_NONE; /* as nearly always */
-    /* The command that creates a worker may also begin its first epoch. */
+    /* The command that creates a key may also begin its first epoch. */
     for (uint64_t position = events_after(ring, MAX(MAX(created, 1) - 1, epoch));
          position < events_end_position(ring); position++) {
         const struct event *event = events_at(ring, position);

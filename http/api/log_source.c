@@ -327,7 +327,7 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
         return source->connecting ? source->heard_ms + HANDSHAKE_MS : source->retry_ms;
     }
     const struct child_record *child = state_child(state, source->name);
-    if (child == NULL) return UINT64_MAX; /* a sleeping worker */
+    if (child == NULL) return UINT64_MAX; /* a sleeping key */
     Brood__ChildState current = child->state;
     source->idle =
         current == BROOD__CHILD_STATE__COMPLETED || current == BROOD__CHILD_STATE__FAILED;

@@ -640,8 +640,8 @@ void messages_deliver(struct request *request, bool call, const struct message_t
 static void deliver_to_name(struct request *request, bool call)
 {
     const char *name = request->arguments[0];
-    g_autofree char *service = worker_name_service(name);
-    if (service != NULL) workers_deliver(request, call, service, worker_name_key(name));
+    g_autofree char *service = key_name_service(name);
+    if (service != NULL) workers_deliver(request, call, service, key_name_key(name));
     else begin(request, call, false, &(struct message_target){.name = name});
 }
 

@@ -114,14 +114,14 @@ static void replace(struct request *request, char *text)
     replacement->deadline_ms = http_thread_now_ms(request->thread) + timeout_ms;
     request_set_data(request, replacement, replacement_free);
     if (names_key(request)) {
-        Brood__WorkerRequest command = BROOD__WORKER_REQUEST__INIT;
-        command.kind = BROOD__WORKER_REQUEST__KIND__REPLACE_STATE;
+        Brood__KeyRequest command = BROOD__KEY_REQUEST__INIT;
+        command.kind = BROOD__KEY_REQUEST__KIND__REPLACE_STATE;
         command.service = (char *)request->arguments[0];
         command.key = (char *)request->arguments[1];
         command.state = text;
         command.condition = condition;
-        replacement->name = worker_name(command.service, command.key);
-        request_write(request, COMMAND(WORKER_REQUEST, .worker_request = &command), on_written);
+        replacement->name = key_name(command.service, command.key);
+        request_write(request, COMMAND(KEY_REQUEST, .key_request = &command), on_written);
     } else {
         Brood__ChildRequest command = BROOD__CHILD_REQUEST__INIT;
         command.kind = BROOD__CHILD_REQUEST__KIND__REPLACE_STATE;

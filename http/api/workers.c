@@ -37,7 +37,7 @@ static struct waking *waking_new(struct request *request, const char *service, c
     g_autofree char *escaped = g_uri_escape_string(key, NULL, false);
     struct waking *waking = g_new0(struct waking, 1);
     waking->request = request;
-    waking->name = worker_name(service, key);
+    waking->name = key_name(service, key);
     waking->path =
         g_strconcat("/v1/services/", service, "/workers/", escaped, "?async&visitor", NULL);
     return waking;
@@ -184,7 +184,7 @@ static void send_lease_and_forget(struct request *request, const char *name)
 /* From here on, the request is about the child. */
 static void name_worker(struct request *request)
 {
-    g_autofree char *name = worker_name(request->arguments[0], request->arguments[1]);
+    g_autofree char *name = key_name(request->arguments[0], request->arguments[1]);
     request_set_name(request, name);
 }
 
@@ -221,7 +221,7 @@ static void respond_accepted(struct request *request, const struct apply_result 
  * putting it to sleep, so a client that asks only once needs the agent's confirmation. */
 static void async_put_done(struct request *request, struct apply_result *result)
 {
-    g_autofree char *name = worker_name(request->arguments[0], request->arguments[1]);
+    g_autofree char *name = key_name(request->arguments[0], request->arguments[1]);
     bool is_visitor = false;
     if (!request_flag(request, "visitor", &is_visitor)) return;
     if (!request->dry_run && !is_visitor && is_served(request, name)) {
@@ -278,22 +278,22 @@ static void submit(struct request *request, bool removes, write_done done)
     message_autofree Brood__WorkerPut *body =
         request_decode(request, &brood__worker_put__descriptor);
     if (body == NULL) return;
-    Brood__WorkerRequest worker = BROOD__WORKER_REQUEST__INIT;
+    Brood__KeyRequest worker = BROOD__KEY_REQUEST__INIT;
     MESSAGE_BORROW(&worker, parameters, body);
     worker.has_visitor = worker.visitor = is_visitor;
     worker.service = (char *)request->arguments[0];
     worker.key = (char *)request->arguments[1];
-    if (removes) worker.kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
+    if (removes) worker.kind = BROOD__KEY_REQUEST__KIND__REMOVE;
     bool undelivered = false;
     if (!request_flag(request, "undelivered", &undelivered)) return;
     worker.has_undelivered = worker.undelivered = undelivered;
-    Brood__Command *command = COMMAND(WORKER_REQUEST, .worker_request = &worker);
+    Brood__Command *command = COMMAND(KEY_REQUEST, .key_request = &worker);
     /* Requests for a running worker, and those beyond a limit, are too frequent for the log. */
     struct apply_result tried;
     const struct state *state = request_read_lock(request);
     state_try(state, command, &tried);
     /* The dry run knows only the time of the last command. */
-    g_autofree char *name = worker_name(worker.service, worker.key);
+    g_autofree char *name = key_name(worker.service, worker.key);
     bool renews = tried.fault.code == FAULT_NONE && needs_renewal(request, state, name);
     request_read_unlock(request);
     if (tried.changed || renews || removes) request_write(request, command, done);
@@ -309,7 +309,7 @@ static bool check_start(struct request *request)
     uint64_t since = 0;
     if (request_parameter(request, "since") == NULL) return true;
     if (!request_number(request, "since", 0, UINT64_MAX, &since)) return false;
-    g_autofree char *name = worker_name(request->arguments[0], request->arguments[1]);
+    g_autofree char *name = key_name(request->arguments[0], request->arguments[1]);
     uint64_t now_ms = shared_state_steady_ms(request->thread->plane->state);
     struct fault fault;
     const struct state *state = request_read_lock(request);
@@ -358,7 +358,7 @@ static bool check_callee(const struct state *state, const char *service, const c
                          const char *name, struct fault *fault)
 {
     if (!name_check(service, "/name", fault)) return false;
-    if (!worker_key_check(key, fault)) return false;
+    if (!key_check(key, fault)) return false;
     const struct workload *record = state_service(state, service);
     if (record == NULL || record->wanted->spec->channel || state_child(state, name) != NULL)
         return true;
@@ -368,7 +368,7 @@ static bool check_callee(const struct state *state, const char *service, const c
 void workers_deliver(struct request *request, bool call, const char *service, const char *key)
 {
     struct fault fault;
-    g_autofree char *name = worker_name(service, key);
+    g_autofree char *name = key_name(service, key);
     const struct state *state = request_read_lock(request);
     uint64_t since = state_index(state);
     bool is_valid = check_callee(state, service, key, name, &fault);

@@ -52,7 +52,7 @@ static GString *begin_line(const struct audit_entry *entry, const char *outcome)
 {
     GString *line = g_string_sized_new(255);
     const Brood__Caller *caller = entry->caller;
-    struct shell_word by = advice_word(caller->name); /* a worker's name may contain spaces */
+    struct shell_word by = advice_word(caller->name); /* a key's name may contain spaces */
     const char *const parts[] = {
         "audit: by=",   strchr(caller->name, '/') != NULL ? by.text : caller->name,
         " token=",      caller->token != NULL ? caller->token : "-",

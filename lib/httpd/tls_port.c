@@ -146,7 +146,7 @@ static ssize_t receive(struct tls_connection *connection, char *bytes, size_t si
     return got;
 }
 
-/* GnuTLS reads a record's header and body separately. Reading ahead saves a system call. */
+/* GnuTLS reads a record's header and body separately. Reading ahead avoids a system call. */
 static ssize_t pull(gnutls_transport_ptr_t data, void *bytes, size_t size)
 {
     struct tls_connection *connection = data;

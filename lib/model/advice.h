@@ -15,7 +15,7 @@ enum advice_code {
 };
 
 /* A child's name as one word of a shell command. Operators paste advice into a shell, and a tenant
- * chooses the key in a worker's name. The text lasts until the end of the statement. */
+ * chooses the name of a key. The text lasts until the end of the statement. */
 struct shell_word {
     char text[2 * LIMIT_CHILD_NAME_SIZE + 1];
 };

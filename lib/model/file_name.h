@@ -1,7 +1,7 @@
 /* file_name.h — the name of a child's files and cgroups. Pure; any thread; needs only libc, because
  * the warden uses it.
  *
- * It is the child's name, unless that is the name of a worker. SERVICE/KEY becomes
+ * It is the child's name, unless that is the name of a key. SERVICE/KEY becomes
  * SERVICE-KEY-TEXT, where TEXT is the key with `_XX` for each byte other than a letter, a digit,
  * '.' and '-'. If that would be too long, it becomes SERVICE-KEY_TEXT, where TEXT is the key in
  * base64url (RFC 4648). Keys are hostile, so the result has only characters that no path or shell

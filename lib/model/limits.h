@@ -5,7 +5,7 @@
 
 /* The length of a DNS label: names appear in paths, cgroups and host names. */
 #define LIMIT_NAME_SIZE 63
-/* A worker is named SERVICE/KEY. Its file name (file_name.h) must fit into NAME_MAX. */
+/* A key is named SERVICE/KEY. Its file name (file_name.h) must fit into NAME_MAX. */
 #define LIMIT_ON_DEMAND_NAME_SIZE 46
 #define LIMIT_KEY_BYTES 128
 #define LIMIT_CHILD_NAME_SIZE (LIMIT_ON_DEMAND_NAME_SIZE + 1 + LIMIT_KEY_BYTES)
@@ -67,7 +67,7 @@
 #define LIMIT_CURRENT_RECEIPTS 100000 /* of one name in that time; further calls are refused */
 /* The receipts of a service's workers, beyond which they are kept only as long as promised. */
 #define LIMIT_SERVICE_RECEIPT_BYTES (64u * 1024 * 1024)
-/* How long a sleeping worker keeps them, and how long beyond that limit. The latter exceeds the
+/* How long a sleeping key keeps them, and how long beyond that limit. The latter exceeds the
  * promise, because a server that starts with a wrong clock may advance the steady time by twenty
  * minutes. */
 #define LIMIT_SLEEPER_RECEIPT_MS 86400000

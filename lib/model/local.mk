@@ -47,7 +47,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/manifest/readable.c lib/model/manifest/readable.h \
 	lib/model/manifest/manifest_reader.c lib/model/manifest/manifest_reader.h \
 	lib/model/manifest/replica.c lib/model/manifest/replica.h \
-	lib/model/manifest/worker_key.c lib/model/manifest/worker_key.h \
+	lib/model/manifest/key_rules.c lib/model/manifest/key_rules.h \
 	lib/model/schedule/cron.c lib/model/schedule/cron.h \
 	lib/model/schedule/cron_next.c \
 	lib/model/spec/artifact.c lib/model/spec/artifact.h \

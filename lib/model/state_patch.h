@@ -10,7 +10,7 @@
 #include "lib/model/schema/agent.pb-c.h"
 
 /* Returns a patch that turns `base` into `text`, without its base_index, for message_free. Returns
- * NULL if it would save too little. Both texts are UTF-8, of at most LIMIT_STATE_BYTES. */
+ * NULL if it would gain too little. Both texts are UTF-8, of at most LIMIT_STATE_BYTES. */
 Brood__StatePatch *state_patch_make(struct json_text base, struct json_text text);
 
 /* Returns the new text, for g_free, or NULL unless the patch yields one line of UTF-8 that has 1 to

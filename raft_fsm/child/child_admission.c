@@ -76,7 +76,7 @@ bool check_name_free(const struct state *state, const char *name, const char *fi
         return fault_set(fault, FAULT_EXISTS, field, "a service named '%s' already exists", name);
     if (state_workload(state, name) != NULL)
         return fault_set(fault, FAULT_EXISTS, field, "a workload named '%s' already exists", name);
-    if (worker_name_key(name) != NULL)
+    if (key_name_key(name) != NULL)
         return fault_set(fault, FAULT_EXISTS, field, "the name '%s' is reserved for a worker",
                          name);
     const struct name_record *record = state_name(state, name);

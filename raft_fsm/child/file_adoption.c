@@ -86,7 +86,7 @@ static void give_record(struct state *state, struct child_record *next,
 
 static char *workload_of(const char *name)
 {
-    char *service = worker_name_service(name);
+    char *service = key_name_service(name);
     return service != NULL ? service : g_strdup(name);
 }
 
@@ -155,7 +155,7 @@ static bool is_plausible(const struct state *state, const struct claim *claim)
     if (copy->name == NULL || !child_name_is_valid(copy->name) || copy->set_aside) return false;
     if (copy->files_id == 0 || claim->epoch >= state->era.index) return false;
     if (claim->node == NULL) return copy->version != NULL && copy->version->has_base_id;
-    if (copy->copy_epoch == 0 && !(copy->is_local && worker_name_key(copy->name) != NULL))
+    if (copy->copy_epoch == 0 && !(copy->is_local && key_name_key(copy->name) != NULL))
         return false;
     return copy->key_index <= claim->epoch &&
            brood__files_copy__get_packed_size(copy) <= PARAMETER_BYTES_MAX;
@@ -222,7 +222,7 @@ static void follow_key(const struct state *state, struct key_record *record,
 {
     const Brood__FilesCopy *copy = claim->copy;
     record->epoch = MAX(record->epoch, claim->epoch);
-    if (worker_name_key(copy->name) == NULL) return;
+    if (key_name_key(copy->name) == NULL) return;
     if (copy->n_parameters > 0 && state_files_may_be_lost(state, claim->epoch))
         PARAMETERS_SET(key_edit_rare(record), PARAMETERS_OF(copy));
     if (!state_files_may_be_lost(state, copy->files_id)) return;
@@ -248,7 +248,7 @@ static bool begin_lineage(const struct state *state, struct holder *holder,
     g_clear_pointer(&holder->record, key_unref);
     holder->record = key_record_new(copy->name);
     holder->record->files = saved_files_new(copy->files_id);
-    if (worker_name_key(copy->name) != NULL) holder->record->create_index = copy->files_id;
+    if (key_name_key(copy->name) != NULL) holder->record->create_index = copy->files_id;
     return true;
 }
 

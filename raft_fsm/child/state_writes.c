@@ -45,7 +45,7 @@ static bool exceeds_limit(const struct state *state, const struct spec *spec,
     if (service == NULL || service->wanted->count != COUNT_ON_DEMAND) return false;
     uint64_t growth = stored_state_size(stored) - stored_state_size(old);
     return state_key_totals(state, service->name).state_bytes + growth >
-           worker_limits(service).max_state_bytes;
+           on_demand_limits(service).max_state_bytes;
 }
 
 bool state_replacement_check(const struct state *state, const struct spec *spec,
@@ -169,7 +169,7 @@ static void delete_if_requested(struct state *state, const struct child_record *
 {
     const struct stored_state *stored = child->stored;
     if (child->is_worker && !child->removing && stored->deletes_key && stored->outbox_size == 0)
-        worker_delete(state, child);
+        key_delete(state, child);
 }
 
 Brood__StateResponse *state_request_apply(struct state *state, const Brood__Report *report,

@@ -11,7 +11,7 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/state_internal.h"
 
-Brood__OnDemand worker_limits(const struct workload *service)
+Brood__OnDemand on_demand_limits(const struct workload *service)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     Brood__OnDemand limits = *spec_on_demand(spec);
@@ -76,7 +76,7 @@ void worker_put_to_sleep(struct state *state, const struct child_record *worker,
     child_store(state, next, "stop");
 }
 
-void worker_delete(struct state *state, const struct child_record *worker)
+void key_delete(struct state *state, const struct child_record *worker)
 {
     g_assert(worker->is_worker);
     if (!worker->removing)
@@ -116,7 +116,7 @@ void worker_start(struct state *state, const char *name, const struct revision *
     child_store(state, next, only_renews ? NULL : "start");
 }
 
-bool worker_parameters_differ(const struct state *state, const char *name, struct parameters given)
+bool key_parameters_differ(const struct state *state, const char *name, struct parameters given)
 {
     if (given.count == 0) return false;
     g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
@@ -126,8 +126,8 @@ bool worker_parameters_differ(const struct state *state, const char *name, struc
     return parameters_differ(spec, PARAMETERS_OF(worker->rare), given);
 }
 
-void worker_change_parameters(struct state *state, const char *name, const Brood__ChildSpec *spec,
-                              struct parameters given)
+void key_change_parameters(struct state *state, const char *name, const Brood__ChildSpec *spec,
+                           struct parameters given)
 {
     const struct child_record *worker = state_child(state, name);
     g_assert(worker != NULL && worker->desired == BROOD__DESIRED__DESIRED_RUNNING);

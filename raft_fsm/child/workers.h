@@ -1,7 +1,7 @@
 /* workers.h — how the workers of an on-demand service fall asleep and start again. Pure.
  *
- * A worker is a replica with a key. One that has stopped is asleep, and becomes a key record before
- * the command ends (store/keys.h). */
+ * A worker is the process of a key. Once it has stopped, the key is asleep, and gets a key record
+ * before the command ends (store/keys.h). */
 #ifndef BROOD_RAFT_FSM_CHILD_WORKERS_H
 #define BROOD_RAFT_FSM_CHILD_WORKERS_H
 
@@ -9,7 +9,7 @@
 #include "raft_fsm/store/workloads.h"
 
 /* The numeric `on_demand` settings of the service's newest revision, or their defaults. */
-Brood__OnDemand worker_limits(const struct workload *service);
+Brood__OnDemand on_demand_limits(const struct workload *service);
 /* If the child is falling asleep, withdraws that stop, or lets a new process follow it. */
 void worker_keep_awake(struct state *state, struct child_record *next);
 /* After each command: tells the agents which workers a rollout has begun or ceased to watch. A
@@ -21,19 +21,19 @@ void worker_fall_asleep(struct child_record *next);
 /* Puts a stored worker without a node to sleep. Its key remembers `failure`, which is copied. */
 void worker_put_to_sleep(struct state *state, const struct child_record *worker,
                          const char *failure);
-/* Deletes the key of a worker that has a child record, with its state and files. */
-void worker_delete(struct state *state, const struct child_record *worker);
-/* Wakes an existing worker, for which worker_check_record must pass, in that revision of its
+/* Deletes a key that has a child record, with its state and files. */
+void key_delete(struct state *state, const struct child_record *worker);
+/* Wakes an existing key, for which key_check_record must pass, in that revision of its
  * service. One that is still stopping keeps its spec, and starts again afterwards. For one that is
  * awake, this only records the request. Borrows `spec`.
  */
 void worker_start(struct state *state, const char *name, const struct revision *revision);
 /* Whether the key exists, and one of the given values is not its own. */
-bool worker_parameters_differ(const struct state *state, const char *name, struct parameters given);
-/* Gives a worker that has just been requested new values for some of the parameters that `spec`
- * declares, and replaces its process, if it has one. */
-void worker_change_parameters(struct state *state, const char *name, const Brood__ChildSpec *spec,
-                              struct parameters given);
+bool key_parameters_differ(const struct state *state, const char *name, struct parameters given);
+/* Gives a key that has just been requested new values for some of the parameters that `spec`
+ * declares, and replaces its worker, if it has one. */
+void key_change_parameters(struct state *state, const char *name, const Brood__ChildSpec *spec,
+                           struct parameters given);
 /* The part of child_store that applies only to workers. */
 void worker_update_record(struct state *state, struct child_record *next);
 

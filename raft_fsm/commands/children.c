@@ -257,23 +257,21 @@ static bool check_replace_state(const struct state *state, const struct child_re
 
 /* These requests for a worker are about its key, which the first two create if necessary. Returns
  * the equivalent request, for message_free; or NULL for any other name or kind. */
-static Brood__WorkerRequest *request_for_key(const Brood__ChildRequest *command)
+static Brood__KeyRequest *request_for_key(const Brood__ChildRequest *command)
 {
-    Brood__WorkerRequest request = BROOD__WORKER_REQUEST__INIT;
+    Brood__KeyRequest request = BROOD__KEY_REQUEST__INIT;
     switch (command->kind) {
-    case BROOD__CHILD_REQUEST__KIND__START: request.kind = BROOD__WORKER_REQUEST__KIND__WAKE; break;
+    case BROOD__CHILD_REQUEST__KIND__START: request.kind = BROOD__KEY_REQUEST__KIND__WAKE; break;
     case BROOD__CHILD_REQUEST__KIND__REPLACE_STATE:
-        request.kind = BROOD__WORKER_REQUEST__KIND__REPLACE_STATE;
+        request.kind = BROOD__KEY_REQUEST__KIND__REPLACE_STATE;
         break;
-    case BROOD__CHILD_REQUEST__KIND__REMOVE:
-        request.kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
-        break;
+    case BROOD__CHILD_REQUEST__KIND__REMOVE: request.kind = BROOD__KEY_REQUEST__KIND__REMOVE; break;
     default: return NULL;
     }
-    g_autofree char *service = worker_name_service(command->name);
+    g_autofree char *service = key_name_service(command->name);
     if (service == NULL) return NULL;
     request.service = service;
-    request.key = (char *)worker_name_key(command->name);
+    request.key = (char *)key_name_key(command->name);
     request.state = command->state;
     request.condition = command->condition;
     MESSAGE_BORROW(&request, parameters, command);
@@ -281,9 +279,9 @@ static Brood__WorkerRequest *request_for_key(const Brood__ChildRequest *command)
 }
 
 static bool check_request_for_key(const struct state *state, const Brood__ChildRequest *command,
-                                  const Brood__WorkerRequest *request, struct apply_result *result)
+                                  const Brood__KeyRequest *request, struct apply_result *result)
 {
-    if (!check_worker_request(state, request, result)) return false;
+    if (!check_key_request(state, request, result)) return false;
     g_autoptr(child_scope) worker = state_child_or_sleeper(state, command->name);
     if (command->kind == BROOD__CHILD_REQUEST__KIND__REPLACE_STATE)
         return worker == NULL || worker->removing ||
@@ -297,9 +295,9 @@ static bool check_request_for_key(const struct state *state, const Brood__ChildR
 }
 
 static void apply_request_for_key(struct state *state, const Brood__ChildRequest *command,
-                                  const Brood__WorkerRequest *request, struct apply_result *result)
+                                  const Brood__KeyRequest *request, struct apply_result *result)
 {
-    apply_worker_request(state, request, result);
+    apply_key_request(state, request, result);
     if (command->kind != BROOD__CHILD_REQUEST__KIND__START) return;
     /* Unlike a visitor, an operator also ends a restart delay, or a stop by the supervisor. */
     result->changed |= child_request_apply(state, state_child(state, command->name), command);
@@ -329,7 +327,7 @@ static bool check_dependents(const struct state *state, const Brood__ChildReques
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result)
 {
-    message_autofree Brood__WorkerRequest *for_key = request_for_key(command);
+    message_autofree Brood__KeyRequest *for_key = request_for_key(command);
     if (for_key != NULL) return check_request_for_key(state, command, for_key, result);
     if (command->n_parameters > 0)
         return fault_set(&result->fault, FAULT_INVALID, "/parameters",
@@ -364,7 +362,7 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
     if (!check_child_request(state, command, result)) return;
     if (command->kind == BROOD__CHILD_REQUEST__KIND__STOP)
         rollouts_record_stop(state, command->name);
-    message_autofree Brood__WorkerRequest *for_key = request_for_key(command);
+    message_autofree Brood__KeyRequest *for_key = request_for_key(command);
     if (for_key != NULL) {
         apply_request_for_key(state, command, for_key, result);
     } else if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&

@@ -97,8 +97,8 @@ static bool stops_or_removes(const Brood__Command *command)
     if (command->kind_case == BROOD__COMMAND__KIND_WORKLOAD_REQUEST)
         return command->workload_request->kind == BROOD__WORKLOAD_REQUEST__KIND__STOP ||
                command->workload_request->kind == BROOD__WORKLOAD_REQUEST__KIND__REMOVE;
-    return command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST &&
-           command->worker_request->kind == BROOD__WORKER_REQUEST__KIND__REMOVE;
+    return command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST &&
+           command->key_request->kind == BROOD__KEY_REQUEST__KIND__REMOVE;
 }
 
 bool command_may_use_disk_reserve(const Brood__Command *command)

@@ -32,8 +32,8 @@
         permit_admin, no_specs)                                                                    \
     ROW(WORKLOAD_REQUEST, workload_request, apply_workload_request, check_workload_request,        \
         NEEDS_SPACE, permit_workload_request, service_spec)                                        \
-    ROW(WORKER_REQUEST, worker_request, apply_worker_request, check_worker_request, NEEDS_SPACE,   \
-        permit_worker_request, no_specs)                                                           \
+    ROW(KEY_REQUEST, key_request, apply_key_request, check_key_request, NEEDS_SPACE,               \
+        permit_key_request, no_specs)                                                              \
     ROW(REGISTER_NODE, register_node, apply_register_node, check_register_node, USES_RESERVE,      \
         permit_register_node, no_specs)                                                            \
     ROW(NODE_CHANGE, node_change, apply_node_change, check_node_change, USES_RESERVE,              \

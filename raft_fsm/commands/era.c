@@ -228,11 +228,11 @@ static void create_lost_key(struct state *state, const Brood__LiveChild *live)
     if (live->name == NULL || !child_name_is_valid(live->name)) return;
     if (!state_index_is_lost(state, live->key_index) || state_child(state, live->name) != NULL)
         return;
-    g_autofree char *service_name = worker_name_service(live->name);
+    g_autofree char *service_name = key_name_service(live->name);
     const struct workload *service =
         service_name != NULL ? state_service(state, service_name) : NULL;
     if (service == NULL || service->wanted->count != COUNT_ON_DEMAND) return;
-    if (!worker_check_wake(state, service, worker_name_key(live->name), &fault)) return;
+    if (!key_check_wake(state, service, key_name_key(live->name), &fault)) return;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     if (!parameters_check_new(spec, PARAMETERS_OF(live), &fault)) return;
     child_create(state, live->name, service->wanted,

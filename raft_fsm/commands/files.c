@@ -137,9 +137,9 @@ static bool check_new_key(const struct state *state, const Brood__ReplaceFiles *
 {
     if (service == NULL || command->origin == ORIGIN(RESTORE))
         return state_no_child(state, command->name, "", fault);
-    Brood__WorkerRequest request = BROOD__WORKER_REQUEST__INIT;
+    Brood__KeyRequest request = BROOD__KEY_REQUEST__INIT;
     request.service = service;
-    request.key = (char *)worker_name_key(command->name);
+    request.key = (char *)key_name_key(command->name);
     MESSAGE_BORROW(&request, parameters, command);
     return check_key_creation(state, &request, fault);
 }
@@ -189,7 +189,7 @@ static bool check_existing(const struct state *state, const Brood__ReplaceFiles 
         return fault_set(fault, FAULT_CONFLICT, "/parameters",
                          "'%s' exists, so it cannot be given parameters here", child->name);
     if (child_is_asleep(child) &&
-        !worker_check_record(state, state_service_of(state, child), child_key(child), fault))
+        !key_check_record(state, state_service_of(state, child), child_key(child), fault))
         return false;
     const char *node = child_has_unsaved_files(child) ? child_files_on(child) : NULL;
     if (copy_has_failed(child->rare->copy_state)) node = child_copy_on(child);
@@ -219,7 +219,7 @@ bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *c
     struct fault *fault = &result->fault;
     if (!check_adopted(state, command->name, fault)) return false;
     g_autoptr(child_scope) child = find_replaced(state, command->name);
-    g_autofree char *service = worker_name_service(command->name);
+    g_autofree char *service = key_name_service(command->name);
     if (child == NULL && !check_new_key(state, command, service, fault)) return false;
     const struct spec *spec =
         child != NULL ? child->spec : state_service(state, service)->wanted->spec;
@@ -270,7 +270,7 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
                          struct apply_result *result)
 {
     if (!check_replace_files(state, command, result)) return;
-    g_autofree char *service = worker_name_service(command->name);
+    g_autofree char *service = key_name_service(command->name);
     if (result->created)
         child_create(state, command->name, state_workload(state, service)->wanted,
                      &(struct child_origin){.parameters = PARAMETERS_OF(command), .stopped = true});
@@ -516,7 +516,7 @@ void apply_review_files(struct state *state, const Brood__ReviewFiles *command,
     if (node == NULL || owes_report(state, node->name)) {
         file_adoption_review(state, command);
         EACH_REPEATED (const Brood__FilesCopy, copy, command, copies)
-            worker_admit_found(state, copy->name);
+            key_admit_found(state, copy->name);
         result->changed = true;
         return;
     }

@@ -51,7 +51,7 @@ void workloads_stop_all(struct state *state);
 
 /* ---- workers.c */
 /* Checks that the request's key, which does not exist, may be created with its parameters. */
-bool check_key_creation(const struct state *state, const Brood__WorkerRequest *command,
+bool check_key_creation(const struct state *state, const Brood__KeyRequest *command,
                         struct fault *fault);
 
 /* ---- nodes.c */

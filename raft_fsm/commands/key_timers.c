@@ -84,8 +84,8 @@ static bool wake_for_alarm(struct state *state, struct key_table *table)
     const struct stored_state *stored = key_table_stored(table, key);
     struct fault fault;
     if (stored != NULL &&
-        worker_check_wake(state, state_service(state, service), key_text(key), &fault)) {
-        worker_wake(state, service, key_text(key), PARAMETERS_NONE, WAKE_FOR_ALARM);
+        key_check_wake(state, state_service(state, service), key_text(key), &fault)) {
+        key_wake(state, service, key_text(key), PARAMETERS_NONE, WAKE_FOR_ALARM);
         return true;
     }
     struct key_record *next = key_copy(key);
@@ -136,7 +136,7 @@ static bool offer_found_key(struct state *state, struct key_table *table)
     struct name_cursor cursor = name_set_after(found->keys, found->head->sweep_after);
     g_autofree char *name = g_strdup(name_cursor_next(&cursor));
     string_set(&found->head->sweep_after, name);
-    if (name != NULL) worker_admit_found(state, name);
+    if (name != NULL) key_admit_found(state, name);
     return true;
 }
 

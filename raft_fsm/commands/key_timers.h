@@ -1,4 +1,4 @@
-/* key_timers.h — what happens to sleeping workers as time passes: alarms wake them, unused keys
+/* key_timers.h — what happens to sleeping keys as time passes: alarms wake them, unused keys
  * expire, and old receipts and discarded states are freed. The queues for places have timers too.
  * Pure.
  *

@@ -825,13 +825,13 @@ static bool may_give_parameters(struct auth_context *auth, const char *name,
                                 struct parameters given)
 {
     if (given.count == 0) return true;
-    g_autofree char *service = worker_name_service(name);
+    g_autofree char *service = key_name_service(name);
     const struct workload *record = service != NULL ? state_service(auth->state, service) : NULL;
     if (record == NULL) return true; /* the command will fail */
-    bool exists = worker_exists(auth->state, name);
+    bool exists = key_exists(auth->state, name);
     for (size_t i = 0; i < given.count; i++) {
         struct parameters one = {given.entries + i, 1};
-        if (exists && !worker_parameters_differ(auth->state, name, one)) continue;
+        if (exists && !key_parameters_differ(auth->state, name, one)) continue;
         if (exists && !access_name(auth->state, auth->token, OPERATE, name, auth->fault))
             return refuse_field(auth, "/parameters");
         if (may_name_blob(auth->state, record, given.entries[i]->key) && !may_alter(auth, service))
@@ -851,11 +851,11 @@ static bool may_request_child(struct auth_context *auth, const Brood__Command *c
 
 static bool may_request_worker(struct auth_context *auth, const Brood__Command *command)
 {
-    const Brood__WorkerRequest *request = command->worker_request;
+    const Brood__KeyRequest *request = command->key_request;
     Brood__Rule__Right right =
-        request->kind != BROOD__WORKER_REQUEST__KIND__WAKE ? OPERATE : BROOD__RULE__RIGHT__CALL;
+        request->kind != BROOD__KEY_REQUEST__KIND__WAKE ? OPERATE : BROOD__RULE__RIGHT__CALL;
     if (!access_name(auth->state, auth->token, right, request->service, auth->fault)) return false;
-    g_autofree char *name = worker_name(request->service, request->key);
+    g_autofree char *name = key_name(request->service, request->key);
     return may_give_parameters(auth, name, PARAMETERS_OF(request));
 }
 
@@ -863,7 +863,7 @@ static bool may_request_worker(struct auth_context *auth, const Brood__Command *
 static bool may_replace_files(struct auth_context *auth, const Brood__Command *command)
 {
     const char *name = command->replace_files->name;
-    g_autofree char *service = worker_name_service(name);
+    g_autofree char *service = key_name_service(name);
     return may_alter(auth, service != NULL ? service : name);
 }
 
@@ -965,7 +965,7 @@ const struct permission permit_report = {.user = is_admin, .node = reporting_nod
 const struct permission permit_review_files = {.user = is_admin, .node = sweeping_node};
 const struct permission permit_revoke_token = {.user = may_revoke, .restricts_admins = true};
 const struct permission permit_workload_request = {.user = may_request};
-const struct permission permit_worker_request = {.user = may_request_worker};
+const struct permission permit_key_request = {.user = may_request_worker};
 
 /* The role must match in both directions, so that an operator who wants a server does not get only
  * a node. */
@@ -987,7 +987,7 @@ static bool may_propose(const struct state *state, const Brood__Token *token,
                         const Brood__Command *command, struct fault *fault)
 {
     Brood__Rule__Right least = command_permission(command)->deploys ? DEPLOY : OPERATE;
-    if (command_permission(command) == &permit_worker_request) least = BROOD__RULE__RIGHT__CALL;
+    if (command_permission(command) == &permit_key_request) least = BROOD__RULE__RIGHT__CALL;
     g_autoptr(GHashTable) groups = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     struct secret_rights *secrets = secret_rights_new(state, token, controls_spec);
     struct auth_context auth = {state, token, fault, groups, secrets};

@@ -503,7 +503,7 @@ static void record_outcome(struct state *state, const struct rollout *rollout,
     }
 }
 
-/* A pruned service stays until its last replica goes. Sleeping workers have no steps, so their
+/* A pruned service stays until its last replica goes. Sleeping keys have no steps, so their
  * service goes only if the rollout has reached its goal. */
 static void remove_emptied_workloads(struct state *state, const struct rollout *ended)
 {

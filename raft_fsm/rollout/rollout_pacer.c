@@ -31,7 +31,7 @@ enum reason {
     BLOCKED_UNTIL_ASLEEP,
     /* The step waits for the progress of its own rollout. */
     WAITS_FOR_SLOT,         /* max_parallel is reached */
-    WAITS_FOR_SLEEPER,      /* the target is being tried on a sleeping worker */
+    WAITS_FOR_SLEEPER,      /* the target is being tried on a sleeping key */
     WAITS_FOR_PREDECESSOR,  /* an entry in `after` is still being rolled out */
     WAITS_FOR_PROMOTION,    /* it is not a canary */
     WAITS_FOR_REPLACEMENTS, /* a deletion follows the other steps */

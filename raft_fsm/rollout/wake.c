@@ -1,6 +1,6 @@
 #include "raft_fsm/rollout/wake.h"
 #include "lib/base/message.h"
-#include "lib/model/manifest/worker_key.h"
+#include "lib/model/manifest/key_rules.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/file_adoption.h"
@@ -23,7 +23,7 @@ static bool is_awake(const struct state *state, const char *name)
     return child != NULL && !child->removing && !child_is_asleep(child);
 }
 
-bool worker_exists(const struct state *state, const char *name)
+bool key_exists(const struct state *state, const char *name)
 {
     const struct child_record *child = state_child(state, name);
     return (child != NULL && !child->removing) || state_sleeper(state, name) != NULL;
@@ -34,27 +34,27 @@ static bool check_key(const struct workload *service, const char *key, bool crea
                       struct fault *fault)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
-    if (creates) return worker_key_check_new(spec, key, fault);
-    return worker_key_check_path(spec, key, fault);
+    if (creates) return key_check_new(spec, key, fault);
+    return key_check_path(spec, key, fault);
 }
 
-bool worker_check_record(const struct state *state, const struct workload *service, const char *key,
-                         struct fault *fault)
+bool key_check_record(const struct state *state, const struct workload *service, const char *key,
+                      struct fault *fault)
 {
-    g_autofree char *name = worker_name(service->name, key);
+    g_autofree char *name = key_name(service->name, key);
     const struct change *change = state_change(state, service->name);
     if (change != NULL && change->to == NULL)
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is being removed",
                          service->name);
-    if (!check_key(service, key, !worker_exists(state, name), fault)) return false;
+    if (!check_key(service, key, !key_exists(state, name), fault)) return false;
     if (is_awake(state, name)) return true;
     if (state_child(state, name) != NULL && state_sleeper(state, name) != NULL)
         return fault_set(fault, FAULT_UNAVAILABLE, "",
                          "the worker's process from before its removal is still stopping");
     struct capacity_request room = {service->wanted->spec->application, .field = ""};
     if (!check_supervisor_capacity(state, &room, fault)) return false;
-    if (worker_exists(state, name)) return true;
-    Brood__OnDemand limits = worker_limits(service);
+    if (key_exists(state, name)) return true;
+    Brood__OnDemand limits = on_demand_limits(service);
     struct key_totals totals = state_key_totals(state, service->name);
     if (totals.state_bytes >= limits.max_state_bytes)
         return refuse_at_limit(service, "max_state_bytes", limits.max_state_bytes, fault);
@@ -63,13 +63,13 @@ bool worker_check_record(const struct state *state, const struct workload *servi
     return true;
 }
 
-bool worker_check_wake(const struct state *state, const struct workload *service, const char *key,
-                       struct fault *fault)
+bool key_check_wake(const struct state *state, const struct workload *service, const char *key,
+                    struct fault *fault)
 {
     if (service->stopped)
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is stopped", service->name);
-    if (!worker_check_record(state, service, key, fault)) return false;
-    g_autofree char *name = worker_name(service->name, key);
+    if (!key_check_record(state, service, key, fault)) return false;
+    g_autofree char *name = key_name(service->name, key);
     if (is_awake(state, name)) return true;
     /* Under a full supervisor, it can wait for another worker of the service to give way. */
     const struct worker_places *places = service_places(state, service->name);
@@ -81,10 +81,10 @@ bool worker_check_wake(const struct state *state, const struct workload *service
 
 /* While a release is held back, only workers that it has already reached start with it. The others
  * join the rollout, so that they are updated when it continues. */
-void worker_wake(struct state *state, const char *service, const char *key,
-                 struct parameters parameters, enum wake_cause cause)
+void key_wake(struct state *state, const char *service, const char *key,
+              struct parameters parameters, enum wake_cause cause)
 {
-    g_autofree char *name = worker_name(service, key);
+    g_autofree char *name = key_name(service, key);
     bool lacks_place = worker_lacks_place(state, name);
     bool must_wait = lacks_place && worker_queue_must_wait(state, service, cause);
     const struct workload *workload = state_workload(state, service);
@@ -95,7 +95,7 @@ void worker_wake(struct state *state, const char *service, const char *key,
         is_reached ? workload->wanted : canary_accepted(state, workload);
     bool joins = step == NULL && !is_awake(state, name) &&
                  !spec_equal(revision->spec, workload->wanted->spec);
-    if (worker_exists(state, name)) worker_start(state, name, revision);
+    if (key_exists(state, name)) worker_start(state, name, revision);
     else child_create(state, name, revision, &(struct child_origin){.parameters = parameters});
     if (lacks_place) worker_queue_add(state, name, cause, must_wait);
     if (!joins) return;
@@ -103,15 +103,15 @@ void worker_wake(struct state *state, const char *service, const char *key,
     change_amend(state, change);
 }
 
-void worker_admit_found(struct state *state, const char *name)
+void key_admit_found(struct state *state, const char *name)
 {
     const struct key_record *record = state_found_record(state, name);
-    g_autofree char *workload = record != NULL ? worker_name_service(name) : NULL;
+    g_autofree char *workload = record != NULL ? key_name_service(name) : NULL;
     const struct workload *service = workload != NULL ? state_service(state, workload) : NULL;
-    if (service == NULL || service->wanted->count != COUNT_ON_DEMAND || worker_exists(state, name))
+    if (service == NULL || service->wanted->count != COUNT_ON_DEMAND || key_exists(state, name))
         return;
     struct fault fault;
-    if (!worker_check_record(state, service, worker_name_key(name), &fault)) return;
+    if (!key_check_record(state, service, key_name_key(name), &fault)) return;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     struct parameters given = record->rare != NULL ? PARAMETERS_OF(record->rare) : PARAMETERS_NONE;
     if (!parameters_check_new(spec, given, &fault)) return;

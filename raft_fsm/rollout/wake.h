@@ -1,4 +1,4 @@
-/* wake.h — wakes or creates a worker, within its service's limits and in the revision that the
+/* wake.h — wakes or creates a key, within its service's limits and in the revision that the
  * service's rollout allows. Pure. `key` is a valid key, and may belong to a key record. */
 #ifndef BROOD_RAFT_FSM_ROLLOUT_WAKE_H
 #define BROOD_RAFT_FSM_ROLLOUT_WAKE_H
@@ -7,21 +7,21 @@
 #include "raft_fsm/child/worker_queue.h"
 #include "raft_fsm/store/keys.h"
 
-/* Whether there is a sleeper with this worker name, or a child that is not being removed. */
-bool worker_exists(const struct state *state, const char *name);
+/* Whether there is a sleeper with this name, or a child that is not being removed. */
+bool key_exists(const struct state *state, const char *name);
 /* Returns false with a fault unless the key's worker can have a child record now. For a new key,
  * that includes the service's limits. */
-bool worker_check_record(const struct state *state, const struct workload *service, const char *key,
-                         struct fault *fault);
+bool key_check_record(const struct state *state, const struct workload *service, const char *key,
+                      struct fault *fault);
 /* The same, and the worker must also be allowed to run. */
-bool worker_check_wake(const struct state *state, const struct workload *service, const char *key,
-                       struct fault *fault);
-/* Requires that worker_check_wake has passed. A new key gets a copy of `parameters`. The worker may
+bool key_check_wake(const struct state *state, const struct workload *service, const char *key,
+                    struct fault *fault);
+/* Requires that key_check_wake has passed. A new key gets a copy of `parameters`. The worker may
  * then have to wait for a place. */
-void worker_wake(struct state *state, const char *service, const char *key,
-                 struct parameters parameters, enum wake_cause cause);
+void key_wake(struct state *state, const char *service, const char *key,
+              struct parameters parameters, enum wake_cause cause);
 /* Creates a sleeper for the found files of this name (raft_fsm/child/file_adoption.h), if there are
  * any and its service allows that key. No manifest would bring it back. */
-void worker_admit_found(struct state *state, const char *name);
+void key_admit_found(struct state *state, const char *name);
 
 #endif

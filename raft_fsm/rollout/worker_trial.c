@@ -132,7 +132,7 @@ static bool can_start(const struct state *state, const struct change *change,
 {
     const struct workload *service = state_service(state, change->name);
     return trial_is_reversible(key, revision_spec(change->from ?: change->to), change->to->spec) &&
-           worker_check_record(state, service, key_text(key), &(struct fault){0});
+           key_check_record(state, service, key_text(key), &(struct fault){0});
 }
 
 /* Leaves out the keys that have failed during this rollout. */

@@ -63,7 +63,7 @@ const char *key_table_restore(struct state *state, const Brood__KeyTable *head)
 static const char *check_key(const Brood__SnapshotKey *message)
 {
     struct fault fault;
-    g_autofree char *service = worker_name_service(message->name);
+    g_autofree char *service = key_name_service(message->name);
     bool has_keys = message->kind == TABLE(SLEEPERS) || message->kind == TABLE(REMOVED_KEYS);
     if (has_keys && g_strcmp0(service, message->workload) != 0)
         return "a key does not have the name of a worker";

@@ -459,31 +459,31 @@ const char *snapshot_recovery_key(const struct snapshot *snapshot)
 const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
                                                     const struct snapshot_origin *origin)
 {
-    Brood__SnapshotDescription *saved = message_new(&brood__snapshot_description__descriptor);
-    saved->version = g_strdup(origin->version);
-    MESSAGE_SET(saved, saved_at, origin->at_ms);
-    MESSAGE_SET(saved, server_id, origin->server_id);
-    saved->cluster_id = g_strdup(snapshot->header->cluster_id);
-    MESSAGE_SET(saved, index, snapshot->header->index);
-    MESSAGE_SET(saved, children, name_set_count(snapshot->children));
-    saved->has_supervisors = saved->has_nodes = saved->has_names = true;
+    Brood__SnapshotDescription *description = message_new(&brood__snapshot_description__descriptor);
+    description->version = g_strdup(origin->version);
+    MESSAGE_SET(description, saved_at, origin->at_ms);
+    MESSAGE_SET(description, server_id, origin->server_id);
+    description->cluster_id = g_strdup(snapshot->header->cluster_id);
+    MESSAGE_SET(description, index, snapshot->header->index);
+    MESSAGE_SET(description, children, name_set_count(snapshot->children));
+    description->has_supervisors = description->has_nodes = description->has_names = true;
     EACH_ELEMENT (const struct entry, entry, snapshot->entries) {
-        saved->supervisors += entry->kind == KIND(SUPERVISOR);
-        saved->nodes += entry->kind == KIND(NODE);
-        saved->names += entry->kind == KIND(NAME);
+        description->supervisors += entry->kind == KIND(SUPERVISOR);
+        description->nodes += entry->kind == KIND(NODE);
+        description->names += entry->kind == KIND(NAME);
         if (entry->kind != KIND(BLOB)) continue;
         Brood__Blob blob = *(const Brood__Blob *)entry->record;
         blob.has_used = true;
-        MESSAGE_APPEND(saved, blobs, message_copy(&blob.base));
+        MESSAGE_APPEND(description, blobs, message_copy(&blob.base));
     }
-    saved->secrets_keys = g_strdupv(snapshot->header->secrets_keys);
-    saved->n_secrets_keys = snapshot->header->n_secrets_keys;
+    description->secrets_keys = g_strdupv(snapshot->header->secrets_keys);
+    description->n_secrets_keys = snapshot->header->n_secrets_keys;
     if (origin->wrapped_keys != NULL) {
-        saved->recovery_public_key = g_strdup(snapshot_recovery_key(snapshot));
-        saved->has_wrapped_keys = true;
-        saved->wrapped_keys.data =
-            g_bytes_unref_to_data(g_bytes_ref(origin->wrapped_keys), &saved->wrapped_keys.len);
+        description->recovery_public_key = g_strdup(snapshot_recovery_key(snapshot));
+        description->has_wrapped_keys = true;
+        description->wrapped_keys.data = g_bytes_unref_to_data(g_bytes_ref(origin->wrapped_keys),
+                                                               &description->wrapped_keys.len);
     }
-    snapshot->header->saved = saved;
-    return saved;
+    snapshot->header->description = description;
+    return description;
 }

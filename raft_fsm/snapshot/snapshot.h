@@ -25,7 +25,7 @@ struct snapshot_place {
 bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,
                     GByteArray *bytes, size_t enough);
 
-/* Which server saved a snapshot, and when. */
+/* Which server wrote a snapshot, and when. */
 struct snapshot_origin {
     const char *version; /* of brood */
     uint64_t server_id;

@@ -116,12 +116,12 @@ static Brood__SnapshotDescription *read_description(const uint8_t *records, size
         message_unpack(&brood__snapshot_record__descriptor, NULL,
                        (size_t)little_endian_get(records, LENGTH_BYTES), records + LENGTH_BYTES);
     if (first == NULL || first->kind_case != BROOD__SNAPSHOT_RECORD__KIND_HEADER) return NULL;
-    const Brood__SnapshotDescription *saved = first->header->saved;
-    for (size_t i = 0; saved != NULL && i < saved->n_blobs; i++) {
-        const char *sum = saved->blobs[i]->sha256; /* will be used as a file name */
+    const Brood__SnapshotDescription *description = first->header->description;
+    for (size_t i = 0; description != NULL && i < description->n_blobs; i++) {
+        const char *sum = description->blobs[i]->sha256; /* will be used as a file name */
         if (sum == NULL || !sha256_is_valid(sum)) return NULL;
     }
-    return g_steal_pointer(&first->header->saved);
+    return g_steal_pointer(&first->header->description);
 }
 
 bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_contents *contents,

@@ -63,7 +63,7 @@ bool access_name(const struct state *state, const Brood__Token *token, Brood__Ru
     }
     if (child != NULL) return true;
     /* Otherwise the response would reveal which keys exist. */
-    g_autofree char *of_worker = worker_name_service(name);
+    g_autofree char *of_worker = key_name_service(name);
     if (of_worker != NULL) return access_name(state, token, right, of_worker, fault);
     return state_name(state, name) == NULL || access_registered(token, right, name, fault);
 }

@@ -77,7 +77,7 @@ static bool find_in_workload(const struct state *state, char *workload, const ch
     EACH_POINTER (struct key_table, table, tables) {
         const struct key_record *key = key_table_get(table, name);
         if (key == NULL || key_files_id(key) != files_id) continue;
-        if (key->files == NULL && worker_name_key(name) == NULL) continue; /* it has only a state */
+        if (key->files == NULL && key_name_key(name) == NULL) continue; /* it has only a state */
         *owner = (struct files_owner){
             .name = key->name,
             .key = key,
@@ -100,7 +100,7 @@ bool state_find_files(const struct state *state, const char *name, uint64_t file
         *owner = child_as_files_owner(child);
         return true;
     }
-    g_autofree char *workload = worker_name_service(name);
+    g_autofree char *workload = key_name_service(name);
     if (workload != NULL) return find_in_workload(state, workload, name, files_id, owner);
     /* The name of a replica is that of its service, a '-' and a suffix. */
     workload = g_strdup(name);

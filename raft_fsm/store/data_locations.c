@@ -67,9 +67,9 @@ bool data_is_in_use(const struct state *state, const char *name, const char *nod
     /* After a recovery, the state may not know the child, or where it ran last. */
     if (!state_has_adopted_files(state) || state_stray(state, name) != NULL) return true;
     uint64_t key_index;
-    g_autofree char *worker = key_files_parse(name, &key_index);
-    if (worker != NULL)
-        return state_key_exists(state, worker, key_index) || state_stray(state, worker) != NULL;
+    g_autofree char *owner = key_files_parse(name, &key_index);
+    if (owner != NULL)
+        return state_key_exists(state, owner, key_index) || state_stray(state, owner) != NULL;
     if (state_key_uses_node(state, name, node)) return true;
     if (child == NULL || child_is_in_doubt(child)) return child != NULL;
     for (size_t i = 0; i < child->rare->n_runs; i++)

@@ -69,7 +69,7 @@ const struct key_record *key_of_name(const char *name)
 
 const char *key_text(const struct key_record *key)
 {
-    return worker_name_key(key->name);
+    return key_name_key(key->name);
 }
 
 const char *key_failure(const struct key_record *key)

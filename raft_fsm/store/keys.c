@@ -57,10 +57,10 @@ struct key_table *state_key_table(const struct state *state, const char *service
     return g_tree_lookup(state->keys->tables, service);
 }
 
-/* The table in which a worker of this name would be, or NULL. */
-static struct key_table *table_of_worker(const struct state *state, const char *name)
+/* The table in which a key of this name would be, or NULL. */
+static struct key_table *table_of_key(const struct state *state, const char *name)
 {
-    g_autofree char *service = worker_name_service(name);
+    g_autofree char *service = key_name_service(name);
     return service != NULL ? state_key_table(state, service) : NULL;
 }
 
@@ -114,7 +114,7 @@ uint64_t sleeper_wake_at_ms(const struct state *state, const struct stored_state
 }
 
 /* The rare fields that still have a meaning without a process, for message_free. Returns NULL for
- * most workers, because the message is several times as large as a key record. */
+ * most keys, because the message is several times as large as a key record. */
 static Brood__ChildRare *lasting_rare_fields(const struct state *state,
                                              const struct child_record *worker)
 {
@@ -212,7 +212,7 @@ static void follow_recovery(const struct state *state, const struct key_table *t
 
 struct child_record *key_as_child(const struct state *state, const struct key_record *key)
 {
-    const struct key_table *table = table_of_worker(state, key->name);
+    const struct key_table *table = table_of_key(state, key->name);
     const struct workload *service = state_service(state, table->head->workload);
     struct child_record *next = child_record_new(key->name, spec_ref(service->wanted->spec));
     if (key->rare != NULL) child_set_rare(next, message_copy(&key->rare->base));
@@ -257,7 +257,7 @@ const struct child_record *sleeper_load(struct state *state, const char *name)
 {
     const struct child_record *child = state_child(state, name);
     if (child != NULL) return child;
-    struct key_table *table = table_of_worker(state, name);
+    struct key_table *table = table_of_key(state, name);
     const struct key_record *key = key_table_get(table, name);
     if (key == NULL) return NULL;
     const struct workload *service = state_service(state, table->head->workload);
@@ -273,7 +273,7 @@ const struct child_record *sleeper_load(struct state *state, const char *name)
 
 void sleeper_delete(struct state *state, const struct key_record *key, const char *reason)
 {
-    struct key_table *table = table_of_worker(state, key->name);
+    struct key_table *table = table_of_key(state, key->name);
     const struct workload *service = state_service(state, table->head->workload);
     struct event event = {.topic = BROOD__EVENT__TOPIC__CHILD,
                           .type = "removed",
@@ -301,12 +301,12 @@ void sleepers_confirm(struct state *state, const char *service)
 
 const struct key_record *state_sleeper(const struct state *state, const char *name)
 {
-    return key_table_get(table_of_worker(state, name), name);
+    return key_table_get(table_of_key(state, name), name);
 }
 
 const struct workload *state_sleeper_service(const struct state *state, const char *name)
 {
-    const struct key_table *table = table_of_worker(state, name);
+    const struct key_table *table = table_of_key(state, name);
     return key_table_get(table, name) != NULL ? state_service(state, table->head->workload) : NULL;
 }
 
@@ -417,8 +417,8 @@ static const char *check_table(const struct state *state, const struct key_table
         counted.state_bytes += stored_state_size(key_table_stored(table, key));
         counted.receipt_bytes += stored_state_receipt_bytes(key->stored);
         if (key->rare == NULL) continue;
-        g_autoptr(child_scope) worker = key_as_child(state, key);
-        const char *broken = child_check_invariants(worker);
+        g_autoptr(child_scope) sleeper = key_as_child(state, key);
+        const char *broken = child_check_invariants(sleeper);
         if (broken != NULL) return broken;
     }
     struct name_cursor deleted = name_set_after(table->deleted, NULL);
@@ -440,7 +440,7 @@ const char *keys_check_invariants(const struct state *state)
             return "an agent is not told whether a rollout watches a worker";
         if (!child->is_worker || child->removing) continue;
         const struct key_table *table = state_key_table(state, child->spec->service);
-        if (table == NULL || table != table_of_worker(state, child->name))
+        if (table == NULL || table != table_of_key(state, child->name))
             return "a worker does not belong to an on-demand service";
     }
     EACH_TREE_KEY (const Brood__KeyTable, head, state->keys->removed) {

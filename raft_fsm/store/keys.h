@@ -1,4 +1,4 @@
-/* keys.h — the keys of an on-demand service whose workers are asleep
+/* keys.h — the sleeping keys of an on-demand service
  * (docs/design/workers.md#keys). Pure; the state's lock guards it.
  *
  * A key is either awake and has a child record, or asleep and has a key record. Within a command, a
@@ -17,7 +17,7 @@
 /* Immutable once stored. The fields without a comment are those of the worker's child record. */
 struct key_record {
     gatomicrefcount references;
-    uint32_t release; /* of its spec, when the worker was last awake */
+    uint32_t release; /* of its spec, when it was last awake */
     uint64_t create_index, modify_index;
     uint64_t epoch, started_at_ms;
     uint64_t used_ms;            /* steady time: when it fell asleep, or its state was replaced */
@@ -35,14 +35,14 @@ struct key_record {
     bool has_run;
     uint8_t copy_state; /* of its files on `node`: see copy_state.h */
     bool is_deleted;    /* only `stored` and `used_ms` are left: see key_table_keep_receipts */
-    char name[];        /* of the worker */
+    char name[];        /* SERVICE/KEY */
 };
-/* The key itself. */
+/* The part of its name after the service. */
 const char *key_text(const struct key_record *key);
 /* Why its last run failed, or NULL if it did not. */
 const char *key_failure(const struct key_record *key);
 
-/* The sleeper with this worker name (see worker_name), or NULL. */
+/* The sleeper with this name (see key_name), or NULL. */
 const struct key_record *state_sleeper(const struct state *state, const char *name);
 /* The service of the sleeper with this name, or NULL if there is no such sleeper. */
 const struct workload *state_sleeper_service(const struct state *state, const char *name);
@@ -54,7 +54,7 @@ struct child_record *state_child_or_sleeper(const struct state *state, const cha
 
 /* Loops (walk.h) over the sleepers of a service, which need not exist. */
 #define EACH_KEY(key, walk) EACH_RECORD(key_record, key, walk)
-/* In the order of worker names, from the first after `after` (NULL: all). */
+/* In the order of names, from the first after `after` (NULL: all). */
 struct record_walk walk_sleepers(const struct state *state, const char *service, const char *after);
 /* Each index holds the keys that meet a condition, in the order of used_ms unless noted. */
 enum key_index {
@@ -84,10 +84,10 @@ struct key_totals {
 struct key_totals state_key_totals(const struct state *state, const char *service);
 /* How many sleepers of the service have a data location, files or a valid copy on the node. */
 uint32_t state_sleepers_on(const struct state *state, const char *service, const char *node);
-/* Whether the worker `name` has its data or its last run on the node, and is either asleep or
+/* Whether the key `name` has its data or its last run on the node, and is either asleep or
  * is kept for a removed service. */
 bool state_key_uses_node(const struct state *state, const char *name, const char *node);
-/* Whether the key that was created at this index for the worker `name` is awake, is asleep, or
+/* Whether the key that was created at this index with this name is awake, is asleep, or
  * is kept for a removed service. */
 bool state_key_exists(const struct state *state, const char *name, uint64_t create_index);
 

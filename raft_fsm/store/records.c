@@ -111,7 +111,7 @@ const char *child_workload_name(const struct child_record *child)
 struct child_record *child_record_new(const char *name, struct spec *spec)
 {
     struct child_record *child = child_alloc(name);
-    child->is_worker = worker_name_key(name) != NULL;
+    child->is_worker = key_name_key(name) != NULL;
     child->spec = spec;
     child->reason = child->reported_reason = "";
     child->rare = group_copy(&rare_defaults.base, &rare_defaults.base);
@@ -156,7 +156,7 @@ struct child_record *child_copy(const struct child_record *child)
 
 const char *child_key(const struct child_record *child)
 {
-    return child->is_worker ? worker_name_key(child->name) : NULL;
+    return child->is_worker ? key_name_key(child->name) : NULL;
 }
 
 bool child_is_asleep(const struct child_record *child)

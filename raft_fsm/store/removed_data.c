@@ -211,7 +211,7 @@ bool removed_data_inherit(struct state *state, struct child_record *next,
 
 bool state_key_uses_node(const struct state *state, const char *name, const char *node)
 {
-    g_autofree char *service = worker_name_service(name);
+    g_autofree char *service = key_name_service(name);
     if (service == NULL) return false;
     g_autoptr(GPtrArray) tables = key_tables_named(state, service);
     EACH_POINTER (const struct key_table, table, tables) {
@@ -227,7 +227,7 @@ bool state_key_uses_node(const struct state *state, const char *name, const char
 
 bool state_key_exists(const struct state *state, const char *name, uint64_t create_index)
 {
-    g_autofree char *service = worker_name_service(name);
+    g_autofree char *service = key_name_service(name);
     if (service != NULL && find_keeper(state, service, name, create_index) != NULL) return true;
     const struct child_record *child = state_child(state, name);
     return child != NULL && child->create_index == create_index;

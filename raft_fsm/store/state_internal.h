@@ -39,7 +39,7 @@ struct supervisor_slot {
     uint32_t by_state[CHILD_STATES];
     uint32_t waiting;  /* children that have a turn */
     uint32_t removing; /* children that are being removed */
-    uint32_t dormant;  /* workers that are asleep or wait for a place */
+    uint32_t dormant;  /* keys that are asleep or wait for a place */
     uint64_t used_ms;  /* steady time: when it was last written, or a child left it */
 };
 

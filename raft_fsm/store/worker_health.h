@@ -37,7 +37,7 @@ const char *worker_failure_text(const struct child_record *worker);
 Brood__Verdict__Outcome worker_start_outcome(const struct state *state,
                                              const struct child_record *worker, uint64_t since,
                                              uint64_t now_ms, struct fault *fault);
-/* The same for the worker of this name, which may be asleep or not exist. In a full service, a
+/* The same for the key of this name, which may be asleep or not exist. In a full service, a
  * worker that has failed may give way before the request sees its record. */
 Brood__Verdict__Outcome key_start_outcome(const struct state *state, const char *name,
                                           uint64_t since, uint64_t now_ms, struct fault *fault);

@@ -69,10 +69,10 @@ bool workload_check_keeps_data(const struct state *state, const char *name, int3
 /* Whether the children have other names with one count than with the other. */
 bool count_renames_children(int32_t from, int32_t to);
 /* The replicas of a service in the order of names, from the first after `after` (NULL: all),
- * including surge replicas and those that are being removed, but not sleeping workers. Cost:
+ * including surge replicas and those that are being removed, but not sleeping keys. Cost:
  * O(children whose name begins with "SERVICE-"). */
 struct record_walk walk_replicas(const struct state *state, const char *service, const char *after);
-/* The same, including workers that have fallen asleep in the current command (keys.h). */
+/* The same, including keys that have fallen asleep in the current command (keys.h). */
 struct record_walk walk_service_children(const struct state *state, const char *service,
                                          const char *after);
 /* Whether the child is a replica beyond the service's count. */

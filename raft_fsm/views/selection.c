@@ -184,7 +184,7 @@ static bool has_replica(const struct selection *selection, const struct state *s
 {
     const struct child_record *child = state_child(state, name);
     if (child != NULL) return has_workload(selection, child->spec->service);
-    g_autofree char *of_worker = worker_name_service(name);
+    g_autofree char *of_worker = key_name_service(name);
     if (of_worker != NULL) return has_workload(selection, of_worker);
     g_autofree char *own = surge_original_name(name);
     for (const char *dash = strchr(own, '-'); dash != NULL; dash = strchr(dash + 1, '-')) {

@@ -158,7 +158,7 @@ static void services(void)
                           workers));
     for (unsigned i = 0; i < workers; i++) {
         g_autofree char *key = g_strdup_printf("key%u", i);
-        submit(worker_request(key, false));
+        submit(key_request(key, false));
     }
     submit(advance_keys("web"));
     operate_service();

@@ -64,12 +64,11 @@ static void add_child(unsigned number, const struct kind *kind)
     g_autofree char *key = g_strdup_printf("user-%u", number),
                     *node = g_strdup_printf("n%u", number / BATCH);
     g_autofree char *service = sleeps ? g_strdup("web") : g_strdup_printf("web%u", number / BATCH);
-    g_autofree char *name =
-        sleeps ? worker_name(service, key) : replica_name(service, number % BATCH);
+    g_autofree char *name = sleeps ? key_name(service, key) : replica_name(service, number % BATCH);
     if (number % BATCH == 0) submit(register_node(node, node, "boot"));
     if (sleeps ? number == 0 : number % BATCH == 0)
         submit(apply_manifest(MANIFEST, service, sleeps ? "'on_demand'" : G_STRINGIFY(BATCH)));
-    if (sleeps) submit(worker_request(key, false));
+    if (sleeps) submit(key_request(key, false));
     submit(assign(state, name, node));
     submit(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
     if (!sleeps) return;

@@ -63,7 +63,7 @@ void callers_open(void)
     callers.counters[0].name = g_strdup(CHILD);
     for (unsigned i = 1; i < COUNTERS; i++) {
         callers.counters[i].key = g_strdup_printf("key%u", i);
-        callers.counters[i].name = worker_name(SERVICE, callers.counters[i].key);
+        callers.counters[i].name = key_name(SERVICE, callers.counters[i].key);
     }
 }
 
@@ -191,10 +191,10 @@ static void on_woken(void *data, enum fault_code fault)
 static Brood__Command *wake_command(const struct counter *counter)
 {
     Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_WORKER_REQUEST;
-    command->worker_request = message_new(&brood__worker_request__descriptor);
-    command->worker_request->service = g_strdup(SERVICE);
-    command->worker_request->key = g_strdup(counter->key);
+    command->kind_case = BROOD__COMMAND__KIND_KEY_REQUEST;
+    command->key_request = message_new(&brood__key_request__descriptor);
+    command->key_request->service = g_strdup(SERVICE);
+    command->key_request->key = g_strdup(counter->key);
     return command;
 }
 
@@ -347,7 +347,7 @@ static void change_parameter(void *data)
     entry.key = (char *)KEY_PARAMETER;
     entry.value = value;
     Brood__Command *command = wake_command(counter);
-    PARAMETERS_SET(command->worker_request, ((struct parameters){entries, 1}));
+    PARAMETERS_SET(command->key_request, ((struct parameters){entries, 1}));
     command->idempotency_key = g_strdup_printf("give %s the parameter %s", counter->key, value);
     workload_submit(command, NULL, NULL);
     world_in(draw(8 * SECOND), NULL, change_parameter, NULL, data);

@@ -420,7 +420,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     rollout_checks_applied(state, command);
     scheduled_jobs_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN ||
-        command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST) {
+        command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST) {
         check_memory(state);
         check_state_directories(state);
     }

@@ -364,10 +364,10 @@ static void check_adopted_versions(const struct state *state)
 }
 
 /* A key that is deleted during a recovery loses the versions that it has already got back. */
-static void follow_removal(const Brood__WorkerRequest *request)
+static void follow_removal(const Brood__KeyRequest *request)
 {
-    if (request->kind != BROOD__WORKER_REQUEST__KIND__REMOVE) return;
-    g_autofree char *name = worker_name(request->service, request->key);
+    if (request->kind != BROOD__KEY_REQUEST__KIND__REMOVE) return;
+    g_autofree char *name = key_name(request->service, request->key);
     promise_of(name)->committed = NULL;
 }
 
@@ -390,9 +390,9 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
         files.copy_lacks_store = state_object_settings(state) == NULL;
     if (result->save != NULL && result->save->result == SAVE_RESULT(COMMITTED))
         follow_versions(state, command);
-    if (command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST && files.recoveries > 0 &&
+    if (command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST && files.recoveries > 0 &&
         result->fault.code == FAULT_NONE)
-        follow_removal(command->worker_request);
+        follow_removal(command->key_request);
     if (objects_have_survived() && state_era(state).files_known_index == files.index)
         check_adopted_versions(state);
     if (files.recoveries > 0) return;

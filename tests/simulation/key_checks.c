@@ -97,10 +97,10 @@ static guint find_change(const struct watched_key *key, unsigned value)
     return position;
 }
 
-static void follow_request(const struct state *state, const Brood__WorkerRequest *request)
+static void follow_request(const struct state *state, const Brood__KeyRequest *request)
 {
     if (request->n_parameters == 0) return;
-    g_autofree char *name = worker_name(request->service, request->key);
+    g_autofree char *name = key_name(request->service, request->key);
     struct watched_key *key = find_key(name);
     struct parameter_change change = {(unsigned)strtoul(request->parameters[0]->value, NULL, 10),
                                       state_index(state)};
@@ -115,8 +115,8 @@ static void follow_request(const struct state *state, const Brood__WorkerRequest
 void key_checks_applied(const struct state *state, const Brood__Command *command)
 {
     check_places(state);
-    if (command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST)
-        follow_request(state, command->worker_request);
+    if (command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST)
+        follow_request(state, command->key_request);
 }
 
 void key_checks_launched(const struct warden_identity *identity, char *const *variables)

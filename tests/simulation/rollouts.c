@@ -396,13 +396,13 @@ static void request_worker(void *data)
 {
     if (world_now() >= rollouts.until) return;
     Brood__Command *command = message_new(&brood__command__descriptor);
-    Brood__WorkerRequest *request = message_new(&brood__worker_request__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_WORKER_REQUEST;
-    command->worker_request = request;
+    Brood__KeyRequest *request = message_new(&brood__key_request__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_KEY_REQUEST;
+    command->key_request = request;
     request->service = g_strdup(SERVICE_ON_DEMAND);
     request->key = g_strdup_printf("%u", draw(3));
     bool removes = draw(10) == 0;
-    if (removes) request->kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
+    if (removes) request->kind = BROOD__KEY_REQUEST__KIND__REMOVE;
     set_key(command, "%s worker %s", removes ? "remove" : "wake", request->key);
     workload_submit(command, NULL, NULL);
     world_in(random_below(RANDOM_WORKLOAD, GAP), NULL, request_worker, NULL, data);

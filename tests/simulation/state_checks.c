@@ -250,7 +250,7 @@ static bool check_kept(const struct state *state, struct kept *kept)
 /* A key that goes while its service stays may have been deleted on request. */
 static void expect_return(const struct state *state, struct kept kept)
 {
-    g_autofree char *service = worker_name_service(kept.name);
+    g_autofree char *service = key_name_service(kept.name);
     if (!kept.is_of_service || checks.era > 0) return;
     if (service != NULL && state_service(state, service) != NULL) return;
     /* The hand-off of a removed child is committed after its retention time has begun. */

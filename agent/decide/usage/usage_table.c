@@ -104,7 +104,7 @@ static void add_sample(struct series *series, uint64_t round, const struct usage
 
 static struct totals *join_totals(struct usage_table *table, const char *worker)
 {
-    g_autofree char *service = worker_name_service(worker);
+    g_autofree char *service = key_name_service(worker);
     struct totals *totals = g_hash_table_lookup(table->services, service);
     if (totals == NULL) {
         totals = g_new0(struct totals, 1);
@@ -192,7 +192,7 @@ const struct usage_sample *usage_table_latest(const struct usage_table *table,
 uint64_t usage_table_workers_total(const struct usage_table *table,
                                    const struct usage_subject *worker, enum usage_value value)
 {
-    g_autofree char *service = worker_name_service(worker->name);
+    g_autofree char *service = key_name_service(worker->name);
     const struct totals *totals = g_hash_table_lookup(table->services, service);
     return totals != NULL ? totals->values[value] : USAGE_UNKNOWN;
 }

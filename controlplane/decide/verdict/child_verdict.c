@@ -349,15 +349,15 @@ static void evaluate_stopped_workers(struct evaluation *evaluation, const char *
         if (key->modify_index < evaluation->expected->since ||
             evaluation->verdict->outcome == OUTCOME(STATE_LOST))
             break;
-        g_autoptr(child_scope) worker = key_as_child(evaluation->state, key);
-        evaluate_replica(worker, evaluation);
+        g_autoptr(child_scope) sleeper = key_as_child(evaluation->state, key);
+        evaluate_replica(sleeper, evaluation);
     }
     EACH_KEY (key, walk_last_keys(evaluation->state, service, KEYS_WITH_FILE_ERROR)) {
         if (key->modify_index < evaluation->expected->since ||
             evaluation->verdict->outcome == OUTCOME(FAILED))
             break;
-        g_autoptr(child_scope) worker = key_as_child(evaluation->state, key);
-        evaluate_replica(worker, evaluation);
+        g_autoptr(child_scope) sleeper = key_as_child(evaluation->state, key);
+        evaluate_replica(sleeper, evaluation);
     }
 }
 

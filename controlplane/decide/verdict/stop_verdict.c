@@ -14,7 +14,7 @@ static bool is_about_workload(const struct state *state, const struct event *eve
     if (!g_str_has_prefix(event->name, name)) return false;
     const char *rest = event->name + strlen(name);
     if (*rest == '\0') return true;
-    if (worker_name_key(name) != NULL) return false; /* another key begins with this one */
+    if (key_name_key(name) != NULL) return false; /* another key begins with this one */
     if (*rest == '/') return true;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, event->name);
     if (child != NULL) return g_strcmp0(child->spec->service, name) == 0;

@@ -284,7 +284,7 @@ static void on_loaded(struct request *request, struct operation *operation)
 static void inherit_parameters(const struct state *state, struct replacement *replacement)
 {
     Brood__ReplaceFiles *command = replacement->command;
-    g_autofree char *service = worker_name_service(command->name);
+    g_autofree char *service = key_name_service(command->name);
     g_autoptr(child_scope) source = state_child_or_sleeper(state, replacement->transfer.source);
     g_autoptr(child_scope) target = find_target(state, command->name);
     if (service == NULL || source == NULL || target != NULL) return;
@@ -334,7 +334,7 @@ void files_put(struct request *request)
 static uint64_t find_max_bytes(struct request *request)
 {
     const char *name = request->arguments[0];
-    g_autofree char *service_name = worker_name_service(name);
+    g_autofree char *service_name = key_name_service(name);
     const struct state *state = request_read_lock(request);
     g_autoptr(child_scope) child = find_target(state, name);
     const struct workload *service =

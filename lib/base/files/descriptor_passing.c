@@ -22,10 +22,10 @@ static int open_socket(const char *directory, const char *name, bool binds)
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), result = -1;
     if (fd >= 0 && binds) result = bind(fd, (struct sockaddr *)&address, sizeof address);
     else if (fd >= 0) result = connect(fd, (struct sockaddr *)&address, sizeof address);
-    int saved = errno;
+    int former_errno = errno;
     close(parent);
     if (result != 0 && fd >= 0) close(fd);
-    errno = saved;
+    errno = former_errno;
     return result == 0 ? fd : -1;
 }
 

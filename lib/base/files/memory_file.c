@@ -9,9 +9,9 @@ int memory_file_open(const char *name, const void *bytes, size_t size)
     int descriptor = memfd_create(name, MFD_CLOEXEC);
     if (descriptor < 0) return -1;
     if (memory_file_replace(descriptor, bytes, size)) return descriptor;
-    int saved_errno = errno;
+    int former_errno = errno;
     close(descriptor);
-    errno = saved_errno;
+    errno = former_errno;
     return -1;
 }
 

@@ -146,7 +146,7 @@ static bool write_directly(const char *text, size_t size)
 
 bool log_write(enum log_level level, const char *text, size_t size)
 {
-    int saved = errno;
+    int former_errno = errno;
     bool accepted;
     if (queue.ring == NULL) {
         accepted = write_directly(text, size);
@@ -158,7 +158,7 @@ bool log_write(enum log_level level, const char *text, size_t size)
         if (!accepted) queue.dropped++;
         sem_post(&queue.wake);
     }
-    errno = saved;
+    errno = former_errno;
     return accepted;
 }
 

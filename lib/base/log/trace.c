@@ -38,7 +38,7 @@ void trace_record(enum trace_topic topic, const char *format, ...)
     static const char *const names[] = {
         [TRACE_SERVER] = "server", [TRACE_LEASE] = "lease", [TRACE_CHILD] = "child"};
     assert(topic < TRACE_TOPICS);
-    int saved = errno;
+    int former_errno = errno;
     char line[TRACE_LINE_SIZE];
     uint64_t ms = clock_wall_ms();
     int head = snprintf(line, sizeof line, "%" PRIu64 ".%03" PRIu64 " %s ", ms / 1000, ms % 1000,
@@ -55,7 +55,7 @@ void trace_record(enum trace_topic topic, const char *format, ...)
         atomic_store_explicit(character_at(&rings[topic], number, i), line[i],
                               memory_order_release);
     atomic_store_explicit(&slot->number, number, memory_order_release);
-    errno = saved;
+    errno = former_errno;
 }
 
 /* Returns the size; 0: the slot does not hold that line. */
@@ -104,14 +104,14 @@ void trace_dump(int signal_number)
 {
     static const char last[] = "end of trace\n";
     if (getpid() != installed.pid) return;
-    int saved = errno;
+    int former_errno = errno;
     char title[TRACE_LINE_SIZE];
     char *end = stpcpy(stpcpy(stpcpy(title, installed.title), sigabbrev_np(signal_number)), ":\n");
     if (installed.sink(title, (size_t)(end - title), NULL)) {
         trace_read(installed.sink, NULL);
         installed.sink(last, sizeof last - 1, NULL);
     }
-    errno = saved;
+    errno = former_errno;
 }
 
 /* The signal is sent again with the same details, and arrives when this returns. So the core dump,

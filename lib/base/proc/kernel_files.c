@@ -108,9 +108,9 @@ bool kernel_file_write(int at, const char *path, const char *text)
     int file = openat(at, path, O_WRONLY | O_CLOEXEC);
     if (file < 0) return false;
     bool done = write(file, text, strlen(text)) == (ssize_t)strlen(text);
-    int saved = errno;
+    int former_errno = errno;
     close(file);
-    errno = saved;
+    errno = former_errno;
     return done;
 }
 

@@ -1,5 +1,5 @@
 /* key_files.h — names the files of one life of a key. A key that is deleted and created again has
- * the same worker name, but a new create_index. Pure; any thread. */
+ * the same name, but a new create_index. Pure; any thread. */
 #ifndef BROOD_MODEL_MANIFEST_KEY_FILES_H
 #define BROOD_MODEL_MANIFEST_KEY_FILES_H
 
@@ -12,7 +12,7 @@
 #define KEY_DIRECTORIES "key-directories"
 
 /* Parses SERVICE@INDEX/KEY, which cannot be the name of a child; the index precedes the key,
- * because a key may contain '@'. Returns the worker's name, for g_free, and sets `*key_index`.
+ * because a key may contain '@'. Returns the key's name, for g_free, and sets `*key_index`.
  * Returns NULL if the text has another form. Saved files that were set aside have such a name too,
  * which is NAME@INDEX for a child that is not a worker. */
 char *key_files_parse(const char *text, uint64_t *key_index);

@@ -28,7 +28,7 @@ char *replica_name_on_node(const char *service, const char *node)
                            (uint32_t)hash_string(HASH_INIT, node));
 }
 
-bool worker_key_check(const char *key, struct fault *fault)
+bool key_check(const char *key, struct fault *fault)
 {
     if (key[0] == '\0' || strlen(key) > LIMIT_KEY_BYTES)
         return fault_set(fault, FAULT_INVALID, "/key", "a key must have 1 to %d bytes",
@@ -45,18 +45,18 @@ bool worker_key_check(const char *key, struct fault *fault)
     return true;
 }
 
-char *worker_name(const char *service, const char *key)
+char *key_name(const char *service, const char *key)
 {
     return g_strconcat(service, "/", key, NULL);
 }
 
-char *worker_name_service(const char *name)
+char *key_name_service(const char *name)
 {
     const char *slash = strchr(name, '/');
     return slash != NULL ? g_strndup(name, (gsize)(slash - name)) : NULL;
 }
 
-const char *worker_name_key(const char *name)
+const char *key_name_key(const char *name)
 {
     const char *slash = strchr(name, '/');
     return slash != NULL ? slash + 1 : NULL;
@@ -64,7 +64,7 @@ const char *worker_name_key(const char *name)
 
 bool child_name_check(const char *name, const char *field, struct fault *fault)
 {
-    g_autofree char *service = worker_name_service(name);
+    g_autofree char *service = key_name_service(name);
     if (service == NULL) return name_check(name, field, fault);
     if (!name_check(service, field, fault)) return false;
     if (strlen(service) > LIMIT_ON_DEMAND_NAME_SIZE)
@@ -72,13 +72,13 @@ bool child_name_check(const char *name, const char *field, struct fault *fault)
                          "the name of an on-demand service has at most %d characters",
                          LIMIT_ON_DEMAND_NAME_SIZE);
     struct fault of_key;
-    if (worker_key_check(worker_name_key(name), &of_key)) return true;
+    if (key_check(key_name_key(name), &of_key)) return true;
     return fault_set(fault, FAULT_INVALID, field, "%s", of_key.detail);
 }
 
 bool child_name_is_valid(const char *name)
 {
-    if (worker_name_key(name) == NULL) return name_is_valid(name);
+    if (key_name_key(name) == NULL) return name_is_valid(name);
     return child_name_check(name, "", NULL);
 }
 

@@ -1,8 +1,8 @@
 /* replica.h — the names of a service's replicas, and of surge replicas. Pure; any thread.
  *
  * A replica is named SERVICE-INDEX, with indexes from 0. A replica of a per-node service is named
- * SERVICE-NODE. That of an on-demand service, a worker, is named SERVICE/KEY. No other name
- * contains a slash, but a key may. */
+ * SERVICE-NODE. A key of an on-demand service is named SERVICE/KEY, and so is its worker. No other
+ * name contains a slash, but KEY may. */
 #ifndef BROOD_MODEL_MANIFEST_REPLICA_H
 #define BROOD_MODEL_MANIFEST_REPLICA_H
 
@@ -26,16 +26,16 @@
 /* In the place of a count: one child, which has the name of its workload. */
 #define COUNT_SINGLE (-3)
 
-/* Returns false with a fault unless `key` is valid as the key of a worker. */
-bool worker_key_check(const char *key, struct fault *fault);
-/* The name of the worker with this key, for g_free. */
-char *worker_name(const char *service, const char *key);
-/* The parts of a worker's name, or NULL for any other name. The service is for g_free, and the key
+/* Returns false with a fault unless `key` is valid as a key. */
+bool key_check(const char *key, struct fault *fault);
+/* SERVICE/KEY, for g_free. */
+char *key_name(const char *service, const char *key);
+/* The parts of a key's name, or NULL for any other name. The service is for g_free, and the key
  * points into `name`. */
-char *worker_name_service(const char *name);
-const char *worker_name_key(const char *name);
+char *key_name_service(const char *name);
+const char *key_name_key(const char *name);
 
-/* Like name_check and name_is_valid (spec.h), but they also accept the name of a worker. */
+/* Like name_check and name_is_valid (spec.h), but they also accept the name of a key. */
 bool child_name_check(const char *name, const char *field, struct fault *fault);
 bool child_name_is_valid(const char *name);
 /* The inverse of file_name_of (file_name.h), for g_free. Returns NULL if no child has that file. */

@@ -85,7 +85,7 @@ static void expect_sent(const char *expected)
 static void restart(void)
 {
     g_autoptr(cJSON) body = cJSON_Parse("{\"address\":\"a\"}");
-    json_put(body, "meta", notifier_save(notifier));
+    json_put(body, "meta", notifier_export(notifier));
     g_autofree char *text = cJSON_PrintUnformatted(body);
     struct fault fault;
     message_autofree Brood__NameSpec *spec = (Brood__NameSpec *)json_decode_tolerant(

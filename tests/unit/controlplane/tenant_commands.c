@@ -259,15 +259,15 @@ static void find_on_demand(const struct workload *service, void *name)
     if (service->wanted->count == COUNT_ON_DEMAND) *(const char **)name = service->name;
 }
 
-static Brood__Command *random_worker_request(const struct draw *draw)
+static Brood__Command *random_key_request(const struct draw *draw)
 {
     const char *service = any_name(draw);
     if (!one_in(draw, 4))
         EACH_SERVICE (each, draw->state, NULL)
             find_on_demand(each, &service);
-    Brood__Command *command = worker_request("key", one_in(draw, 4));
-    g_free(command->worker_request->service);
-    command->worker_request->service = g_strdup(service);
+    Brood__Command *command = key_request("key", one_in(draw, 4));
+    g_free(command->key_request->service);
+    command->key_request->service = g_strdup(service);
     return command;
 }
 
@@ -276,8 +276,7 @@ static Brood__Command *random_replace_files(const struct draw *draw)
     const char *service = NULL;
     EACH_SERVICE (each, draw->state, NULL)
         if (one_in(draw, 2)) find_on_demand(each, &service);
-    g_autofree char *name =
-        service != NULL ? worker_name(service, "key") : g_strdup(any_name(draw));
+    g_autofree char *name = service != NULL ? key_name(service, "key") : g_strdup(any_name(draw));
     return replace_files(draw->state, name, state_index(draw->state));
 }
 
@@ -325,7 +324,7 @@ static const struct {
     {KIND(PUT_CHILD), 5, random_put_child},
     {KIND(CHILD_REQUEST), 2, random_child_request},
     {KIND(WORKLOAD_REQUEST), 8, random_service_request},
-    {KIND(WORKER_REQUEST), 2, random_worker_request},
+    {KIND(KEY_REQUEST), 2, random_key_request},
     {KIND(REPLACE_FILES), 2, random_replace_files},
     {KIND(ROLLOUT_REQUEST), 6, random_rollout_request},
     {KIND(PUT_SUPERVISOR), 1, random_put_supervisor},

@@ -68,10 +68,10 @@ START_TEST(low_disk_space_rejects_user_writes_but_not_internal_commands)
     ck_assert(USES_RESERVE(NODE_CHANGE));
     ck_assert(USES_RESERVE(REMOVE_SERVER));
     ck_assert(USES_RESERVE(ADD_SERVER));
-    Brood__WorkerRequest request = {.kind = BROOD__WORKER_REQUEST__KIND__WAKE};
-    ck_assert(!USES_RESERVE(WORKER_REQUEST, .worker_request = &request));
-    request.kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
-    ck_assert(USES_RESERVE(WORKER_REQUEST, .worker_request = &request));
+    Brood__KeyRequest request = {.kind = BROOD__KEY_REQUEST__KIND__WAKE};
+    ck_assert(!USES_RESERVE(KEY_REQUEST, .key_request = &request));
+    request.kind = BROOD__KEY_REQUEST__KIND__REMOVE;
+    ck_assert(USES_RESERVE(KEY_REQUEST, .key_request = &request));
 }
 END_TEST
 

@@ -20,7 +20,7 @@ static struct evictions *evictions;
 /* Each key is one letter. */
 static const char *name_of(char key)
 {
-    g_autofree char *name = worker_name("web", (char[]){key, '\0'});
+    g_autofree char *name = key_name("web", (char[]){key, '\0'});
     return g_intern_string(name);
 }
 
@@ -31,7 +31,7 @@ static const struct child_record *worker(char key)
 
 static Brood__Command *request(char key)
 {
-    return worker_request((char[]){key, '\0'}, false);
+    return key_request((char[]){key, '\0'}, false);
 }
 
 static void run_on(char key, const char *node)

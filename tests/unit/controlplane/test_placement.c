@@ -758,7 +758,7 @@ END_TEST
 
 static const struct child_record *worker(char key)
 {
-    g_autofree char *name = worker_name("web", (char[]){key, '\0'});
+    g_autofree char *name = key_name("web", (char[]){key, '\0'});
     return child(name);
 }
 
@@ -768,11 +768,11 @@ static GPtrArray *propose_wakes(const char *keys)
     struct wake_placement placement = {.state = state};
     GPtrArray *commands = g_ptr_array_new();
     for (const char *key = keys; *key != '\0'; key++) {
-        Brood__Command *command = worker_request((char[]){*key, '\0'}, false);
-        const struct node_record *node = wake_placement_choose(&placement, command->worker_request);
+        Brood__Command *command = key_request((char[]){*key, '\0'}, false);
+        const struct node_record *node = wake_placement_choose(&placement, command->key_request);
         if (node != NULL) {
-            command->worker_request->node = g_strdup(node->name);
-            MESSAGE_SET(command->worker_request, session, node->session);
+            command->key_request->node = g_strdup(node->name);
+            MESSAGE_SET(command->key_request, session, node->session);
         }
         g_ptr_array_add(commands, command);
     }

@@ -213,12 +213,12 @@ END_TEST
 
 START_TEST(a_stop_of_a_service_reports_the_lost_state_of_a_worker_that_now_sleeps)
 {
-    g_autofree char *name = worker_name("room", "a");
+    g_autofree char *name = key_name("room", "a");
     DO(apply_manifest("{'children':[{'name':'room','count':'on_demand','channel':true,'handoff_"
                       "timeout_ms':5000,'command':['1']}]}"));
-    Brood__Command *wake = worker_request("a", false);
-    g_free(wake->worker_request->service);
-    wake->worker_request->service = g_strdup("room");
+    Brood__Command *wake = key_request("a", false);
+    g_free(wake->key_request->service);
+    wake->key_request->service = g_strdup("room");
     DO(wake);
     bring_up(name);
     await(service_request("{'name':'room','kind':'stop'}"), GOAL_STOPPED, "room");
@@ -236,9 +236,9 @@ START_TEST(a_drain_fails_if_a_sleeping_key_cannot_wake_elsewhere)
     g_autofree char *manifest = g_strdup_printf(
         "{'children':[{'name':'room','count':'on_demand','command':['1'],%s}]}", ties[_i]);
     DO(apply_manifest(manifest));
-    Brood__Command *wake = worker_request("a", false);
-    g_free(wake->worker_request->service);
-    wake->worker_request->service = g_strdup("room");
+    Brood__Command *wake = key_request("a", false);
+    g_free(wake->key_request->service);
+    wake->key_request->service = g_strdup("room");
     DO(wake);
     DO(assign(state, "room/a", "n2"));
     Brood__Command *started = report(state, "room/a", BROOD__CHILD_STATE__RUNNING, false);

@@ -141,14 +141,14 @@ Brood__Command *advance_keys(const char *service)
     return command;
 }
 
-Brood__Command *worker_request(const char *key, bool removes)
+Brood__Command *key_request(const char *key, bool removes)
 {
     Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_WORKER_REQUEST;
-    command->worker_request = message_new(&brood__worker_request__descriptor);
-    command->worker_request->service = g_strdup("web");
-    command->worker_request->key = g_strdup(key);
-    if (removes) command->worker_request->kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
+    command->kind_case = BROOD__COMMAND__KIND_KEY_REQUEST;
+    command->key_request = message_new(&brood__key_request__descriptor);
+    command->key_request->service = g_strdup("web");
+    command->key_request->key = g_strdup(key);
+    if (removes) command->key_request->kind = BROOD__KEY_REQUEST__KIND__REMOVE;
     return command;
 }
 

@@ -274,7 +274,7 @@ START_TEST(a_bound_service_without_replicas_starts_none_until_an_apply)
     comes_back("n1", NULL, 0, NOTHING);
     DO(bound_service(1, count));
     if (_i == SLEEPING_WORKER) {
-        DO(worker_request("0", false));
+        DO(key_request("0", false));
         DO(child_request(only_child(), BROOD__CHILD_REQUEST__KIND__STOP, NULL));
     }
     recover_with_idle_node();
@@ -285,7 +285,7 @@ START_TEST(a_bound_service_without_replicas_starts_none_until_an_apply)
         if (applies) DO(bound_service(1, count));
         restore_from_snapshot();
         DO(_i == SCALED ? service_request("{'name':'web','kind':'scale','count':1}")
-                        : worker_request("0", false));
+                        : key_request("0", false));
         g_autofree char *name = g_strdup(only_child());
         ck_assert_int_eq(placed(name, "n1"), applies);
     }
@@ -294,10 +294,10 @@ END_TEST
 
 START_TEST(a_worker_that_sleeps_in_the_copy_adopts_its_later_process)
 {
-    g_autofree char *name = worker_name("web", "0");
+    g_autofree char *name = key_name("web", "0");
     comes_back("n1", NULL, 0, NOTHING);
     DO(bound_service(1, "'on_demand'"));
-    DO(worker_request("0", false));
+    DO(key_request("0", false));
     DO(child_request(name, BROOD__CHILD_REQUEST__KIND__STOP, NULL));
     begin_era();
     ck_assert_ptr_null(state_child(state, name));

@@ -26,7 +26,7 @@ static const char *broken; /* each key is one letter */
 
 static const char *name_of(char key)
 {
-    g_autofree char *name = worker_name("web", (char[]){key, '\0'});
+    g_autofree char *name = key_name("web", (char[]){key, '\0'});
     return g_intern_string(name);
 }
 
@@ -37,7 +37,7 @@ static const struct child_record *worker(char key)
 
 static Brood__Command *request(char key)
 {
-    return worker_request((char[]){key, '\0'}, false);
+    return key_request((char[]){key, '\0'}, false);
 }
 
 static int program_of(const struct spec *spec)
@@ -387,7 +387,7 @@ END_TEST
 
 START_TEST(a_worker_that_a_rollback_has_repaired_judges_the_next_release_at_once)
 {
-    DO(worker_request("a", true));
+    DO(key_request("a", true));
     wake('b');
     for (int i = 0; i < 2; i++) {
         ck_assert(state_service(state, "web")->ran_well);
@@ -449,7 +449,7 @@ END_TEST
 
 START_TEST(neither_resuming_nor_replacing_a_failed_release_excuses_its_worker)
 {
-    DO(worker_request("a", true));
+    DO(key_request("a", true));
     DO(web_with(BAD, ON_DEMAND ",'update':{'on_failure':'pause'}"));
     FINISH(PAUSED);
     retire('b');
@@ -489,8 +489,8 @@ END_TEST
 /* Leaves c as the only key. Its worker has just been restarted after its last crash. */
 static void crash_only_key(int crashes)
 {
-    DO(worker_request("a", true));
-    DO(worker_request("b", true));
+    DO(key_request("a", true));
+    DO(key_request("b", true));
     wake('c');
     for (int i = 0; i < crashes; i++) {
         DO(report_spent(state, name_of('c')));
@@ -624,8 +624,8 @@ static const struct {
 
 START_TEST(a_sleeper_is_woken_for_a_trial_only_if_its_files_can_be_restored)
 {
-    DO(worker_request("a", true));
-    DO(worker_request("b", true));
+    DO(key_request("a", true));
+    DO(key_request("b", true));
     deploy(web_with(1, storage_changes[_i].from));
     use('c');
     DO(web_with(GOOD, storage_changes[_i].to));
@@ -637,8 +637,8 @@ END_TEST
 
 START_TEST(a_key_whose_node_is_lost_during_its_trial_is_passed_over)
 {
-    DO(worker_request("a", true));
-    DO(worker_request("b", true));
+    DO(key_request("a", true));
+    DO(key_request("b", true));
     deploy(web_with(1, BOUND));
     DO(register_node("n2", "n2", "boot"));
     DO(request('c'));
@@ -722,7 +722,7 @@ static void interfere(GRand *random)
         break;
     case 4: ask(rollout_timeout(current, state_index(state), 0)); break;
     case 5: ask(rollout_timeout(current, 0, state_index(state))); break;
-    case 6: ask(worker_request((char[]){key, '\0'}, true)); break;
+    case 6: ask(key_request((char[]){key, '\0'}, true)); break;
     case 7: ask(CHILD(name_of(key), STOP)); break;
     case 8: ask(assign(state, name_of(key), NULL)); break;
     case 9: wait_ms(WORKER_SETTLE_MS); break;
@@ -1016,7 +1016,7 @@ START_TEST(a_waiting_release_is_tried_on_the_first_worker_that_sleeps)
 {
     bool is_only_key = _i == 0;
     wake('a');
-    if (is_only_key) DO(worker_request("b", true));
+    if (is_only_key) DO(key_request("b", true));
     else wake('b');
     DO(web_with(BAD, PATIENT));
     report_idle('a');

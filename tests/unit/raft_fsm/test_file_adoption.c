@@ -91,7 +91,7 @@ static void save(void)
 /* The key wakes on the node, saves once, and sleeps. */
 static Brood__FilesCopy *use_on(const char *node)
 {
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     DO(assign(state, KEY, node));
     ck_assert_pstr_eq(state_child(state, KEY)->node, node);
     DO(report(state, KEY, BROOD__CHILD_STATE__RUNNING, false));
@@ -235,7 +235,7 @@ START_TEST(a_key_is_released_when_the_copy_that_binds_it_is_set_aside)
     COPY copy = use_on("n1");
     recover_with(NULL, copy, NULL);
     if (_i == 1) {
-        DO(worker_request("a", false));
+        DO(key_request("a", false));
         DO(assign(state, KEY, "n1"));
     }
     MESSAGE_SET(copy, set_aside, true);
@@ -317,7 +317,7 @@ START_TEST(a_node_that_claims_a_process_reads_its_files_only_if_it_could_have_be
 {
     deploy(web_with(2, ON_DEMAND ",'placement':{'require':['node == n1']}"));
     COPY stored = use_on("n1");
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     back_up();
     const char *node = _i == 0 ? "n1" : "n2";
     uint64_t epoch = state_index(state) + 1;
@@ -341,7 +341,7 @@ END_TEST
 START_TEST(a_key_gets_its_later_versions_although_the_backup_has_its_worker_being_removed)
 {
     message_free(use_on("n1"));
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     DO(assign(state, KEY, "n1"));
     DO(WEB("'remove'"));
     DO(rollout_request(current, REQUEST(ROLLBACK)));
@@ -358,7 +358,7 @@ END_TEST
 
 START_TEST(an_assignment_in_the_backup_ends_when_a_later_copy_is_reported)
 {
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     DO(assign(state, KEY, "n2"));
     back_up();
     complete(KEY);
@@ -374,7 +374,7 @@ START_TEST(a_key_that_was_created_again_gets_the_files_of_its_last_life)
 {
     COPY former = use_on("n1");
     back_up();
-    DO(worker_request("a", true));
+    DO(key_request("a", true));
     COPY latest = use_on("n2");
     recover_with(_i == 0 ? latest : NULL, former, _i == 0 ? NULL : latest);
     expect_key(_i == 0 ? latest : NULL, _i == 0 ? NULL : "n2");
@@ -389,7 +389,7 @@ START_TEST(a_key_that_is_requested_early_waits_for_the_store_and_all_nodes)
     back_up();
     COPY copy = use_on("n2");
     recover();
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     returns("n1");
     returns("n2");
     ck_assert(!sweeps("n1", NULL, true));
@@ -409,7 +409,7 @@ START_TEST(a_running_key_gets_its_earlier_versions_and_continues_to_save)
 {
     back_up();
     COPY stored = use_on("n1");
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     DO(assign(state, KEY, "n1"));
     const struct child_record *worker = state_child(state, KEY);
     Brood__Command *command = registering("n1", KEY, worker->epoch, LIVES);
@@ -461,7 +461,7 @@ START_TEST(a_key_with_local_files_returns_to_its_directory)
 {
     deploy(web_with(1, ON_DEMAND ",'files':'local'"));
     back_up();
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     COPY directory = message_new(&brood__files_copy__descriptor);
     directory->name = g_strdup(KEY);
     directory->files_id = state_index(state);

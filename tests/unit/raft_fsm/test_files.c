@@ -28,7 +28,7 @@ static void start_on(const char *name, const char *node)
 
 static void wake_on(const char *node)
 {
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     start_on(KEY, node);
 }
 
@@ -259,7 +259,7 @@ START_TEST(a_key_whose_final_save_fails_is_bound_until_its_node_has_saved)
     DO(NODE("n1", DRAIN));
     g_autoptr(GPtrArray) stranded = service_stranded_keys(state, state_service(state, "web"));
     ck_assert_uint_eq(stranded->len, 1);
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     DO(assign(state, KEY, "n2"));
     ck_assert_ptr_null(state_child(state, KEY)->node);
 
@@ -282,7 +282,7 @@ START_TEST(an_end_without_a_final_save_binds_only_if_a_process_may_have_run)
     complete(KEY);
     ck_assert_ptr_null(bound_node(KEY));
 
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     DO(assign(state, KEY, "n2"));
     Brood__Command *end = with_saves(report(state, KEY, BROOD__CHILD_STATE__STOPPED, true), NULL);
     end->report->report->children[0]->incarnation = 0;
@@ -383,7 +383,7 @@ START_TEST(a_key_that_cannot_be_restored_is_listed_while_it_sleeps)
     save(KEY);
     complete(KEY);
     message_autofree Brood__FilesCopy *former = copy_of(KEY);
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     DO(assign(state, KEY, "n2"));
     Brood__Command *command = report(state, KEY, BROOD__CHILD_STATE__STARTING, false);
     Brood__ChildStatus *status = command->report->report->children[0];
@@ -472,9 +472,9 @@ START_TEST(a_deleted_key_is_erased_and_its_successor_starts_empty)
     ck_assert_uint_eq(count_lists(), 2);
     message_autofree Brood__FilesCopy *copy = copy_of(KEY);
     message_autofree Brood__Command *late = next_save(KEY);
-    DO(worker_request("a", true));
+    DO(key_request("a", true));
     ck_assert_uint_gt(state_sweep_index(state), index);
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__STOPPED, true), NULL));
     ck_assert_ptr_null(bound_node(KEY));
@@ -484,7 +484,7 @@ START_TEST(a_deleted_key_is_erased_and_its_successor_starts_empty)
     ck_assert_uint_eq(count_lists(), 1);
 
     index = state_index(state);
-    DO(worker_request("b", true));
+    DO(key_request("b", true));
     g_autoptr(GPtrArray) changes = state_object_changes(state, index);
     ck_assert_uint_eq(changes->len, 1);
 
@@ -578,7 +578,7 @@ START_TEST(files_from_before_saves_bind_the_key_until_they_are_saved)
     deploy(web_with(1, ON_DEMAND));
     ck_assert_pstr_eq(bound_node(KEY), "n1");
     REFUSED(remove_machine("n1", 0, false), CONFLICT);
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     bring_up(KEY);
     /* It ends before the agent has adopted the directory. */
     DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__COMPLETED, true), "{'complete':false}"));
@@ -614,7 +614,7 @@ START_TEST(a_rollback_from_disposable_files_continues_them_only_on_the_same_node
     end_with_files(KEY);
     deploy(web_with(1, ON_DEMAND));
     ck_assert_pstr_eq(bound_node(KEY), _i == 0 ? "n1" : NULL);
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     bring_up(KEY);
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
     ck_assert_uint_eq(files->version->base_id, object);

@@ -16,7 +16,7 @@
 
 static const char *name_of(const char *key)
 {
-    g_autofree char *name = worker_name("web", key);
+    g_autofree char *name = key_name("web", key);
     return g_intern_string(name);
 }
 
@@ -42,15 +42,15 @@ static Brood__Command *at(uint64_t at_ms, Brood__Command *command)
 
 static Brood__Command *replace_state(const char *key, const char *text)
 {
-    Brood__Command *command = worker_request(key, false);
-    command->worker_request->kind = BROOD__WORKER_REQUEST__KIND__REPLACE_STATE;
-    command->worker_request->state = g_strdup(text);
+    Brood__Command *command = key_request(key, false);
+    command->key_request->kind = BROOD__KEY_REQUEST__KIND__REPLACE_STATE;
+    command->key_request->state = g_strdup(text);
     return command;
 }
 
 static void wake(const char *key)
 {
-    DO(worker_request(key, false));
+    DO(key_request(key, false));
     bring_up(name_of(key));
 }
 
@@ -122,7 +122,7 @@ START_TEST(a_sleeper_says_whether_a_request_would_wake_it)
 {
     deploy(web_with(1, ON_DEMAND));
     DO(replace_state("old", "1"));
-    g_autofree char *name = worker_name("web", "old");
+    g_autofree char *name = key_name("web", "old");
     DO(WEB("'stop'"));
     g_autoptr(child_scope) stopped = key_as_child(state, state_sleeper(state, name));
     ck_assert_str_eq(stopped->reason, "its service is stopped");
@@ -155,7 +155,7 @@ START_TEST(alarms_wake_workers_in_order_when_the_service_has_room_and_is_started
     DO(WEB("'start'"));
     ck_assert_uint_eq(run_timers(5000), 1);
     ck_assert(is_awake("first") && !is_awake("second"));
-    DO(worker_request("first", true));
+    DO(key_request("first", true));
     run_timers(5000);
     ck_assert(is_awake("second"));
 }
@@ -166,7 +166,7 @@ START_TEST(workers_that_wait_for_a_place_or_for_memory_make_their_service_crowde
     deploy(
         web_with(1, ON_DEMAND ",'on_demand':{'max_running':1},'limits':{'memory_bytes':99000000}"));
     sleep_with_alarm("timer", 2000);
-    DO(worker_request("large", false));
+    DO(key_request("large", false));
     ck_assert(!state_has_crowded_service(state));
     DO(assign(state, name_of("large"), NULL));
     ck_assert(state_has_crowded_service(state));
@@ -291,17 +291,17 @@ START_TEST(the_receipts_of_a_deleted_key_are_kept_for_a_limited_time)
     deploy(web_with(1, ON_DEMAND));
     store_receipt("a");
     if (_i == 1) complete(name_of("a"));
-    DO(worker_request("a", true));
+    DO(key_request("a", true));
     ck_assert_uint_eq(state_key_totals(state, "web").receipt_bytes, RECEIPT_RECORD_SIZE);
     run_timers(START_MS + LIMIT_SLEEPER_RECEIPT_MIN_MS - 1);
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     ck_assert_str_eq(state_of(name_of("a")), "");
     ck_assert_int_eq(find_receipt("a"), RECEIPT_NO_REPLY);
 
-    DO(worker_request("a", true));
+    DO(key_request("a", true));
     run_timers(START_MS + 2 * LIMIT_SLEEPER_RECEIPT_MIN_MS);
     ck_assert_uint_eq(state_key_totals(state, "web").receipt_bytes, 0);
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     ck_assert_int_eq(find_receipt("a"), RECEIPT_NONE);
     ck_assert_uint_eq(state_child(state, name_of("a"))->stored->forgotten_s, 9);
 }
@@ -393,7 +393,7 @@ START_TEST(a_sleeper_stays_bound_to_its_data_until_it_is_rebound)
         DO(move);
         ck_assert(!is_awake("a"));
     }
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     ck_assert_str_eq(child_bound_node(state_child(state, name_of("a"))), _i == 1 ? "n2" : "n1");
 }
 END_TEST
@@ -711,7 +711,7 @@ static Brood__Command *random_command(GRand *random)
     int dice = g_rand_int_range(random, 0, 5);
     switch (g_rand_int_range(random, 0, 16)) {
     case 0:
-    case 1: return worker_request(key, dice == 0);
+    case 1: return key_request(key, dice == 0);
     case 2: return replace_state(key, dice == 0 ? NULL : "12");
     case 3:
         return web_with(dice, dice < 2 ? WITH_DATA : ON_DEMAND ",'on_demand':{'expire_ms':900}");
@@ -768,11 +768,11 @@ END_TEST
 
 static Brood__Command *request_with_build(const char *key, const char *build)
 {
-    Brood__Command *command = worker_request(key, false);
+    Brood__Command *command = key_request(key, false);
     Brood__StringEntry *entry = message_new(&brood__string_entry__descriptor);
     entry->key = g_strdup("build");
     entry->value = g_strdup(build);
-    MESSAGE_APPEND(command->worker_request, parameters, entry);
+    MESSAGE_APPEND(command->key_request, parameters, entry);
     return command;
 }
 
@@ -800,7 +800,7 @@ START_TEST(parameters_last_as_long_as_their_key)
     DO(request_with_build("a", "one"));
     bring_up(name_of("a"));
 
-    DO(worker_request("a", true));
+    DO(key_request("a", true));
     DO(request_with_build("a", "two"));
     ck_assert_str_eq(build_of("a"), "two");
 }
@@ -850,7 +850,7 @@ START_TEST(a_key_keeps_its_blob_while_it_sleeps_and_while_its_removal_can_be_und
     REFUSED(delete_blob(second), CONFLICT);
     DO(rollback_request("web", 0));
     settle();
-    DO(worker_request("a", true));
+    DO(key_request("a", true));
     DO(delete_blob(second));
 }
 END_TEST

@@ -228,13 +228,13 @@ static void apply_entry(struct state *state, Brood__Command *command, uint64_t p
 /* A worker that has been restarted, and has files. */
 static void add_sleeper(struct state *state)
 {
-    g_autofree char *name = worker_name("web", "a");
+    g_autofree char *name = key_name("web", "a");
     apply_entry(state,
                 apply_manifest("{'children':[{'name':'web','count':'on_demand','command':['/w'],"
                                "'files':'disposable'}]}"),
                 8);
     for (int run = 0; run < 2; run++) {
-        apply_entry(state, worker_request("a", false), 8);
+        apply_entry(state, key_request("a", false), 8);
         apply_entry(state, assign(state, name, "n1"), 8);
         Brood__Command *command = report(state, name, BROOD__CHILD_STATE__COMPLETED, true);
         Brood__ChildStatus *status = command->report->report->children[0];

@@ -11,7 +11,7 @@
 
 static const char *name_of(const char *key)
 {
-    g_autofree char *name = worker_name("web", key);
+    g_autofree char *name = key_name("web", key);
     return g_intern_string(name);
 }
 
@@ -26,7 +26,7 @@ static const struct child_record *worker(const char *key)
 
 static void wake(const char *key)
 {
-    DO(worker_request(key, false));
+    DO(key_request(key, false));
     bring_up(name_of(key));
 }
 
@@ -86,7 +86,7 @@ END_TEST
 START_TEST(a_request_during_an_idle_stop_gives_the_worker_a_successor)
 {
     DO(report_idle("a"));
-    DO(worker_request("a", false));
+    DO(key_request("a", false));
     stop("a");
     ck_assert_int_eq(worker("a")->state, BROOD__CHILD_STATE__PENDING);
 }
@@ -148,7 +148,7 @@ END_TEST
 
 START_TEST(a_deleted_key_is_not_asked_for_its_state)
 {
-    DO(worker_request("a", true));
+    DO(key_request("a", true));
     ck_assert(worker("a")->want_down && !child_owes_handoff(worker("a")));
 }
 END_TEST
@@ -171,8 +171,8 @@ START_TEST(a_release_neither_fails_for_deleted_workers_nor_creates_them_again)
 {
     DO(web_with(2, ON_DEMAND));
     uint64_t rollout = current;
-    DO(worker_request("a", true));
-    DO(worker_request("b", true));
+    DO(key_request("a", true));
+    DO(key_request("b", true));
     bring_up(name_of("a"));
     bring_up(name_of("b"));
     pass(name_of("c"));
@@ -263,7 +263,7 @@ static Brood__Command *random_command(GRand *random)
     int dice = g_rand_int_range(random, 0, 4);
     switch (g_rand_int_range(random, 0, 17)) {
     case 0:
-    case 1: return worker_request(key, dice == 0);
+    case 1: return key_request(key, dice == 0);
     case 2: return web_with(dice, g_rand_boolean(random) ? CANARY : ON_DEMAND);
     case 3:
         return dice == 0   ? rollback_request("web", 0)

@@ -256,7 +256,7 @@ static void add_workers_round(const char *keys, uint64_t cpu_us)
     g_array_set_size(children, 0);
     for (const char *key = keys; *key != '\0'; key++) {
         struct usage_child worker = {{.epoch = 7, .pid = *key, .is_worker = true}, &spec};
-        g_autofree char *name = worker_name("room", (char[]){*key, '\0'});
+        g_autofree char *name = key_name("room", (char[]){*key, '\0'});
         g_strlcpy(worker.subject.name, name, sizeof worker.subject.name);
         struct usage_sample sample = usage_sample_unknown(&worker.subject, now_ms);
         sample.values[USAGE_CPU_US] = cpu_us;

@@ -203,7 +203,7 @@ START_TEST(a_file_name_is_harmless_and_identifies_its_child)
         g_autoptr(GString) key = g_string_new(NULL);
         for (size_t size = 1 + (size_t)i % LIMIT_KEY_BYTES; key->len < size;)
             g_string_append(key, parts[g_rand_int_range(random, 0, G_N_ELEMENTS(parts))]);
-        g_autofree char *name = worker_name(i % 3 == 0 ? longest : "room", key->str);
+        g_autofree char *name = key_name(i % 3 == 0 ? longest : "room", key->str);
         if (child_name_is_valid(name)) expect_harmless_file_name(name);
     }
     static const char *const others[] = {"room-KEY", "room-KEY-",   "room-KEY-_61", "room-KEY_YQ",

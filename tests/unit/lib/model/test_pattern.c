@@ -1,5 +1,5 @@
 /* test_pattern.c — regular expressions, and the keys that a service accepts. */
-#include "lib/model/manifest/worker_key.h"
+#include "lib/model/manifest/key_rules.h"
 #include "lib/model/spec/pattern.h"
 #include "tests/unit/lib/model/model_test.h"
 
@@ -78,12 +78,12 @@ START_TEST(by_default_a_key_is_one_safe_path_segment)
     Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
     struct fault fault;
     for (size_t i = 0; i < G_N_ELEMENTS(good); i++)
-        ck_assert_msg(worker_key_check_new(&spec, good[i], &fault), "%s", good[i]);
+        ck_assert_msg(key_check_new(&spec, good[i], &fault), "%s", good[i]);
     for (size_t i = 0; i < G_N_ELEMENTS(bad); i++)
-        ck_assert_msg(!worker_key_check_new(&spec, bad[i], &fault), "%s", bad[i]);
+        ck_assert_msg(!key_check_new(&spec, bad[i], &fault), "%s", bad[i]);
     for (const char *mark = "/\\ ;&|<>()$`'\"*?[]{}~#!%=,"; *mark != '\0'; mark++) {
         const char key[] = {'a', *mark, 'b', '\0'};
-        ck_assert_msg(!worker_key_check_new(&spec, key, &fault), "%s", key);
+        ck_assert_msg(!key_check_new(&spec, key, &fault), "%s", key);
     }
 }
 END_TEST

@@ -1,5 +1,4 @@
-/* workers.c — requests for one key of an on-demand service. */
-#include "raft_fsm/child/workers.h"
+/* key_requests.c — requests for one key of an on-demand service. */
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "raft_fsm/child/assignment.h"
@@ -8,6 +7,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/child/workers.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/blobs.h"
@@ -15,15 +15,15 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/workloads.h"
 
-#define WORKER_REQUEST(kind) BROOD__WORKER_REQUEST__KIND__##kind
+#define KEY_REQUEST(kind) BROOD__KEY_REQUEST__KIND__##kind
 
-static bool refuse_unknown_key(const Brood__WorkerRequest *command, struct fault *fault)
+static bool refuse_unknown_key(const Brood__KeyRequest *command, struct fault *fault)
 {
     return fault_set(fault, FAULT_NOT_FOUND, "", "the service '%s' has no worker with the key '%s'",
                      command->service, command->key);
 }
 
-static bool check_creation(const struct workload *service, const Brood__WorkerRequest *command,
+static bool check_creation(const struct workload *service, const Brood__KeyRequest *command,
                            struct fault *fault)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
@@ -35,7 +35,7 @@ static bool check_creation(const struct workload *service, const Brood__WorkerRe
 }
 
 static bool check_blobs(const struct state *state, const Brood__ChildSpec *spec,
-                        const Brood__WorkerRequest *command, struct fault *fault)
+                        const Brood__KeyRequest *command, struct fault *fault)
 {
     EACH_REPEATED (const Brood__StringEntry, entry, command, parameters) {
         if (!parameter_names_blob(spec, entry->key) || state_blob(state, entry->value) != NULL)
@@ -50,54 +50,54 @@ static bool check_blobs(const struct state *state, const Brood__ChildSpec *spec,
 }
 
 /* Checks that the key exists or may be created, and may have the command's parameters. */
-static bool check_key(const struct state *state, const Brood__WorkerRequest *command,
-                      const char *name, struct fault *fault)
+static bool check_key(const struct state *state, const Brood__KeyRequest *command, const char *name,
+                      struct fault *fault)
 {
     const struct workload *service = state_service(state, command->service);
     if (command->visitor && command->n_parameters > 0)
         return fault_set(fault, FAULT_INVALID, "/parameters", "a visitor cannot give parameters");
-    if (!worker_exists(state, name) && !check_creation(service, command, fault)) return false;
+    if (!key_exists(state, name) && !check_creation(service, command, fault)) return false;
     if (command->n_parameters == 0) return true;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     if (!parameters_check_given(spec, PARAMETERS_OF(command), fault)) return false;
     return check_blobs(state, spec, command, fault);
 }
 
-static bool check_wake(const struct state *state, const Brood__WorkerRequest *command,
+static bool check_wake(const struct state *state, const Brood__KeyRequest *command,
                        const char *name, struct apply_result *result)
 {
     const struct workload *service = state_service(state, command->service);
     if (!check_key(state, command, name, &result->fault)) return false;
-    if (!worker_check_wake(state, service, command->key, &result->fault)) return false;
+    if (!key_check_wake(state, service, command->key, &result->fault)) return false;
     if (!worker_queue_check(state, service->name, name, &result->fault)) return false;
     const struct child_record *child = state_child(state, name);
-    result->created = !worker_exists(state, name);
+    result->created = !key_exists(state, name);
     result->changed = child == NULL || child_falls_asleep(child) ||
                       child->desired == BROOD__DESIRED__DESIRED_STOPPED ||
                       worker_needs_request(child, state->steady_ms) ||
                       worker_needs_claim(state, child, state->steady_ms) ||
-                      worker_parameters_differ(state, name, PARAMETERS_OF(command));
+                      key_parameters_differ(state, name, PARAMETERS_OF(command));
     return true;
 }
 
-static bool check_remove(const struct state *state, const Brood__WorkerRequest *command,
+static bool check_remove(const struct state *state, const Brood__KeyRequest *command,
                          const char *name, struct apply_result *result)
 {
-    result->changed = worker_exists(state, name);
+    result->changed = key_exists(state, name);
     if (!result->changed && state_child(state, name) == NULL)
         return refuse_unknown_key(command, &result->fault);
     return true;
 }
 
-static bool check_replace_state(const struct state *state, const Brood__WorkerRequest *command,
+static bool check_replace_state(const struct state *state, const Brood__KeyRequest *command,
                                 const char *name, struct apply_result *result)
 {
     struct fault *fault = &result->fault;
     const struct workload *service = state_service(state, command->service);
-    bool exists = worker_exists(state, name);
+    bool exists = key_exists(state, name);
     if (!exists && command->state == NULL) return refuse_unknown_key(command, fault);
     if (!exists && !check_creation(service, command, fault)) return false;
-    if (!worker_check_record(state, service, command->key, fault)) return false;
+    if (!key_check_record(state, service, command->key, fault)) return false;
     g_autoptr(child_scope) worker = exists ? state_child_or_sleeper(state, name) : NULL;
     const struct stored_state *old = worker != NULL ? worker->stored : NULL;
     if (!check_condition(command->condition, stored_state_text_index(old), fault)) return false;
@@ -108,11 +108,11 @@ static bool check_replace_state(const struct state *state, const Brood__WorkerRe
     return true;
 }
 
-static bool check_service(const struct state *state, const Brood__WorkerRequest *command,
+static bool check_service(const struct state *state, const Brood__KeyRequest *command,
                           struct fault *fault)
 {
     const struct workload *workload = state_workload(state, command->service);
-    if (!worker_key_check(command->key, fault)) return false;
+    if (!key_check(command->key, fault)) return false;
     if (workload == NULL) return state_no_workload(state, command->service, fault);
     if (workload->wanted->count != COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
@@ -120,34 +120,34 @@ static bool check_service(const struct state *state, const Brood__WorkerRequest 
     return true;
 }
 
-bool check_key_creation(const struct state *state, const Brood__WorkerRequest *command,
+bool check_key_creation(const struct state *state, const Brood__KeyRequest *command,
                         struct fault *fault)
 {
     if (!check_service(state, command, fault)) return false;
-    g_autofree char *name = worker_name(command->service, command->key);
+    g_autofree char *name = key_name(command->service, command->key);
     if (!check_key(state, command, name, fault)) return false;
-    return worker_check_record(state, state_service(state, command->service), command->key, fault);
+    return key_check_record(state, state_service(state, command->service), command->key, fault);
 }
 
-bool check_worker_request(const struct state *state, const Brood__WorkerRequest *command,
-                          struct apply_result *result)
+bool check_key_request(const struct state *state, const Brood__KeyRequest *command,
+                       struct apply_result *result)
 {
     if (!check_service(state, command, &result->fault)) return false;
-    g_autofree char *name = worker_name(command->service, command->key);
+    g_autofree char *name = key_name(command->service, command->key);
     switch (command->kind) {
-    case WORKER_REQUEST(REMOVE): return check_remove(state, command, name, result);
-    case WORKER_REQUEST(REPLACE_STATE): return check_replace_state(state, command, name, result);
+    case KEY_REQUEST(REMOVE): return check_remove(state, command, name, result);
+    case KEY_REQUEST(REPLACE_STATE): return check_replace_state(state, command, name, result);
     default: return check_wake(state, command, name, result);
     }
 }
 
-static void apply_wake(struct state *state, const Brood__WorkerRequest *command, const char *name)
+static void apply_wake(struct state *state, const Brood__KeyRequest *command, const char *name)
 {
-    worker_wake(state, command->service, command->key, PARAMETERS_OF(command), WAKE_FOR_REQUEST);
-    if (worker_parameters_differ(state, name, PARAMETERS_OF(command))) {
+    key_wake(state, command->service, command->key, PARAMETERS_OF(command), WAKE_FOR_REQUEST);
+    if (key_parameters_differ(state, name, PARAMETERS_OF(command))) {
         const struct workload *service = state_service(state, command->service);
         message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
-        worker_change_parameters(state, name, spec, PARAMETERS_OF(command));
+        key_change_parameters(state, name, spec, PARAMETERS_OF(command));
     }
     if (!command->undelivered || state_child(state, name)->rare->worker_failure != NULL) return;
     struct child_record *next = child_copy(state_child(state, name));
@@ -157,7 +157,7 @@ static void apply_wake(struct state *state, const Brood__WorkerRequest *command,
 
 /* The leader chose the node for the service's newest spec. A worker that has got another spec, or
  * that waits after a failure, is left to ordinary placement. */
-static void assign_woken(struct state *state, const Brood__WorkerRequest *command, const char *name)
+static void assign_woken(struct state *state, const Brood__KeyRequest *command, const char *name)
 {
     const struct child_record *worker = state_child(state, name);
     if (command->node == NULL || !child_awaits_assignment(worker)) return;
@@ -170,13 +170,13 @@ static void apply_remove(struct state *state, const char *name)
 {
     const struct key_record *sleeper = state_sleeper(state, name);
     if (sleeper != NULL) sleeper_delete(state, sleeper, NULL);
-    else worker_delete(state, state_child(state, name));
+    else key_delete(state, state_child(state, name));
 }
 
-static void apply_replace_state(struct state *state, const Brood__WorkerRequest *command,
+static void apply_replace_state(struct state *state, const Brood__KeyRequest *command,
                                 const char *name)
 {
-    if (!worker_exists(state, name))
+    if (!key_exists(state, name))
         child_create(state, name, state_service(state, command->service)->wanted,
                      &(struct child_origin){.stopped = true});
     struct child_record *next = child_copy(sleeper_load(state, name));
@@ -184,14 +184,14 @@ static void apply_replace_state(struct state *state, const Brood__WorkerRequest 
     child_store(state, next, "state");
 }
 
-void apply_worker_request(struct state *state, const Brood__WorkerRequest *command,
-                          struct apply_result *result)
+void apply_key_request(struct state *state, const Brood__KeyRequest *command,
+                       struct apply_result *result)
 {
-    if (!check_worker_request(state, command, result) || !result->changed) return;
-    g_autofree char *name = worker_name(command->service, command->key);
+    if (!check_key_request(state, command, result) || !result->changed) return;
+    g_autofree char *name = key_name(command->service, command->key);
     switch (command->kind) {
-    case WORKER_REQUEST(REMOVE): apply_remove(state, name); break;
-    case WORKER_REQUEST(REPLACE_STATE): apply_replace_state(state, command, name); break;
+    case KEY_REQUEST(REMOVE): apply_remove(state, name); break;
+    case KEY_REQUEST(REPLACE_STATE): apply_replace_state(state, command, name); break;
     default: apply_wake(state, command, name); assign_woken(state, command, name);
     }
 }

@@ -1,17 +1,17 @@
-#include "lib/model/manifest/worker_key.h"
+#include "lib/model/manifest/key_rules.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/pattern.h"
 #include <string.h>
 
-bool worker_key_check_path(const Brood__ChildSpec *spec, const char *key, struct fault *fault)
+bool key_check_path(const Brood__ChildSpec *spec, const char *key, struct fault *fault)
 {
     if (strchr(key, '/') == NULL || !expansion_uses_key(spec)) return true;
     return fault_set(fault, FAULT_INVALID, "/key",
                      "the key must not contain '/', because the spec expands ${BROOD_KEY}");
 }
 
-bool worker_key_check_new(const Brood__ChildSpec *spec, const char *key, struct fault *fault)
+bool key_check_new(const Brood__ChildSpec *spec, const char *key, struct fault *fault)
 {
     const char *pattern = spec->on_demand != NULL ? spec->on_demand->key_pattern
                                                   : brood__on_demand__key_pattern__default_value;
@@ -26,5 +26,5 @@ bool worker_key_check_new(const Brood__ChildSpec *spec, const char *key, struct 
                          "the key of an exposed service must fit a host name: KEY--SERVICE may "
                          "have 63 characters from a-z in lower case, 0-9, '_' and '-'; set "
                          "on_demand.key_pattern to allow other keys");
-    return worker_key_check_path(spec, key, fault);
+    return key_check_path(spec, key, fault);
 }
