@@ -80,10 +80,10 @@ static void scan_key_directories(struct job *job, uint64_t until_ms)
         uint64_t key_index;
         g_autofree char *stem = g_strndup(entry, strcspn(entry, "+"));
         g_autofree char *name = files_name_of_entry(stem);
-        g_autofree char *key_name = name != NULL ? key_files_parse(name, &key_index) : NULL;
+        g_autofree char *owner = name != NULL ? key_files_parse(name, &key_index) : NULL;
         g_autofree char *link = g_build_filename(inventory, entry, NULL);
         g_autofree char *declared = g_file_read_link(link, NULL);
-        if (key_name == NULL || declared == NULL) continue;
+        if (owner == NULL || declared == NULL) continue;
         g_autofree char *path = tenancy_find(declared, key_index);
         if (path != NULL && job->done != NULL) {
             Brood__DataItem *item = add_item(job, name, "directory", path, until_ms);
@@ -91,7 +91,7 @@ static void scan_key_directories(struct job *job, uint64_t until_ms)
         } else if (path == NULL && job->done == NULL) {
             /* A worker's data directory exists throughout its start, which must keep its stamp. */
             g_autofree char *data =
-                g_build_filename(job->top, "data", file_name_of(key_name).text, NULL);
+                g_build_filename(job->top, "data", file_name_of(owner).text, NULL);
             if (access(data, F_OK) == 0) continue;
             tenancy_forget(declared);
             unlink(link);

@@ -11,11 +11,9 @@
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/store/dynamic_users.h"
-#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/stop_settings.h"
 #include "raft_fsm/views/release_views.h"
@@ -248,7 +246,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     return assignment;
 }
 
-/* Saves the first process of an epoch the round trip of a request for its state. */
+/* Spares the first process of an epoch the round trip of a request for its state. */
 static void add_states(Brood__Assignments *response, const GPtrArray *children)
 {
     size_t bytes = 0;

@@ -5,7 +5,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
-#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
@@ -22,7 +22,6 @@
 
 #define SLEEPERS_MAX 100
 #define CHILD(state) BROOD__CHILD_STATE__##state
-#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
 #define READ BROOD__RULE__RIGHT__READ
 
 #define CHILDREN_IN_DETAIL 5 /* children listed in a node's problem */
@@ -145,11 +144,11 @@ static void evaluate_sleepers(const struct workload *service, struct problem_sea
     EACH_KEY (key, walk_last_keys(search->state, service->name, KEYS_FAILING)) {
         if (examined == SLEEPERS_MAX || key->used_ms + RECENT_MS <= search->now_ms) break;
         examined += 1;
-        g_autoptr(child_scope) worker = key_as_child(search->state, key);
-        const char *incident = child_recent_incident(worker, search->now_ms);
-        if (incident != NULL && selection_has_child(search->selection, worker) &&
-            access_child(search->token, READ, worker, NULL))
-            problem_raise_child(search->list, PROBLEM_CHILD_INCIDENT, worker, "%s", incident);
+        g_autoptr(child_scope) sleeper = key_as_child(search->state, key);
+        const char *incident = child_recent_incident(sleeper, search->now_ms);
+        if (incident != NULL && selection_has_child(search->selection, sleeper) &&
+            access_child(search->token, READ, sleeper, NULL))
+            problem_raise_child(search->list, PROBLEM_CHILD_INCIDENT, sleeper, "%s", incident);
     }
 }
 
@@ -198,10 +197,10 @@ static void evaluate_failed_keys(const struct workload *service, struct problem_
 
 static void evaluate_saves(struct problem_search *search, const struct child_record *child)
 {
-    if (child->rare->save_error != NULL)
+    if (copy_has_failed(child->rare->copy_state))
         problem_raise_child(search->list, PROBLEM_SAVE_FAILED, child,
                             "its files on '%s' are not saved: %s",
-                            reason_text(child->rare->copy_on), child->rare->save_error);
+                            reason_text(child_copy_on(child)), child->rare->save_error);
 }
 
 static void evaluate_files_of_sleeper(struct problem_search *search,

@@ -90,7 +90,7 @@ static bool covers_unsaved_files(const struct files_owner *owner, const Brood__C
     if (owner->unsaved_on == NULL) return true;
     if (save->has_epoch && save->epoch != unsaved_epoch(owner))
         return save->epoch > unsaved_epoch(owner);
-    if (save->is_final) return owner->save_error != NULL;
+    if (save->is_final) return copy_has_failed(owner->copy.state);
     return !save->has_epoch && is_assigned_to(owner, save->node) &&
            owner->child->assigned->saves_release != 0;
 }
@@ -137,9 +137,9 @@ static bool check_new_key(const struct state *state, const Brood__ReplaceFiles *
 {
     if (service == NULL || command->origin == ORIGIN(RESTORE))
         return state_no_child(state, command->name, "", fault);
-    Brood__WorkerRequest request = BROOD__WORKER_REQUEST__INIT;
+    Brood__KeyRequest request = BROOD__KEY_REQUEST__INIT;
     request.service = service;
-    request.key = (char *)worker_name_key(command->name);
+    request.key = (char *)key_name_key(command->name);
     MESSAGE_BORROW(&request, parameters, command);
     return check_key_creation(state, &request, fault);
 }
@@ -189,10 +189,10 @@ static bool check_existing(const struct state *state, const Brood__ReplaceFiles 
         return fault_set(fault, FAULT_CONFLICT, "/parameters",
                          "'%s' exists, so it cannot be given parameters here", child->name);
     if (child_is_asleep(child) &&
-        !worker_check_record(state, state_service_of(state, child), child_key(child), fault))
+        !key_check_record(state, state_service_of(state, child), child_key(child), fault))
         return false;
-    const char *node = child_has_unsaved_files(child) ? child->rare->files_on : NULL;
-    if (child->rare->save_error != NULL) node = child->rare->copy_on;
+    const char *node = child_has_unsaved_files(child) ? child_files_on(child) : NULL;
+    if (copy_has_failed(child->rare->copy_state)) node = child_copy_on(child);
     if (node == NULL || command->abandon_data) return true;
     fault_set(fault, FAULT_CONFLICT, "/abandon_data", "'%s' has files on '%s' that are not saved",
               child->name, node);
@@ -219,7 +219,7 @@ bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *c
     struct fault *fault = &result->fault;
     if (!check_adopted(state, command->name, fault)) return false;
     g_autoptr(child_scope) child = find_replaced(state, command->name);
-    g_autofree char *service = worker_name_service(command->name);
+    g_autofree char *service = key_name_service(command->name);
     if (child == NULL && !check_new_key(state, command, service, fault)) return false;
     const struct spec *spec =
         child != NULL ? child->spec : state_service(state, service)->wanted->spec;
@@ -270,7 +270,7 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
                          struct apply_result *result)
 {
     if (!check_replace_files(state, command, result)) return;
-    g_autofree char *service = worker_name_service(command->name);
+    g_autofree char *service = key_name_service(command->name);
     if (result->created)
         child_create(state, command->name, state_workload(state, service)->wanted,
                      &(struct child_origin){.parameters = PARAMETERS_OF(command), .stopped = true});
@@ -278,9 +278,8 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
     trial_keep(next);
     replace_versions(state, next, command);
     record_replacement(state, next, command);
-    next->copy_epoch = 0;
-    string_set(&next->rare->copy_on, NULL);
     child_forget_unsaved_files(next);
+    child_change_copy(next, COPY_REVOKED, 0, NULL);
     if (next->rare->restore_error != NULL) string_set(&next->rare->worker_failure, NULL);
     string_set(&next->rare->restore_error, NULL);
     bool restarts = next->node != NULL && !next->want_down;
@@ -300,9 +299,9 @@ static bool has_other_use(const struct state *state, const char *node, const cha
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     if (child == NULL) return false;
     if (!child->spec->saved)
-        return child->rare->save_error == NULL && data_is_in_use(state, name, node);
-    return child->copy_epoch == 0 && child_has_unsaved_files(child) &&
-           g_str_equal(child->rare->files_on, node);
+        return !copy_has_failed(child->rare->copy_state) && data_is_in_use(state, name, node);
+    return !copy_is_issued(child->rare->copy_state) && child_has_unsaved_files(child) &&
+           g_str_equal(child_files_on(child), node);
 }
 
 static bool owes_report(const struct state *state, const char *node)
@@ -339,7 +338,7 @@ static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const c
     if (files_copy_is_valid(state, owner, node, copy->copy_epoch)) return VERDICT(CURRENT);
     if (!is_adopted) return VERDICT(KEEP);
     /* It may be newer than the recovered versions, or be all that a removed child has. */
-    if (state_index_is_lost(state, copy->copy_epoch) && owner->copy_epoch < copy->copy_epoch)
+    if (state_index_is_lost(state, copy->copy_epoch) && owner->copy.epoch < copy->copy_epoch)
         return VERDICT(KEEP);
     /* If the store has lost the newest version, a former copy may be all that is left of it. */
     if (saved_files_newest(owner->files).lost) return VERDICT(KEEP);
@@ -377,11 +376,9 @@ static bool lacks_incident(const struct state *state, const struct files_owner *
     if (owner->key != NULL && state_sleeper(state, owner->key->name) != owner->key) return false;
     if (owner->key != NULL && state_child(state, owner->key->name) != NULL) return false;
     const Brood__ChildRare *rare = owner_rare(owner);
-    if (rare == NULL || rare->incident == NULL) return true;
-    g_autofree char *text = copy_describe_set_aside(node);
-    if (g_str_equal(rare->incident, text)) return false;
+    if (rare == NULL || rare->set_aside_on == NULL) return true;
     /* It replaces the warning that changes may be lost, but two nodes must not take turns. */
-    return !g_str_has_prefix(rare->incident, "'") ||
+    return !g_str_equal(rare->set_aside_on, node) &&
            state->steady_ms >= rare->incident_ms + RECENT_MS;
 }
 
@@ -390,7 +387,7 @@ static bool is_damaged_binding(const struct state *state, const struct files_own
                                const char *node, const Brood__FilesCopy *copy)
 {
     if (!copy->set_aside || g_strcmp0(owner->unsaved_on, node) != 0) return false;
-    if (copy->copy_epoch != owner->copy_epoch) return false;
+    if (copy->copy_epoch != owner->copy.epoch) return false;
     Brood__FilesVersion newest = saved_files_newest(owner->files);
     return copy->epoch >= unsaved_epoch(owner) && copy->epoch < state->era.index &&
            files_version_is_later(copy->version, &newest);
@@ -416,11 +413,11 @@ static enum copy_news find_news(const struct state *state, const char *node,
     if (copy->epoch < unsaved_epoch(owner) || copy->epoch > state->index) return NEWS_NONE;
     if (copy->unsaved && copy->error != NULL) {
         g_autofree char *error = copy_bound_text(copy->error);
-        return g_strcmp0(error, owner->save_error) != 0 ? NEWS_UNSAVED : NEWS_NONE;
+        return g_strcmp0(error, owner->copy.error) != 0 ? NEWS_UNSAVED : NEWS_NONE;
     }
     uint64_t number = copy->version != NULL ? copy->version->number : 0;
     bool is_saved = !copy->unsaved && number == saved_files_newest(owner->files).number;
-    return is_saved && owner->save_error != NULL ? NEWS_SAVED : NEWS_NONE;
+    return is_saved && copy_has_failed(owner->copy.state) ? NEWS_SAVED : NEWS_NONE;
 }
 
 bool files_copy_has_news(const struct state *state, const char *node, const Brood__FilesCopy *copy)
@@ -453,10 +450,8 @@ static void record_set_aside(struct state *state, const char *node, const char *
 {
     const struct child_record *child = sleeper_load(state, name);
     if (child == NULL) return;
-    g_autofree char *text = copy_describe_set_aside(node);
     struct child_record *next = child_copy(child);
-    child_record_incident(state, next, text);
-    state_record_child(state, next, "data_left_behind", text);
+    copy_record_set_aside(state, next, node);
     child_store(state, next, NULL);
 }
 
@@ -521,7 +516,7 @@ void apply_review_files(struct state *state, const Brood__ReviewFiles *command,
     if (node == NULL || owes_report(state, node->name)) {
         file_adoption_review(state, command);
         EACH_REPEATED (const Brood__FilesCopy, copy, command, copies)
-            worker_admit_found(state, copy->name);
+            key_admit_found(state, copy->name);
         result->changed = true;
         return;
     }

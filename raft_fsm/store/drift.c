@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/restart_policy.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
@@ -10,7 +11,6 @@
 #include "raft_fsm/store/workloads_internal.h"
 
 #define CHILD(state) BROOD__CHILD_STATE__##state
-#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
 
 /* The failure of a job is a result rather than a difference, and a job is left to finish. */
 enum drift child_drift(const struct child_record *child)
@@ -59,6 +59,7 @@ const char *child_recent_incident(const struct child_record *child, uint64_t now
 void child_record_incident(const struct state *state, struct child_record *next, const char *text)
 {
     string_set(&next->rare->incident, text);
+    string_set(&next->rare->set_aside_on, NULL);
     next->rare->incident_ms = state->steady_ms;
 }
 
@@ -101,7 +102,8 @@ void drift_track(const struct state *state, const struct child_record *old,
 
 bool child_is_unconverged(const struct child_record *child, uint64_t now_ms)
 {
-    if (child->assigned->storage_warning != NULL || child->rare->save_error != NULL) return true;
+    if (child->assigned->storage_warning != NULL || copy_has_failed(child->rare->copy_state))
+        return true;
     return child_drift(child) != DRIFT_NONE || child_is_on_probation(child, now_ms) ||
            child_recent_incident(child, now_ms) != NULL || child->rare->failed_run != 0 ||
            schedule_is_overdue(child) || schedule_error(child) != NULL ||

@@ -57,10 +57,10 @@ struct key_table *state_key_table(const struct state *state, const char *service
     return g_tree_lookup(state->keys->tables, service);
 }
 
-/* The table in which a worker of this name would be, or NULL. */
-static struct key_table *table_of_worker(const struct state *state, const char *name)
+/* The table in which a key of this name would be, or NULL. */
+static struct key_table *table_of_key(const struct state *state, const char *name)
 {
-    g_autofree char *service = worker_name_service(name);
+    g_autofree char *service = key_name_service(name);
     return service != NULL ? state_key_table(state, service) : NULL;
 }
 
@@ -114,7 +114,7 @@ uint64_t sleeper_wake_at_ms(const struct state *state, const struct stored_state
 }
 
 /* The rare fields that still have a meaning without a process, for message_free. Returns NULL for
- * most workers, because the message is several times as large as a key record. */
+ * most keys, because the message is several times as large as a key record. */
 static Brood__ChildRare *lasting_rare_fields(const struct state *state,
                                              const struct child_record *worker)
 {
@@ -130,7 +130,6 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     MESSAGE_BORROW(&kept, joined, rare);
     MESSAGE_BORROW(&kept, parameters, rare);
     kept.parameters_index = rare->parameters_index;
-    kept.save_error = rare->save_error;
     kept.restore_error = rare->restore_error;
     if (rare->killed_index > worker->epoch) {
         kept.killed_index = rare->killed_index;
@@ -139,6 +138,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     if (child_recent_incident(worker, state->steady_ms) != NULL) {
         kept.incident = rare->incident;
         kept.incident_ms = rare->incident_ms;
+        kept.set_aside_on = rare->set_aside_on;
         kept.state_lost_index = rare->state_lost_index;
         kept.handoff_error = rare->handoff_error;
     }
@@ -146,16 +146,10 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     bool is_needed = kept.worker_failure != NULL || kept.failed_ms != 0 ||
                      kept.stopped_by_supervisor || kept.move_to != NULL || kept.recovery != NULL ||
                      kept.conflict_state != NULL || kept.n_joined > 0 || kept.killed_index != 0 ||
-                     kept.incident != NULL || kept.n_parameters > 0 || kept.save_error != NULL ||
-                     kept.restore_error != NULL || kept.trial != NULL;
+                     kept.incident != NULL || kept.n_parameters > 0 ||
+                     copy_has_failed(rare->copy_state) || kept.restore_error != NULL ||
+                     kept.trial != NULL;
     return is_needed ? message_copy(&kept.base) : NULL;
-}
-
-static const char *last_node(const struct child_record *worker)
-{
-    if (worker->copy_epoch != 0) return worker->rare->copy_on;
-    if (worker->node != NULL) return worker->node;
-    return worker->rare->files_on != NULL ? worker->rare->files_on : worker->previous_node;
 }
 
 void sleeper_store(struct state *state, const struct child_record *worker)
@@ -176,11 +170,10 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     key->has_run = worker->has_run;
     key->stored = stored_state_ref(worker->stored);
     key->files = saved_files_ref(worker->files);
-    key->copy_epoch = worker->copy_epoch;
     key->wake_at_ms = sleeper_wake_at_ms(state, worker->stored);
-    key->node = string_cache_get(state->strings, last_node(worker));
-    key->has_files = worker->rare->files_on != NULL;
+    key->node = string_cache_get(state->strings, worker->rare->copy_on ?: worker->node ?: worker->previous_node);
     key->rare = lasting_rare_fields(state, worker);
+    key_take_copy(key, child_file_copy(worker));
     if (worker->rare->data != NULL) {
         key->data = message_copy(&worker->rare->data->base);
         if (worker->node != NULL) key->data->provisional = false; /* it may have started */
@@ -219,7 +212,7 @@ static void follow_recovery(const struct state *state, const struct key_table *t
 
 struct child_record *key_as_child(const struct state *state, const struct key_record *key)
 {
-    const struct key_table *table = table_of_worker(state, key->name);
+    const struct key_table *table = table_of_key(state, key->name);
     const struct workload *service = state_service(state, table->head->workload);
     struct child_record *next = child_record_new(key->name, spec_ref(service->wanted->spec));
     if (key->rare != NULL) child_set_rare(next, message_copy(&key->rare->base));
@@ -253,9 +246,7 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     }
     next->previous_node = shared_string_ref(key->node);
     next->files = saved_files_ref(key->files);
-    next->copy_epoch = key->copy_epoch;
-    if (key->copy_epoch != 0) string_set(&next->rare->copy_on, key->node);
-    if (key->has_files) string_set(&next->rare->files_on, key->node);
+    child_take_copy(next, key_file_copy(key));
     if (key->data != NULL) next->rare->data = message_copy(&key->data->base);
     data_follow_spec(state, next);
     follow_recovery(state, table, next);
@@ -266,7 +257,7 @@ const struct child_record *sleeper_load(struct state *state, const char *name)
 {
     const struct child_record *child = state_child(state, name);
     if (child != NULL) return child;
-    struct key_table *table = table_of_worker(state, name);
+    struct key_table *table = table_of_key(state, name);
     const struct key_record *key = key_table_get(table, name);
     if (key == NULL) return NULL;
     const struct workload *service = state_service(state, table->head->workload);
@@ -282,7 +273,7 @@ const struct child_record *sleeper_load(struct state *state, const char *name)
 
 void sleeper_delete(struct state *state, const struct key_record *key, const char *reason)
 {
-    struct key_table *table = table_of_worker(state, key->name);
+    struct key_table *table = table_of_key(state, key->name);
     const struct workload *service = state_service(state, table->head->workload);
     struct event event = {.topic = BROOD__EVENT__TOPIC__CHILD,
                           .type = "removed",
@@ -310,12 +301,12 @@ void sleepers_confirm(struct state *state, const char *service)
 
 const struct key_record *state_sleeper(const struct state *state, const char *name)
 {
-    return key_table_get(table_of_worker(state, name), name);
+    return key_table_get(table_of_key(state, name), name);
 }
 
 const struct workload *state_sleeper_service(const struct state *state, const char *name)
 {
-    const struct key_table *table = table_of_worker(state, name);
+    const struct key_table *table = table_of_key(state, name);
     return key_table_get(table, name) != NULL ? state_service(state, table->head->workload) : NULL;
 }
 
@@ -426,8 +417,8 @@ static const char *check_table(const struct state *state, const struct key_table
         counted.state_bytes += stored_state_size(key_table_stored(table, key));
         counted.receipt_bytes += stored_state_receipt_bytes(key->stored);
         if (key->rare == NULL) continue;
-        g_autoptr(child_scope) worker = key_as_child(state, key);
-        const char *broken = child_check_invariants(worker);
+        g_autoptr(child_scope) sleeper = key_as_child(state, key);
+        const char *broken = child_check_invariants(sleeper);
         if (broken != NULL) return broken;
     }
     struct name_cursor deleted = name_set_after(table->deleted, NULL);
@@ -449,7 +440,7 @@ const char *keys_check_invariants(const struct state *state)
             return "an agent is not told whether a rollout watches a worker";
         if (!child->is_worker || child->removing) continue;
         const struct key_table *table = state_key_table(state, child->spec->service);
-        if (table == NULL || table != table_of_worker(state, child->name))
+        if (table == NULL || table != table_of_key(state, child->name))
             return "a worker does not belong to an on-demand service";
     }
     EACH_TREE_KEY (const Brood__KeyTable, head, state->keys->removed) {

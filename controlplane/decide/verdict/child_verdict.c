@@ -16,7 +16,6 @@
 #include "raft_fsm/store/waiting_moves.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/views/application_views.h"
-#include <string.h>
 
 static bool is_at_rest(const struct child_record *child)
 {
@@ -267,14 +266,14 @@ static const char *handoff_failure(const struct child_record *child)
 /* Whether a failed save has made the child start on its old node again, after the index `since`. */
 static bool has_returned_unsaved(const struct child_record *child, uint64_t since)
 {
-    return child->epoch > since && child->rare->save_error != NULL &&
-           child_has_unsaved_files(child) && g_strcmp0(child->node, child->rare->files_on) == 0;
+    return child->epoch > since && copy_has_failed(child->rare->copy_state) &&
+           child_has_unsaved_files(child) && g_strcmp0(child->node, child_files_on(child)) == 0;
 }
 
 /* The user may be about to give up the machine that has the only copy. */
 static void evaluate_final_save(struct evaluation *evaluation, const struct child_record *child)
 {
-    if (child->node != NULL || child->rare->save_error == NULL) return;
+    if (child->node != NULL || !copy_has_failed(child->rare->copy_state)) return;
     evaluation_find(evaluation, OUTCOME(FAILED), 0,
                     "%s has stopped, but its files could not be saved: %s", child->name,
                     child->rare->save_error);
@@ -350,15 +349,15 @@ static void evaluate_stopped_workers(struct evaluation *evaluation, const char *
         if (key->modify_index < evaluation->expected->since ||
             evaluation->verdict->outcome == OUTCOME(STATE_LOST))
             break;
-        g_autoptr(child_scope) worker = key_as_child(evaluation->state, key);
-        evaluate_replica(worker, evaluation);
+        g_autoptr(child_scope) sleeper = key_as_child(evaluation->state, key);
+        evaluate_replica(sleeper, evaluation);
     }
     EACH_KEY (key, walk_last_keys(evaluation->state, service, KEYS_WITH_FILE_ERROR)) {
         if (key->modify_index < evaluation->expected->since ||
             evaluation->verdict->outcome == OUTCOME(FAILED))
             break;
-        g_autoptr(child_scope) worker = key_as_child(evaluation->state, key);
-        evaluate_replica(worker, evaluation);
+        g_autoptr(child_scope) sleeper = key_as_child(evaluation->state, key);
+        evaluate_replica(sleeper, evaluation);
     }
 }
 

@@ -5,6 +5,7 @@
 #include "controlplane/decide/verdict/evaluation.h"
 #include "lib/base/message.h"
 #include "raft_fsm/child/surge.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
@@ -28,7 +29,7 @@ static bool record_if_bound(struct evaluation *evaluation, const struct child_re
 {
     const Brood__DataLocation *binding = child_binding(child);
     if (binding == NULL || binding->rebind || !child_wants_to_run(child)) return false;
-    if (child->rare->save_error != NULL)
+    if (copy_has_failed(child->rare->copy_state))
         evaluation_note(evaluation, "%s is not moved, because its save has failed: %s", child->name,
                         child->rare->save_error);
     else
@@ -81,8 +82,7 @@ static void evaluate_remaining(struct evaluation *evaluation, const struct node_
     g_autoptr(GPtrArray) children = state_assigned(evaluation->state, node->name, 0);
     g_autoptr(GHashTable) peers = g_hash_table_new(g_str_hash, g_str_equal);
     bool moves = false, waits = false, awaits_sleep = false;
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         /* One child stands for all that wait for the same peer, or for a node. */
         char *peer = child_move_is_unplaced(child) ? (char *)"" : child->assigned->move_waits_for;
         record_if_bound(evaluation, child);
@@ -137,7 +137,7 @@ static void evaluate_evicted(const struct child_record *child, struct evaluation
     } else if (child_waiting_for(child) == WAITING_FOR(PLACEMENT)) {
         record_if_bound(evaluation, child);
         evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s has not been placed yet", child->name);
-    } else if (child->rare->save_error != NULL && !child_wants_to_run(child)) {
+    } else if (copy_has_failed(child->rare->copy_state) && !child_wants_to_run(child)) {
         evaluation_find(evaluation, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
                         "%s is empty, but the files of %s are not saved: %s", child->previous_node,
                         child->name, child->rare->save_error);
@@ -232,7 +232,7 @@ void evaluate_stranded_keys(struct evaluation *evaluation, const char *event, ui
         EACH_POINTER (const struct stranded_keys, keys, stranded) {
             if (!have_needed_node(state, keys, node)) continue;
             evaluation_note(evaluation, "%s: %s", keys->first->name, keys->text);
-            if (keys->first->rare->save_error != NULL)
+            if (copy_has_failed(keys->first->rare->copy_state))
                 evaluation_note(evaluation, "%s is not moved, because its save has failed: %s",
                                 keys->first->name, keys->first->rare->save_error);
             evaluation_find(evaluation, OUTCOME(UNPLACED), grace_ms, "%s %s, but %s cannot wake",
