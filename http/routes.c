@@ -1,7 +1,7 @@
 #include "http/routes.h"
 
 #include "http/api/handlers.h"
-#include "http/reading.h"
+#include "http/handling/reading.h"
 #include "lib/model/limits.h"
 
 #include <glib.h>

@@ -3,7 +3,7 @@
 #define BROOD_HTTP_ROUTES_H
 
 #include "controlplane/decide/waiters.h"
-#include "http/target.h"
+#include "http/core/target.h"
 #include "lib/model/outcome.h"
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,10 +1,10 @@
 /* applications.c — reads of /v1/applications: the list, one application, and its releases. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/list.h"
-#include "http/render.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/render.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/handling/list.h"
 #include "lib/base/message.h"
 #include "raft_fsm/views/application_views.h"
 

@@ -4,7 +4,7 @@
 
 #include "controlplane/authority.h"
 #include "controlplane/decide/rotation.h"
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* A copy of the cluster's CA, for message_free. If there is none, responds with an error and
  * returns NULL. Takes the state's read lock. */

@@ -3,9 +3,9 @@
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
 #include "http/auth/sender.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
 #include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 

@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_API_CHILDREN_H
 #define BROOD_HTTP_API_CHILDREN_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* Responds with 404, with a did-you-mean. */
 void children_respond_not_found(struct request *request, const char *name);

@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_API_CLUSTER_H
 #define BROOD_HTTP_API_CLUSTER_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* Sets request->server_id from the path. Returns false after responding with a problem. */
 bool cluster_read_server_id(struct request *request);

@@ -1,8 +1,8 @@
 /* cluster_era.c — the requests of controlplane/server/era_exchange.h. They need no leader. */
 #include "http/api/handlers.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
 #include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 

@@ -1,8 +1,8 @@
 /* dashboard.c — the dashboard's files and the API's description, both compiled in. */
 #include "http/api/handlers.h"
-#include "http/request_input.h"
-#include "http/response.h"
-#include "http/route_advice.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/route_advice.h"
 #include "lib/base/message.h"
 #include "web/web_files.h"
 

@@ -1,9 +1,9 @@
 /* exec.c — runs a command beside a child's process, with its streams on a WebSocket. */
+#include "http/api/exec_relay.h"
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
-#include "http/exec_relay.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
 #include "lib/httpd/exec_stream.h"
 #include "raft_fsm/commands/exec_target.h"
 

@@ -5,8 +5,8 @@
  * References to the workloads are collected in slices, and encoded while the client reads. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

@@ -1,12 +1,12 @@
 /* exposed.c — /v1/proxy/routes: tells a proxy where the exposed processes run, issues its tickets,
  * and takes its reports of failures and traffic. */
 #include "http/api/exposed.h"
-#include "http/agent_facts.h"
+#include "http/agents/agent_facts.h"
 #include "http/api/handlers.h"
-#include "http/forward.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/forward/forward.h"
 #include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/proxy_ticket.h"

@@ -1,8 +1,8 @@
 /* forwarded.c — the leader executes a batch of writes from a follower (batch_sender.h). Each write
  * becomes a request of its own, which is authenticated, authorized, queued and audited as usual. */
 #include "http/api/handlers.h"
-#include "http/batch_format.h"
-#include "http/response.h"
+#include "http/core/batch_format.h"
+#include "http/core/response.h"
 #include "lib/base/decimal.h"
 #include "lib/base/each.h"
 

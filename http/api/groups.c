@@ -2,12 +2,12 @@
  * which discovery resolves both. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
+#include "http/core/render.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/handling/list.h"
+#include "http/handling/request_write.h"
 #include "http/http_thread.h"
-#include "http/list.h"
-#include "http/render.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/data_locations.h"
 

@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_API_HANDLERS_H
 #define BROOD_HTTP_API_HANDLERS_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 
 typedef void route_handler(struct request *request);
 typedef bool route_interest(struct request *request, struct waiter_interest *interest);

@@ -1,8 +1,8 @@
 /* keys.c — lists and looks up the keys of an on-demand service, without waking their workers. */
 #include "http/api/keys.h"
 #include "http/api/handlers.h"
-#include "http/list.h"
-#include "http/response.h"
+#include "http/core/response.h"
+#include "http/handling/list.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/workloads.h"

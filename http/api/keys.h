@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_API_KEYS_H
 #define BROOD_HTTP_API_KEYS_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* Returns the worker of /v1/services/{name}/workers/{key}, awake or asleep, for child_unref.
  * Returns NULL with a fault if there is none, or if the caller lacks the route's right for its

@@ -7,7 +7,7 @@
 #define BROOD_HTTP_API_LOG_SOURCE_H
 
 #include "http/api/log_places.h"
-#include "http/request.h"
+#include "http/core/request.h"
 #include "lib/client/client.h"
 
 struct log_position {

@@ -1,13 +1,13 @@
 /* machines.c — machines: list, read, remove. */
 #include "raft_fsm/store/machines.h"
-#include "http/api/blobs/server_removal.h"
 #include "http/api/handlers.h"
 #include "http/api/nodes.h"
-#include "http/list.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
-#include "http/waiting.h"
+#include "http/api/server_removal.h"
+#include "http/api/waiting.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/handling/list.h"
+#include "http/handling/request_write.h"
 #include "lib/base/message.h"
 
 void machines_list(struct request *request)

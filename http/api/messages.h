@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_API_MESSAGES_H
 #define BROOD_HTTP_API_MESSAGES_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 
 struct message_target {
     const char *name; /* must be valid until the request ends */

@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_API_NAME_FILTER_H
 #define BROOD_HTTP_API_NAME_FILTER_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 #include "raft_fsm/views/selection.h"
 
 enum about_need {

@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_API_NODES_H
 #define BROOD_HTTP_API_NODES_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* Precedes a confirmation that the node in the path is dead. The state machine refuses a node that
  * is ready, but only the leader knows that a silent one is alive. Returns false after responding

@@ -4,7 +4,7 @@
 #define BROOD_HTTP_API_PROBLEMS_H
 
 #include "controlplane/decide/problem_list.h"
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* Borrows `problems`. They are complete only if this server was the leader during the search. */
 typedef void problems_found(struct request *request, const Brood__ClusterProblems *problems,

@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_API_ROLLOUTS_H
 #define BROOD_HTTP_API_ROLLOUTS_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* It must respond. `data` is what request->data was when rollout_show was called. Both pointers
  * are borrowed. */

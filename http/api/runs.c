@@ -2,9 +2,9 @@
 #include "raft_fsm/store/runs.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/list.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/handling/list.h"
 #include "raft_fsm/store/keys.h"
 
 static void respond_all(struct request *request, const struct child_record *child)

@@ -2,9 +2,9 @@
  * result. This lets a table show any part of a large cluster without fetching the rest. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/list.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/handling/list.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/data_locations.h"

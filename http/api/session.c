@@ -2,8 +2,8 @@
  * token from each request. See docs/design/security.md#browser-sessions. */
 #include "http/api/handlers.h"
 #include "http/auth/sender.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
 #include "lib/base/random.h"
 #include "lib/model/auth/session_cookie.h"
 

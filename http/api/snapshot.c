@@ -3,9 +3,9 @@
 #include "controlplane/recovery_key.h"
 #include "http/api/handlers.h"
 #include "http/auth/auth.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
 #include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
 #include "lib/base/clock.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
 

@@ -2,9 +2,9 @@
  * service discovery. docs/guides/monitoring.md lists the labels. */
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
-#include "http/render.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/render.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

@@ -2,7 +2,7 @@
 #ifndef BROOD_HTTP_API_WORKERS_H
 #define BROOD_HTTP_API_WORKERS_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* Like messages_deliver, for the worker with this key, which is created or woken if necessary. The
  * caller has authorized the request. Copies both strings. */

@@ -1,8 +1,8 @@
 #include "http/auth/sender.h"
 
 #include "http/api/handlers.h"
+#include "http/core/request_input.h"
 #include "http/http_thread.h"
-#include "http/request_input.h"
 #include "lib/base/clock.h"
 #include "lib/base/origin.h"
 #include "lib/httpd/connections.h"

@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_AUTH_SENDER_H
 #define BROOD_HTTP_AUTH_SENDER_H
 
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* On a forwarded request: the certificate that the first server saw, as by tls_identity_format. */
 #define SENDER_CERTIFICATE_HEADER "X-Brood-Certificate"

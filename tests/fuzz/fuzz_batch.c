@@ -1,6 +1,6 @@
 /* fuzz_batch.c — any bytes as a batch of forwarded requests. What is accepted is within the limits,
  * and encodes to the same bytes. */
-#include "http/batch_format.h"
+#include "http/core/batch_format.h"
 #include "tests/fuzz/fuzz.h"
 #include <string.h>
 

@@ -1,5 +1,5 @@
 #include "tests/simulation/fake_agent_links.h"
-#include "http/agent_links.h"
+#include "http/agents/agent_links.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/fake_http_thread.h"

@@ -1,5 +1,5 @@
-/* fake_agent_links.h — http/agent_links.h over the simulated network. It carries the frames of
- * the leader's evictor to the agents' real server_link.c. */
+/* fake_agent_links.h — http/agents/agent_links.h over the simulated network. It carries the frames
+ * of the leader's evictor to the agents' real server_link.c. */
 #ifndef BROOD_SIMULATION_FAKE_AGENT_LINKS_H
 #define BROOD_SIMULATION_FAKE_AGENT_LINKS_H
 

@@ -1,5 +1,5 @@
 #include "tests/simulation/fake_http_thread.h"
-#include "http/evictor.h"
+#include "http/agents/evictor.h"
 #include "http/http_thread.h"
 
 uint64_t http_thread_now_ms(struct http_thread *thread)

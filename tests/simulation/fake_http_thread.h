@@ -1,5 +1,5 @@
-/* fake_http_thread.h — as much of a server's HTTP thread as the real http/evictor.c needs. Its
- * links to the agents are in fake_agent_links.h. Call these functions as the server. */
+/* fake_http_thread.h — as much of a server's HTTP thread as the real http/agents/evictor.c needs.
+ * Its links to the agents are in fake_agent_links.h. Call these functions as the server. */
 #ifndef BROOD_SIMULATION_FAKE_HTTP_THREAD_H
 #define BROOD_SIMULATION_FAKE_HTTP_THREAD_H
 

@@ -1,7 +1,7 @@
 /* http.h — requests from agents, operators and servers to servers over the simulated network.
  *
- * A server that is not the leader forwards the request, as http/forward.c does. fake_client.c
- * replaces lib/client/client.c. */
+ * A server that is not the leader forwards the request, as http/forward/forward.c does.
+ * fake_client.c replaces lib/client/client.c. */
 #ifndef BROOD_SIMULATION_HTTP_H
 #define BROOD_SIMULATION_HTTP_H
 

@@ -1,9 +1,9 @@
 /* blob_send.c — the bytes of a blob, from this server's disk to a node, another server or a backup.
  */
-#include "http/api/blobs/transfer_body.h"
 #include "http/api/handlers.h"
+#include "http/core/response.h"
+#include "http/handling/transfer_body.h"
 #include "http/http_thread.h"
-#include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/parameters.h"
 #include <errno.h>

@@ -4,7 +4,7 @@
 #define BROOD_HTTP_API_OBJECTS_ARCHIVE_TRANSFER_H
 
 #include "controlplane/objects/version_archive.h"
-#include "http/api/blobs/transfer_body.h"
+#include "http/handling/transfer_body.h"
 
 typedef void archive_continuation(struct request *request);
 

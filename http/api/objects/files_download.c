@@ -2,9 +2,9 @@
  * advance, so after a failure the connection is closed without the last chunk. */
 #include "http/api/handlers.h"
 #include "http/api/objects/archive_transfer.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
 #include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
 #include <string.h>
 
 struct download {

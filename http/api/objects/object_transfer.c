@@ -1,11 +1,11 @@
 /* The routes by which servers exchange objects, and all downloads. */
 #include "http/api/objects/object_transfer.h"
-#include "http/api/blobs/transfer_body.h"
 #include "http/api/handlers.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/handling/reading.h"
+#include "http/handling/transfer_body.h"
 #include "http/http_thread.h"
-#include "http/reading.h"
-#include "http/request_input.h"
-#include "http/response.h"
 #include "lib/base/error.h"
 #include <sys/uio.h>
 #include <unistd.h>

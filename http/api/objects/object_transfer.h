@@ -3,7 +3,7 @@
 #define BROOD_HTTP_API_OBJECTS_OBJECT_TRANSFER_H
 
 #include "controlplane/objects/object_store.h"
-#include "http/request.h"
+#include "http/core/request.h"
 
 /* Turns an error of the object store into the API's: 404 for a missing object, 410 for a damaged
  * one, and 503 for whatever may pass. Returns false. Any thread. */

@@ -1,4 +1,4 @@
-#include "http/call_retry.h"
+#include "http/agents/call_retry.h"
 #include "tests/unit/http/suites.h"
 
 START_TEST(only_an_undelivered_message_is_repeated)

@@ -1,4 +1,4 @@
-#include "http/traffic_history.h"
+#include "http/api/traffic_history.h"
 #include "lib/base/message.h"
 #include "tests/unit/http/suites.h"
 
