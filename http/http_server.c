@@ -3,8 +3,12 @@
 #include "lib/base/clock.h"
 
 #include "controlplane/blobs/blob_upkeep.h"
+#include "http/agents/agent_facts.h"
+#include "http/api/traffic_history.h"
 #include "http/auth/audit.h"
+#include "http/auth/foreign_agents.h"
 #include "http/http_thread.h"
+#include "http/routes.h"
 #include "lib/httpd/listener.h"
 
 #include <signal.h>
@@ -66,6 +70,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->refusal_counts = refusal_counts_new();
     server->foreign_agents = foreign_agents_new();
     server->plane = plane;
+    server->routes = &routes;
     server->opened_ms = clock_wall_ms();
     server->port = port;
     server->audit = audit_open(options->audit);

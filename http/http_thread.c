@@ -2,11 +2,15 @@
 #include "http/api/authority.h"
 #include "lib/base/lock_scope.h"
 
+#include "http/agents/agent_facts.h"
 #include "http/agents/agent_links.h"
 #include "http/agents/evictor.h"
+#include "http/auth/auth.h"
+#include "http/core/admission.h"
 #include "http/core/request_wait.h"
 #include "http/forward/forward.h"
 #include "http/handling/reading.h"
+#include "http/handling/request_flow.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/threads/background.h"
@@ -29,38 +33,6 @@
 #define EVENTS_AT_ONCE 256
 
 /* ------------------------------------------------------------------ waiting requests */
-
-static void on_wait_timer(uv_timer_t *timer);
-
-static void wake(GPtrArray *woken, enum wake_reason reason)
-{
-    EACH_POINTER (struct waiter, waiter, woken)
-        request_wake(waiter->data, reason);
-    g_ptr_array_set_size(woken, 0);
-}
-
-void http_thread_arm_waiters(struct http_thread *thread)
-{
-    uint64_t deadline_ms = waiters_deadline_ms(thread->waiters);
-    uint64_t now_ms = uv_now(&thread->loop);
-
-    if (deadline_ms == UINT64_MAX) {
-        uv_timer_stop(&thread->wait_timer);
-    } else {
-        uv_timer_start(&thread->wait_timer, on_wait_timer,
-                       deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
-    }
-}
-
-static void on_wait_timer(uv_timer_t *timer)
-{
-    struct http_thread *thread = timer->data;
-    g_autoptr(GPtrArray) woken = g_ptr_array_new();
-
-    waiters_wake_due(thread->waiters, uv_now(&thread->loop), woken);
-    wake(woken, WAKE_TIME);
-    http_thread_arm_waiters(thread);
-}
 
 /* The groups of the child that an event is about; `child` keeps them. Not known where it may just
  * have left one: when it has been removed, or its spec has changed. */
@@ -143,16 +115,16 @@ static void notify_waiters(struct http_thread *thread)
     }
     wake_cluster(thread, changes.cluster_index, woken);
     waiters_wake_index(thread->waiters, changes.index, woken);
-    wake(woken, WAKE_EVENT);
+    request_wake_all(woken, WAKE_EVENT);
     if (thread->notified_tokens_index != changes.tokens_index) auth_review(thread);
     thread->notified_tokens_index = changes.tokens_index;
-    http_thread_arm_waiters(thread);
+    request_arm_timer(thread);
 }
 
 static void on_tick(void *data)
 {
     struct http_thread *thread = data;
-    metrics_set_waiting(&thread->metrics, thread->suspended_count);
+    request_counts_set_waiting(&thread->counts, thread->suspended_count);
     admission_tick(thread);
     auth_review(thread); /* tokens expire, and children leave scopes */
     reading_tick(thread);
@@ -160,7 +132,7 @@ static void on_tick(void *data)
         agent_facts_tick(thread->server->agent_facts, thread);
         authority_tick(thread);
     }
-    http_thread_arm_waiters(thread);
+    request_arm_timer(thread);
 }
 
 /* ------------------------------------------------------------------ between the loops */
@@ -219,22 +191,6 @@ static void before_run(void *data)
 {
     struct http_thread *thread = data;
     if (thread->requests == NULL) catch_up(thread); /* on_async has not */
-}
-
-uint64_t http_thread_now_ms(struct http_thread *thread)
-{
-    return uv_now(&thread->loop);
-}
-
-const struct server_status *http_thread_status(struct http_thread *thread)
-{
-    uint64_t now_ms = uv_now(&thread->loop);
-    if (!thread->status_known || thread->status_at_ms != now_ms) {
-        server_status_get(thread->plane->status, &thread->status);
-        thread->status_known = true;
-        thread->status_at_ms = now_ms;
-    }
-    return &thread->status;
 }
 
 /* ------------------------------------------------------------------ opening and closing */

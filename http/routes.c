@@ -5,7 +5,6 @@
 #include "lib/model/limits.h"
 
 #include <glib.h>
-#include <string.h>
 
 #define BLOB "/v1/blobs/{sha256}"
 #define CHILD "/v1/children/{name}"
@@ -15,7 +14,6 @@
 #define SERVICE "/v1/services/{name}"
 #define WORKER SERVICE "/workers/{key}"
 #define SUPERVISOR "/v1/supervisors/{name}"
-#define ASSET "/{file}"
 
 #define WAIT "wait", "timeout_ms"
 #define WAITS(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT}
@@ -51,7 +49,7 @@
     ROW(HTTP_##METHOD == HTTP_GET ? ANY_SERVER : ON_LEADER, HTTP_##METHOD, path,                   \
         .right = RIGHT_##RIGHT, .scope = SCOPE_##SCOPE, .handle = __VA_ARGS__)
 
-const struct route routes[] = {
+static const struct route rows[] = {
     ROUTE(GET, "/v1/names", READ, EACH, names_list, WATCHES(EVENTS),
           .topics = 1u << BROOD__EVENT__TOPIC__CHILD | 1u << BROOD__EVENT__TOPIC__NAME,
           .parameters = {PAGES}),
@@ -133,7 +131,8 @@ const struct route routes[] = {
     ROUTE(GET, SERVICE "/workers", READ, CHILD, keys_list, .interest = service_interest,
           .parameters = {PAGES}),
     ROUTE(GET, WORKER, READ, CHILD, keys_get, .interest = service_interest),
-    ROUTE(PUT, WORKER, CALL, CHILD, workers_put, .servers_too = true, .goal = GOAL_READY,
+    ROUTE(PUT, WORKER, CALL, CHILD, workers_put, .wakes_worker = true, .servers_too = true,
+          .goal = GOAL_READY,
           .parameters = {"timeout_ms", "async", "since", "undelivered", "visitor"}),
     ROUTE(DELETE, WORKER, OPERATE, CHILD, workers_delete, WAITS(REMOVED)),
     ROUTE(GET, WORKER "/state", OPERATE, CHILD, states_get, .parameters = {MIN_INDEX}),
@@ -177,8 +176,8 @@ const struct route routes[] = {
           INTERRUPTS(REMOVED)),
     ROUTE(POST, "/v1/workloads", OPERATE, EACH, workloads_act, .goal = GOAL_RUNNING,
           .parameters = {WAIT, "stable_ms", "abort_release", "force"}),
-    ROUTE(GET, "/v1/outcome", READ, EACH, outcome_get, .needs_leader = outcome_needs_leader,
-          .goal = GOAL_RUNNING,
+    ROUTE(GET, "/v1/outcome", READ, EACH, outcome_get, .asks_outcome = true,
+          .needs_leader = outcome_needs_leader, .goal = GOAL_RUNNING,
           .parameters = {"name", "rollout", "node", "machine", "server", WAIT, "stable_ms", "since",
                          "same_spec", "run", "after_epoch"}),
     ROUTE(POST, "/v1/apply", DEPLOY, EACH, manifests_apply, .readers_may_try = true,
@@ -224,7 +223,9 @@ const struct route routes[] = {
     ROUTE_AT(ON_LEADER, GET, "/v1/blobs", READ, ALL, blobs_list, .servers_too = true,
              WATCHES_TOPIC(BLOB), .parameters = {"missing", PAGES}),
     ROUTE(GET, BLOB, READ, ANY, blobs_get, WATCHES_TOPIC(BLOB)),
-    ROUTE(PUT, BLOB, DEPLOY, ANY, blobs_put, .receive = blobs_receive, .parameters = {"majority"}),
+    /* A blob is named by its content, so pushing it twice does no harm. */
+    ROUTE(PUT, BLOB, DEPLOY, ANY, blobs_put, .receive = blobs_receive, .is_repeatable = true,
+          .parameters = {"majority"}),
     ROUTE(DELETE, BLOB, ADMIN, ALL, blobs_delete),
     ROUTE_AT(HERE, GET, BLOB "/content", BACKUP, ALL, blobs_content, .servers_too = true),
     ROUTE_AT(HERE, PUT, BLOB "/copy", SERVER, NONE, blobs_copy,
@@ -263,7 +264,7 @@ const struct route routes[] = {
           .parameters = {"plain_secrets", MIN_INDEX}, .cannot_forward = true),
 
     ROUTE(PATCH, "/v1/applications/{name}/secrets", DEPLOY, EACH, application_secrets_patch,
-          WAITS(DEPLOYED)),
+          .may_join_rollout = true, WAITS(DEPLOYED)),
     ROUTE(POST, "/v1/secrets/reseal", ADMIN, ALL, secrets_reseal),
 
     ROUTE_AT(ON_LEADER, GET, "/v1/problems", READ, EACH, problems_list, .describes_server = true,
@@ -290,7 +291,8 @@ const struct route routes[] = {
     ROUTE_AT(HERE, DELETE, "/v1/session", KNOWN, NONE, session_delete),
 
     ROUTE(POST, "/v1/join", JOIN, NONE, join_post),
-    ROUTE(PUT, "/v1/agents/{name}", AGENT, NONE, agents_register, .body_max = REGISTRATION_BYTES),
+    ROUTE(PUT, "/v1/agents/{name}", AGENT, NONE, agents_register, .registers_node = true,
+          .body_max = REGISTRATION_BYTES),
     ROUTE(POST, "/v1/agents/{name}/lease", AGENT, NONE, agents_lease),
     ROUTE_AT(HERE, GET, "/v1/agents/{name}/assignments", AGENT, NONE, agents_assignments,
              WATCHES(ASSIGNMENTS)),
@@ -303,7 +305,8 @@ const struct route routes[] = {
                          "final"}),
     ROUTE(POST, "/v1/agents/{name}/reports", AGENT, NONE, agents_report,
           .body_max = 8 * LIMIT_REPORT_BYTES),
-    ROUTE(POST, "/v1/agents/{name}/certificate", AGENT, NONE, certificates_renew_node),
+    ROUTE(POST, "/v1/agents/{name}/certificate", AGENT, NONE, certificates_renew_node,
+          .renews_certificate = true),
     ROUTE(POST, "/v1/agents/{name}/sweep", AGENT, NONE, agents_sweep),
     ROUTE_AT(HERE, POST, "/v1/agents/{name}/call", AGENT, NONE, agents_call, DELIVERS,
              .parameters = {"from", "epoch", "to", "key", "timeout_ms", "since_s"}),
@@ -315,103 +318,8 @@ const struct route routes[] = {
     ROUTE_AT(HERE, GET, "/v1", PUBLIC, NONE, dashboard_api_index, .parameters = {"routes"}),
     ROUTE_AT(HERE, GET, "/openapi.json", PUBLIC, NONE, dashboard_openapi),
     ROUTE_AT(HERE, GET, "/", PUBLIC, NONE, dashboard_file),
-    ROUTE_AT(HERE, GET, ASSET, PUBLIC, NONE, dashboard_file),
+    ROUTE_AT(HERE, GET, ROUTE_ASSET, PUBLIC, NONE, dashboard_file),
 };
-const size_t route_count = G_N_ELEMENTS(routes);
-G_STATIC_ASSERT(G_N_ELEMENTS(routes) < ROUTES_MAX);
+G_STATIC_ASSERT(G_N_ELEMENTS(rows) < ROUTES_MAX);
 
-static const char *const method_names[HTTP_METHODS + 1] = {
-    [HTTP_GET] = "GET",     [HTTP_PUT] = "PUT",       [HTTP_POST] = "POST",
-    [HTTP_PATCH] = "PATCH", [HTTP_DELETE] = "DELETE", [HTTP_METHODS] = "unknown",
-};
-
-enum http_method http_method_from_name(const char *name)
-{
-    if (strcmp(name, "HEAD") == 0) return HTTP_GET;
-    for (int method = 0; method < HTTP_METHODS; method++)
-        if (strcmp(name, method_names[method]) == 0) return (enum http_method)method;
-    return HTTP_METHODS;
-}
-
-const char *http_method_name(enum http_method method)
-{
-    return method_names[method];
-}
-
-const char *route_right_name(enum route_right right)
-{
-    static const char *const names[] = {
-        [RIGHT_READ] = "read",       [RIGHT_OPERATE] = "operate",
-        [RIGHT_DEPLOY] = "deploy",   [RIGHT_ADMIN] = "admin",
-        [RIGHT_PUBLIC] = "public",   [RIGHT_KNOWN] = "known",
-        [RIGHT_AGENT] = "agent",     [RIGHT_JOIN] = "join",
-        [RIGHT_SERVER] = "server",   [RIGHT_BOOTSTRAP] = "bootstrap",
-        [RIGHT_METRICS] = "metrics", [RIGHT_BACKUP] = "backup",
-        [RIGHT_CALL] = "call"};
-    return names[right];
-}
-
-const char *route_scope_name(enum route_scope scope)
-{
-    static const char *const names[] = {
-        [SCOPE_NONE] = "none",   [SCOPE_ALL] = "all",        [SCOPE_ANY] = "any",
-        [SCOPE_EACH] = "each",   [SCOPE_CHILD] = "child",    [SCOPE_APPLICATION] = "application",
-        [SCOPE_GROUP] = "group", [SCOPE_ROLLOUT] = "rollout"};
-    return names[scope];
-}
-
-static void allow_method(char allow[64], enum http_method method)
-{
-    if (strstr(allow, method_names[method]) != NULL) return; /* two patterns match */
-    if (allow[0] != '\0') g_strlcat(allow, ", ", 64);
-    g_strlcat(allow, method == HTTP_GET ? "GET, HEAD" : method_names[method], 64);
-}
-
-enum route_match routes_find(enum http_method method, const struct target *target,
-                             const struct route **route, const char *arguments[TARGET_ARGUMENTS],
-                             char allow[64])
-{
-    const char *found[TARGET_ARGUMENTS] = {NULL};
-
-    allow[0] = '\0';
-    for (size_t i = 0; i < route_count; i++) {
-        if (!target_matches(target, routes[i].pattern, found)) continue;
-        if (routes[i].method != method) {
-            if (strcmp(routes[i].pattern, ASSET) == 0)
-                continue; /* it matches any name, so a match proves nothing */
-            allow_method(allow, routes[i].method);
-            continue;
-        }
-        allow[0] = '\0';
-        memcpy(arguments, found, sizeof found);
-        *route = &routes[i];
-        return ROUTE_FOUND;
-    }
-    return allow[0] == '\0' ? ROUTE_UNKNOWN : ROUTE_WRONG_METHOD;
-}
-
-bool route_always_waits(const struct route *route)
-{
-    return g_strv_contains(route->parameters, "timeout_ms") &&
-           !g_strv_contains(route->parameters, "wait");
-}
-
-const char *const *routes_common_parameters(const struct route *route)
-{
-    static const char *const local[] = {"pretty", "stale", NULL};
-    static const char *const blocking[] = {"pretty",    "stale",   "redirect", "index",
-                                           "min_index", "wait_ms", NULL};
-    static const char *const read[] = {"pretty", "stale", "redirect", NULL};
-    static const char *const write[] = {"pretty", "dry_run", "redirect", NULL};
-    /* A stale state might still have a revoked token. */
-    static const char *const upgrade[] = {"pretty", "dry_run", NULL};
-    if (route->upgrades) return upgrade;
-    if (route->interest != NULL) return blocking;
-    if (route->where == HERE) return local;
-    return route->method == HTTP_GET ? read : write;
-}
-
-bool route_can_follow(const struct route *route)
-{
-    return g_strv_contains(route->parameters, "follow");
-}
+const struct route_list routes = {rows, G_N_ELEMENTS(rows)};

@@ -96,7 +96,7 @@ static bool ask(struct api *api, const struct host *host, const char *path,
     join.server = options.server ? &server : NULL;
     size_t size;
     g_autofree char *body = json_encode_text(&join.base, &size);
-    g_autofree char *cluster = g_strconcat("X-Brood-Cluster: ", host->cluster_id, NULL);
+    g_autofree char *cluster = g_strconcat(CLIENT_CLUSTER_HEADER ": ", host->cluster_id, NULL);
     const char *const headers[] = {host->cluster_id != NULL ? cluster : NULL, NULL};
     const struct api_request request = {
         .method = "POST", .path = path, .body = body, .headers = headers};

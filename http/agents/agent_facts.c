@@ -1,6 +1,6 @@
 #include "http/agents/agent_facts.h"
-#include "http/api/log_source.h"
-#include "http/http_thread.h"
+#include "http/agents/agent_calls.h"
+#include "http/core/thread_state.h"
 #include "lib/base/clock.h"
 #include "lib/base/lock_scope.h"
 

@@ -1,7 +1,7 @@
 #include "http/agents/evictor.h"
 #include "controlplane/decide/evictions.h"
 #include "http/agents/agent_links.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/handles.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

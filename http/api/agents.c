@@ -1,5 +1,6 @@
 /* agents.c — the routes for agents: registration, lease renewal, assignments and status reports. */
 #include "controlplane/decide/agent_responses.h"
+#include "http/agents/agent_facts.h"
 #include "http/api/authority.h"
 #include "http/api/exposed.h"
 #include "http/api/handlers.h"
@@ -9,10 +10,10 @@
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/forward/forward.h"
 #include "http/handling/reading.h"
 #include "http/handling/request_write.h"
-#include "http/http_thread.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
@@ -312,8 +313,8 @@ static void hold_assignments(struct request *request, enum wake_reason reason)
     uint64_t left_ms = *until_ms - MIN(*until_ms, http_thread_now_ms(request->thread));
     if (request->disconnected || !has_only_new_children(request))
         respond_assignments(request, reason);
-    else if (left_ms <= HELD_POLL_MS) reading_pause(request, left_ms, respond_assignments);
-    else reading_pause(request, MIN(left_ms / 2, HELD_POLL_MS), hold_assignments);
+    else if (left_ms <= HELD_POLL_MS) request_pause(request, left_ms, respond_assignments);
+    else request_pause(request, MIN(left_ms / 2, HELD_POLL_MS), hold_assignments);
 }
 
 /* How long the response may be delayed to collect more changes: at most 20% of the poll's wait. The

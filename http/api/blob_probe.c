@@ -1,6 +1,6 @@
 #include "http/api/blob_probe.h"
 #include "controlplane/objects/object_references.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"

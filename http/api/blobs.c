@@ -4,9 +4,9 @@
 #include "http/api/handlers.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/handling/list.h"
 #include "http/handling/request_write.h"
-#include "http/http_thread.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 

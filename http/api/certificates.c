@@ -2,10 +2,11 @@
  * agents' metrics. Neither changes the state. */
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
+#include "http/auth/auth.h"
 #include "http/auth/sender.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 

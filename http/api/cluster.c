@@ -1,18 +1,17 @@
 /* cluster.c — the cluster: its leader and settings; adding and removing servers. */
-#include "http/api/cluster.h"
 #include "config.h"
 #include "http/api/authority.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/files_store.h"
 #include "http/api/handlers.h"
-#include "http/api/peer_limits.h"
 #include "http/api/problems.h"
 #include "http/api/server_removal.h"
+#include "http/api/servers.h"
 #include "http/api/waiting.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/handling/request_write.h"
-#include "http/http_thread.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/log/trace.h"
@@ -27,14 +26,6 @@
 
 #define VERSION_MAX 64
 
-static const struct server_peer *find_peer(const struct server_peer *peers, size_t count,
-                                           uint64_t id)
-{
-    for (size_t i = 0; i < count; i++)
-        if (peers[i].id == id) return &peers[i];
-    return NULL;
-}
-
 /* With the read lock held. Only the leader knows who is reachable. */
 static void describe_servers(Brood__Cluster *cluster, struct http_thread *thread,
                              const struct state *state)
@@ -46,7 +37,7 @@ static void describe_servers(Brood__Cluster *cluster, struct http_thread *thread
     cluster->servers = g_new(Brood__ClusterServer *, cluster->n_servers);
     for (size_t i = 0; i < cluster->n_servers; i++) {
         const Brood__ServerRecord *record = state_server(state, i);
-        const struct server_peer *peer = find_peer(peers, count, record->id);
+        const struct server_peer *peer = servers_find_peer(peers, count, record->id);
         Brood__ClusterServer *server = message_new(&brood__cluster_server__descriptor);
         MESSAGE_SET(server, id, record->id);
         server->machine = g_strdup(record->machine);
@@ -196,35 +187,9 @@ void cluster_trace(struct request *request)
 
 /* ------------------------------------------------------------------ servers */
 
-bool cluster_server_votes(struct http_thread *thread, uint64_t id)
-{
-    struct server_peer peers[PEERS_MAX];
-    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
-    const struct server_peer *peer = find_peer(peers, count, id);
-    return peer != NULL && strcmp(peer->role, "voter") == 0;
-}
-
-char *cluster_render_server(struct http_thread *thread, const struct state *state, uint64_t id)
-{
-    Brood__Server response = BROOD__SERVER__INIT;
-    const Brood__ServerRecord *server = state_find_server(state, id);
-    struct server_peer peers[PEERS_MAX];
-    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
-    const struct server_peer *peer = find_peer(peers, count, id);
-
-    MESSAGE_SET(&response, id, id);
-    response.raft = server == NULL ? NULL : server->raft;
-    response.http = server == NULL ? NULL : server->http;
-    response.role = (char *)(peer == NULL ? "spare" : peer->role);
-    response.has_reachable = peer != NULL;
-    response.reachable = peer != NULL && peer->reachable;
-    return json_encode_text(&response.base, NULL);
-}
-
 static void respond_server(struct request *request, unsigned status)
 {
-    char *text =
-        cluster_render_server(request->thread, request_read_lock(request), request->server_id);
+    char *text = servers_render(request->thread, request_read_lock(request), request->server_id);
     request_read_unlock(request);
     response_json(request, status, text);
 }
@@ -284,21 +249,6 @@ void cluster_add_server(struct request *request)
     request_write(request, COMMAND(ADD_SERVER, .add_server = &add), add_done);
 }
 
-bool cluster_read_server_id(struct request *request)
-{
-    if (g_ascii_string_to_unsigned(request->arguments[0], 10, 1, G_MAXINT32, &request->server_id,
-                                   NULL)) {
-        return true;
-    }
-    const struct state *state = request_read_lock(request);
-    const Brood__ServerRecord *server = state_machine_server(state, request->arguments[0]);
-    request->server_id = server != NULL ? server->id : 0;
-    request_read_unlock(request);
-    if (request->server_id != 0) return true;
-    return response_problem(request, FAULT_NOT_FOUND, "", "server '%s' not found",
-                            request->arguments[0]);
-}
-
 /* A version is stored in the log and printed on terminals, so its characters are restricted. */
 static bool is_version(const char *text)
 {
@@ -311,7 +261,7 @@ void cluster_put_report(struct request *request)
 {
     Brood__PutServerReport put = BROOD__PUT_SERVER_REPORT__INIT;
 
-    if (!cluster_read_server_id(request)) return;
+    if (!servers_read_id(request)) return;
     put.id = request->server_id;
     put.report = request_decode_tolerant(request, &brood__server_report__descriptor);
     if (put.report == NULL) return;

@@ -2,7 +2,7 @@
 #include "http/api/handlers.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 

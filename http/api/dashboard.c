@@ -3,6 +3,8 @@
 #include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "http/core/route_advice.h"
+#include "http/core/thread_state.h"
+#include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "web/web_files.h"
 
@@ -24,7 +26,7 @@ static void respond_file(struct request *request, const struct web_file *file)
     MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
     MHD_add_response_header(response, "Referrer-Policy", "no-referrer");
     MHD_add_response_header(response, "X-Frame-Options", "DENY");
-    request_respond(request, same ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK, response);
+    response_send(request, same ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK, response);
 }
 
 void dashboard_file(struct request *request)
@@ -37,7 +39,7 @@ void dashboard_file(struct request *request)
         return;
     }
     struct fault fault;
-    route_advice_not_found(&request->target, request->raw, &fault);
+    route_advice_not_found(request->thread->server->routes, &request->target, request->raw, &fault);
     response_fault(request, &fault);
 }
 
@@ -58,10 +60,11 @@ void dashboard_api_index(struct request *request)
     if (!request_flag(request, "routes", &with_routes)) return;
     message_autofree Brood__ApiIndex *index = message_new(&brood__api_index__descriptor);
     index->openapi = g_strdup("/openapi.json");
-    for (size_t i = 0; i < route_count; i++) {
-        if (routes[i].method == HTTP_GET && strchr(routes[i].pattern, '{') == NULL)
-            MESSAGE_APPEND(index, paths, g_strdup(routes[i].pattern));
-        if (with_routes) MESSAGE_APPEND(index, routes, describe_route(&routes[i]));
+    const struct route_list *routes = request->thread->server->routes;
+    EACH_IN (const struct route, route, routes->rows, routes->count) {
+        if (route->method == HTTP_GET && strchr(route->pattern, '{') == NULL)
+            MESSAGE_APPEND(index, paths, g_strdup(route->pattern));
+        if (with_routes) MESSAGE_APPEND(index, routes, describe_route(route));
     }
     response_message(request, MHD_HTTP_OK, &index->base);
 }

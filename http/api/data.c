@@ -1,7 +1,7 @@
 /* data.c — the files that children keep on a node. The agent lists and deletes them, and the
  * servers decide which are in use. */
+#include "http/agents/agent_calls.h"
 #include "http/api/handlers.h"
-#include "http/api/log_source.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
@@ -37,7 +37,7 @@ static void ask_agent(struct request *request, const char *child,
                                   .timeout_ms = AGENT_MS,
                                   .body_size_max = RESPONSE_BYTES_MAX,
                                   .done = done};
-    if (!is_gone && !request->dry_run && logs_fetch_from_agent(request, name, path, call)) return;
+    if (!is_gone && !request->dry_run && fetch_from_agent(request, name, path, call)) return;
     response_problem(request, node == NULL ? FAULT_NOT_FOUND : FAULT_CONFLICT, "",
                      "node '%s' %s%s%s", name, node == NULL ? "not found" : "has no running agent",
                      bound != NULL ? "; " : "", bound != NULL ? bound : "");

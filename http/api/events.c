@@ -10,9 +10,9 @@
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/handling/list.h"
 #include "http/handling/reading.h"
-#include "http/http_thread.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/keys.h"
@@ -60,9 +60,8 @@ static bool is_wanted(const struct request *request, const struct state *state,
  * if some left the ring before they were read. */
 static bool collect_events(struct request *request, struct stream *stream, GPtrArray *events)
 {
-    const struct state *state = shared_state_read(request->thread->plane->state);
+    const struct state *state = request_read_lock_again(request);
     const struct events *ring = state_events(state);
-    auth_watch(request, state);
     bool whole = request->caller.denial == NULL && events_reach_back_to(ring, stream->index);
     uint64_t end = events_end_position(ring);
 
@@ -82,7 +81,7 @@ static bool collect_events(struct request *request, struct stream *stream, GPtrA
         stream->index = event->index;
         if (is_wanted(request, state, event)) g_ptr_array_add(events, event_ref(event));
     }
-    shared_state_done(request->thread->plane->state);
+    request_read_unlock(request);
     return whole;
 }
 
@@ -123,7 +122,7 @@ static void fill(struct request *request, struct stream *stream)
         g_ptr_array_set_size(events, 0);
         stream->rendered = 0;
     }
-    admission_hold_response(request, stream->out->len + events->len * sizeof(void *));
+    request_hold_response(request, stream->out->len + events->len * sizeof(void *));
 }
 
 static void stream_gathered(struct request *request, enum wake_reason reason)
@@ -137,7 +136,7 @@ static void stream_woken(struct request *request, enum wake_reason reason)
     struct stream *stream = request->data;
     if (reason == WAKE_TIME && stream->sse) g_string_append(stream->out, ": still here\n\n");
     if (reason == WAKE_EVENT && stream->thread->event_streams > STREAMS_AT_ONCE)
-        reading_pause(request, GATHER_MS, stream_gathered);
+        request_pause(request, GATHER_MS, stream_gathered);
     else request_resume(request);
 }
 

@@ -1,7 +1,9 @@
 /* exec.c — runs a command beside a child's process, with its streams on a WebSocket. */
+#include "http/agents/agent_calls.h"
 #include "http/api/exec_relay.h"
 #include "http/api/handlers.h"
-#include "http/api/log_source.h"
+#include "http/auth/auth.h"
+#include "http/core/admission.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "lib/httpd/exec_stream.h"
@@ -70,11 +72,11 @@ static bool admit_session(struct request *request)
     const char *error = exec_stream_check_request(request->connection);
     if (request->head) error = "a WebSocket requires the method GET";
     if (error != NULL) return response_problem(request, FAULT_INVALID, "", "%s", error);
-    if (!admission_has_capacity(request, SHARE_AGENT_CONNECTIONS)) {
+    if (!request_may_hold(request, SHARE_AGENT_CONNECTIONS)) {
         admission_refuse(request, "connections to agents");
         return false;
     }
-    admission_hold(request, SHARE_AGENT_CONNECTIONS, RELAY_DESCRIPTORS);
+    request_hold(request, SHARE_AGENT_CONNECTIONS, RELAY_DESCRIPTORS);
     return true;
 }
 

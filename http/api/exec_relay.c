@@ -1,10 +1,12 @@
 #include "http/api/exec_relay.h"
 
 #include "http/auth/audit.h"
+#include "http/auth/auth.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
+#include "http/handling/request_flow.h"
 #include "lib/base/handles.h"
 #include "lib/client/call.h"
 #include "lib/httpd/connections.h"

@@ -3,6 +3,7 @@
 #include "http/api/handlers.h"
 #include "http/core/batch_format.h"
 #include "http/core/response.h"
+#include "http/handling/request_flow.h"
 #include "lib/base/decimal.h"
 #include "lib/base/each.h"
 
@@ -49,7 +50,7 @@ static void respond(struct request *carrier)
         size, g_string_free(output, FALSE), g_free);
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, BATCH_CONTENT_TYPE);
     response_add_headers(carrier, response);
-    request_respond(carrier, MHD_HTTP_OK, response);
+    response_send(carrier, MHD_HTTP_OK, response);
 }
 
 static void on_member_response(struct request *carrier)

@@ -5,9 +5,9 @@
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/handling/list.h"
 #include "http/handling/request_write.h"
-#include "http/http_thread.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/data_locations.h"
 

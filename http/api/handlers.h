@@ -35,11 +35,11 @@ route_handler states_get, states_put, states_delete;
 route_handler files_get, files_put;
 bool files_receive(struct request *request, struct fault *fault);
 /* names.c */
-route_handler names_get, names_check, names_put, names_delete;
+route_handler names_get, names_check, names_put, names_delete, names_send, names_call;
 /* Responds with 404 for the name in the path, and says so if it is a service's. */
 void names_respond_not_found(struct request *request);
 /* messages.c */
-route_handler names_send, names_call, groups_send, groups_call;
+route_handler groups_send, groups_call;
 /* manifests.c */
 route_handler manifests_apply;
 /* applications.c */

@@ -1,9 +1,9 @@
 /* health.c — the liveness and readiness checks. */
 #include "http/api/handlers.h"
-#include "http/api/peer_limits.h"
+#include "http/api/servers.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/sealed_secrets.h"

@@ -1,6 +1,7 @@
 #include "http/api/log_source.h"
+#include "http/agents/agent_calls.h"
 #include "http/api/log_places.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/httpd/connections.h"
 #include "raft_fsm/store/keys.h"
 
@@ -12,43 +13,6 @@
 #define DEFER_MS 20            /* while the client has too many handshakes in progress */
 #define HANDSHAKE_MS 250       /* after this, an agent that hangs no longer delays other sources */
 #define TAIL_ALL 1000000000
-
-bool node_has_agent(const struct node_record *node)
-{
-    return node != NULL && node->registration->http != NULL && *node->registration->http != '\0';
-}
-
-struct client_call *send_to_agent(struct client *client, const struct node_record *node,
-                                  const char *path, struct client_request call)
-{
-    if (!node_has_agent(node)) return NULL;
-    g_autofree char *url =
-        g_strdup_printf("%s://%s%s", client_scheme(client), node->registration->http, path);
-    if (call.method == NULL) call.method = "GET";
-    call.url = url;
-    call.pinned_key = node->registration->http_key;
-    return client_send(client, &call);
-}
-
-struct client_call *send_to_agent_for(const struct request *request, const struct node_record *node,
-                                      const char *path, struct client_request call)
-{
-    const char *client = connections_find(request->connection)->client;
-    g_autofree char *header = g_strconcat(HTTP_CLIENT_HEADER ": ", client, NULL);
-    const char *const headers[] = {header, NULL};
-    call.headers = headers;
-    return send_to_agent(request->thread->client, node, path, call);
-}
-
-bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
-                           struct client_request call)
-{
-    const struct state *state = shared_state_read(request->thread->plane->state);
-    call.data = request;
-    request->wait.call = send_to_agent_for(request, state_node(state, node_name), path, call);
-    shared_state_done(request->thread->plane->state);
-    return request->wait.call != NULL;
-}
 
 /* ------------------------------------------------------------------ the buffer */
 
@@ -91,7 +55,7 @@ static void set_connecting(struct log_source *source, bool connecting)
     source->connecting = connecting;
     struct request *request = source->query->request;
     uint64_t held = request->ticket.held[SHARE_AGENT_HANDSHAKES];
-    admission_hold(request, SHARE_AGENT_HANDSHAKES, connecting ? held + 1 : held - 1);
+    request_hold(request, SHARE_AGENT_HANDSHAKES, connecting ? held + 1 : held - 1);
 }
 
 static void on_header(struct client_call *call, const char *line, void *data)
@@ -186,7 +150,7 @@ static void on_done(const struct client_response *response, void *data)
 /* The node is looked up each time, because a restarted agent may listen elsewhere. */
 static void request_output(struct log_source *source, const struct state *state)
 {
-    source->deferred = !admission_has_capacity(source->query->request, SHARE_AGENT_HANDSHAKES);
+    source->deferred = !request_may_hold(source->query->request, SHARE_AGENT_HANDSHAKES);
     if (source->deferred) {
         source->retry_ms = now_ms(source) + DEFER_MS;
         return;

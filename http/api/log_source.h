@@ -85,19 +85,4 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
 const char *log_source_peek(const struct log_source *source, size_t *size);
 void log_source_consume(struct log_source *source, size_t size);
 
-/* Whether the node, which may be NULL, has an HTTP address. */
-bool node_has_agent(const struct node_record *node);
-/* client_send to `path` on the node's agent, by default a GET. NULL unless node_has_agent. */
-struct client_call *send_to_agent(struct client *client, const struct node_record *node,
-                                  const char *path, struct client_request call);
-/* The same on behalf of the request's client, whose share of the agent it counts towards. `call`
- * must have no headers. */
-struct client_call *send_to_agent_for(const struct request *request, const struct node_record *node,
-                                      const char *path, struct client_request call);
-/* Sets request->wait.call to a request for `path`, with the method (default: GET), callbacks and
- * limits of `call`; their `data` is the request. False if the node is not known any more. Takes the
- * read lock. */
-bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
-                           struct client_request call);
-
 #endif

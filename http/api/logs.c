@@ -6,10 +6,11 @@
 #include "http/api/log_source.h"
 #include "http/api/name_filter.h"
 #include "http/api/services.h"
+#include "http/core/admission.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
@@ -267,7 +268,7 @@ static void update_inputs(struct log_stream *log, const struct state *state)
     struct request *request = log->query.request;
     /* Inputs that replace others need no additional room. */
     uint64_t inputs_max = request->ticket.held[SHARE_AGENT_CONNECTIONS];
-    if (admission_has_capacity(request, SHARE_AGENT_CONNECTIONS)) inputs_max = LIMIT_MERGED_LOGS;
+    if (request_may_hold(request, SHARE_AGENT_CONNECTIONS)) inputs_max = LIMIT_MERGED_LOGS;
     EACH_POINTER (const struct child_record, child, children) {
         if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;
         if (log->query.previous && log_previous_process(state, child->name).epoch == 0) continue;
@@ -281,7 +282,7 @@ static void update_inputs(struct log_stream *log, const struct state *state)
         else if (from.epoch == 0 || !log->query.follow)
             log_source_seek(source, state, (struct log_position){0});
     }
-    admission_hold(request, SHARE_AGENT_CONNECTIONS, log->inputs->len);
+    request_hold(request, SHARE_AGENT_CONNECTIONS, log->inputs->len);
     g_clear_pointer(&log->from, g_hash_table_unref);
 }
 
@@ -465,11 +466,11 @@ static struct log_stream *open_stream(struct request *request, bool merges)
                          "'previous' cannot be used with 'follow' or 'epoch'");
         return NULL;
     }
-    if (!admission_has_capacity(request, SHARE_AGENT_CONNECTIONS)) {
+    if (!request_may_hold(request, SHARE_AGENT_CONNECTIONS)) {
         admission_refuse(request, "open logs");
         return NULL;
     }
-    if (!merges) admission_hold(request, SHARE_AGENT_CONNECTIONS, 1);
+    if (!merges) request_hold(request, SHARE_AGENT_CONNECTIONS, 1);
     log->query.positions = merges || log->shows_positions;
     log->query.whole_lines = merges || log->sse;
     if (log->sse) log->keep_alive = ": still here\n\n";

@@ -1,7 +1,7 @@
 /* manifests.c — POST /v1/apply and PUT of a service: a release as one command, all or nothing. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/api/rollouts.h"
+#include "http/api/rollout_view.h"
 #include "http/api/waiting.h"
 #include "http/auth/auth.h"
 #include "http/core/render.h"

@@ -9,13 +9,13 @@
 #include "http/agents/call_retry.h"
 #include "http/api/handlers.h"
 #include "http/api/waiting.h"
-#include "http/api/workers.h"
+#include "http/auth/auth.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/handling/request_write.h"
-#include "http/http_thread.h"
 #include "lib/base/message.h"
 #include "lib/httpd/problem.h"
 #include "lib/model/json/json.h"
@@ -179,11 +179,9 @@ static void synchronize(struct delivery *delivery)
 {
     delivery->synchronized = delivery->maybe_behind = true;
     struct request *request = delivery->request;
-    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->wait.waiter.deadline_ms =
-        call_retry_catch_up_end_ms(&delivery->retry, now_ms_of(delivery));
+    uint64_t end_ms = call_retry_catch_up_end_ms(&delivery->retry, now_ms_of(delivery));
     request->wait.cancel = cancel;
-    request_wait(request, attempt);
+    request_wait_until(request, end_ms, attempt);
     request_barrier(request, on_barrier);
 }
 
@@ -635,24 +633,6 @@ static void begin(struct request *request, bool call, bool to_group,
 void messages_deliver(struct request *request, bool call, const struct message_target *target)
 {
     begin(request, call, false, target);
-}
-
-static void deliver_to_name(struct request *request, bool call)
-{
-    const char *name = request->arguments[0];
-    g_autofree char *service = worker_name_service(name);
-    if (service != NULL) workers_deliver(request, call, service, worker_name_key(name));
-    else begin(request, call, false, &(struct message_target){.name = name});
-}
-
-void names_send(struct request *request)
-{
-    deliver_to_name(request, false);
-}
-
-void names_call(struct request *request)
-{
-    deliver_to_name(request, true);
 }
 
 void groups_send(struct request *request)

@@ -1,7 +1,6 @@
-/* metrics.c — what the threads count, and /metrics in Prometheus' text form. */
-#include "http/api/metrics.h"
-
+/* metrics.c — /metrics in Prometheus' text form. */
 #include "controlplane/decide/token_review.h"
+#include "http/agents/agent_facts.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
 #include "http/api/problems.h"
@@ -9,7 +8,7 @@
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/base/metric_label.h"
@@ -24,40 +23,11 @@
 
 #include <string.h>
 
-static const uint64_t bounds_us[METRICS_BUCKETS] = {50,   100,   250,   500,    1000,    2500,
-                                                    5000, 10000, 50000, 250000, 1000000, 5000000};
-
-/* The thread alone writes its counters; others may read at any time. */
-static void add(uint64_t *counter, uint64_t amount)
-{
-    __atomic_store_n(counter, *counter + amount, __ATOMIC_RELAXED);
-}
-
+/* A counter of a thread, which may be writing it. */
 static uint64_t get(const uint64_t *counter)
 {
     return __atomic_load_n(counter, __ATOMIC_RELAXED);
 }
-
-void metrics_count(struct metrics *metrics, const struct route *route, unsigned status,
-                   uint64_t duration_us)
-{
-    size_t row = route == NULL ? ROUTES_MAX - 1 : (size_t)(route - routes);
-    size_t bucket = 0;
-
-    add(&metrics->responses[row][MIN(status / 100, 5)], 1);
-    if (duration_us == UINT64_MAX) return;
-    while (bucket < METRICS_BUCKETS && duration_us > bounds_us[bucket])
-        bucket++;
-    add(&metrics->durations[bucket], 1);
-    add(&metrics->duration_sum_us, duration_us);
-}
-
-void metrics_set_waiting(struct metrics *metrics, uint64_t waiting)
-{
-    __atomic_store_n(&metrics->waiting, waiting, __ATOMIC_RELAXED);
-}
-
-/* ------------------------------------------------------------------ the text */
 
 static void append_head(GString *out, const char *name, const char *type, const char *help)
 {
@@ -285,7 +255,7 @@ static uint64_t sum(const struct http_server *server, size_t offset)
 {
     uint64_t total = 0;
     for (unsigned i = 0; i < server->thread_count; i++)
-        total += get((const uint64_t *)((const char *)&server->threads[i].metrics + offset));
+        total += get((const uint64_t *)((const char *)&server->threads[i].counts + offset));
     return total;
 }
 
@@ -294,15 +264,17 @@ static void append_responses(GString *out, const struct http_server *server)
     append_head(out, "brood_http_requests_total", "counter", "HTTP requests completed.");
     for (size_t row = 0; row < ROUTES_MAX; row++) {
         for (size_t class = 1; class < 6; class ++) {
-            uint64_t count = sum(server, offsetof(struct metrics, responses) +
+            uint64_t count = sum(server, offsetof(struct request_counts, responses) +
                                              (row * 6 + class) * sizeof(uint64_t));
             if (count == 0) continue;
             g_string_append_printf(
                 out,
                 "brood_http_requests_total{method=\"%s\",route=\"%s\",status=\"%zuxx\"} "
                 "%" G_GUINT64_FORMAT "\n",
-                row < route_count ? http_method_name(routes[row].method) : "",
-                row < route_count ? routes[row].pattern : "unknown", class, count);
+                row < server->routes->count ? http_method_name(server->routes->rows[row].method)
+                                            : "",
+                row < server->routes->count ? server->routes->rows[row].pattern : "unknown", class,
+                count);
         }
     }
 }
@@ -315,13 +287,13 @@ static void append_durations(GString *out, const struct http_server *server)
                 "Time from the request line to the last byte of the response. Excludes streams, "
                 "forwarded requests and requests that waited for an event, such as blocking "
                 "queries.");
-    for (size_t i = 0; i <= METRICS_BUCKETS; i++) {
-        below += sum(server, offsetof(struct metrics, durations) + i * sizeof(uint64_t));
-        if (i < METRICS_BUCKETS) {
+    for (size_t i = 0; i <= DURATION_BUCKETS; i++) {
+        below += sum(server, offsetof(struct request_counts, durations) + i * sizeof(uint64_t));
+        if (i < DURATION_BUCKETS) {
             g_string_append_printf(
                 out,
                 "brood_http_request_duration_seconds_bucket{le=\"%g\"} %" G_GUINT64_FORMAT "\n",
-                (double)bounds_us[i] / 1e6, below);
+                (double)request_bounds_us[i] / 1e6, below);
         }
     }
     g_string_append_printf(
@@ -330,10 +302,10 @@ static void append_durations(GString *out, const struct http_server *server)
         "%" G_GUINT64_FORMAT "\n"
         "brood_http_request_duration_seconds_sum %.6f\n"
         "brood_http_request_duration_seconds_count %" G_GUINT64_FORMAT "\n",
-        below, (double)sum(server, offsetof(struct metrics, duration_sum_us)) / 1e6, below);
+        below, (double)sum(server, offsetof(struct request_counts, duration_sum_us)) / 1e6, below);
     append_value(out, "brood_http_waiting", "gauge",
                  "Requests that are waiting: blocking queries, operations, streams.",
-                 sum(server, offsetof(struct metrics, waiting)));
+                 sum(server, offsetof(struct request_counts, waiting)));
 }
 
 /* ------------------------------------------------------------------ services */

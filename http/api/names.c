@@ -1,11 +1,14 @@
-/* names.c — look a name up, check a fencing token, register an external name. */
+/* names.c — look a name up, check a fencing token, register an external name, call a name. */
 #include "http/api/handlers.h"
+#include "http/api/messages.h"
 #include "http/api/waiting.h"
+#include "http/api/workers.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/handling/request_write.h"
+#include "http/handling/wait_parameters.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/keys.h"
@@ -148,4 +151,22 @@ void names_delete(struct request *request)
     if (!request_condition(request, &command.condition)) return;
     command.name = (char *)request->arguments[0];
     request_write(request, COMMAND(DELETE_NAME, .delete_name = &command), response_deleted);
+}
+
+static void deliver_to_name(struct request *request, bool call)
+{
+    const char *name = request->arguments[0];
+    g_autofree char *service = worker_name_service(name);
+    if (service != NULL) workers_deliver(request, call, service, worker_name_key(name));
+    else messages_deliver(request, call, &(struct message_target){.name = name});
+}
+
+void names_send(struct request *request)
+{
+    deliver_to_name(request, false);
+}
+
+void names_call(struct request *request)
+{
+    deliver_to_name(request, true);
 }

@@ -1,6 +1,6 @@
 /* rollback.c — rolls back an application or a rollout. */
 #include "http/api/handlers.h"
-#include "http/api/rollouts.h"
+#include "http/api/rollout_view.h"
 #include "http/api/waiting.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"

@@ -3,7 +3,7 @@
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
 

@@ -3,7 +3,7 @@
 #include "http/api/services.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/api/rollouts.h"
+#include "http/api/rollout_view.h"
 #include "http/api/waiting.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"

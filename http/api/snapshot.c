@@ -5,7 +5,7 @@
 #include "http/auth/auth.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/clock.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
 
@@ -87,7 +87,7 @@ void snapshot_get(struct request *request)
     download->file = snapshot_file_new(snapshot, &origin);
     download->piece = g_byte_array_sized_new(PIECE_BYTES * 2);
     request_set_data(request, download, free_download);
-    admission_hold_response(request, UINT64_MAX); /* it keeps a whole version of the state alive */
+    request_hold_response(request, UINT64_MAX); /* it keeps a whole version of the state alive */
     response_stream(request, "application/octet-stream", PIECE_BYTES, read_snapshot);
     MHD_add_response_header(request->response.handle, MHD_HTTP_HEADER_CONTENT_DISPOSITION,
                             "attachment; filename=\"brood.snapshot\"");

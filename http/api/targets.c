@@ -1,7 +1,7 @@
 /* targets.c — ready children and agents as scrape targets, in the format of Prometheus' HTTP
  * service discovery. docs/guides/monitoring.md lists the labels. */
+#include "http/agents/agent_calls.h"
 #include "http/api/handlers.h"
-#include "http/api/log_source.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"

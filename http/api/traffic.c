@@ -1,8 +1,9 @@
 /* traffic.c — /v1/traffic: the requests and errors that the proxies have reported. */
 #include "http/api/handlers.h"
 #include "http/api/name_filter.h"
+#include "http/api/traffic_history.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/workloads.h"

@@ -1,12 +1,13 @@
 /* usage.c — the resource usage of nodes and children. The servers store none of it: each request
  * asks the agents concerned, concurrently, and returns what has arrived by its deadline. */
 
+#include "http/agents/agent_calls.h"
 #include "http/api/handlers.h"
-#include "http/api/log_source.h"
 #include "http/api/name_filter.h"
+#include "http/core/admission.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/replica.h"
@@ -174,8 +175,8 @@ static bool write_next(struct request *request, GString *out)
 static void respond(struct survey *survey)
 {
     survey->request->wait.cancel = NULL;
-    admission_hold(survey->request, SHARE_AGENT_CONNECTIONS, 0);
-    admission_hold(survey->request, SHARE_AGENT_HANDSHAKES, 0);
+    request_hold(survey->request, SHARE_AGENT_CONNECTIONS, 0);
+    request_hold(survey->request, SHARE_AGENT_HANDSHAKES, 0);
     slices_respond(survey->request, "application/json", write_next);
 }
 
@@ -273,8 +274,8 @@ void usage_get(struct request *request)
     if (!name_filter_read(request, ABOUT_OPTIONAL)) return;
     if (!request_flag(request, "history", &wanted.with_history)) return;
     if (!request_number(request, "timeout_ms", 1, TIMEOUT_MAX_MS, &timeout_ms)) return;
-    if (!admission_has_capacity(request, SHARE_AGENT_CONNECTIONS) ||
-        !admission_has_capacity(request, SHARE_AGENT_HANDSHAKES)) {
+    if (!request_may_hold(request, SHARE_AGENT_CONNECTIONS) ||
+        !request_may_hold(request, SHARE_AGENT_HANDSHAKES)) {
         admission_refuse(request, "requests to agents");
         return;
     }
@@ -285,8 +286,8 @@ void usage_get(struct request *request)
     select_nodes(survey, request_read_lock(request));
     request_read_unlock(request);
     unsigned calls = MIN(survey->nodes->len, CALLS_MAX);
-    admission_hold(request, SHARE_AGENT_CONNECTIONS, calls);
-    admission_hold(request, SHARE_AGENT_HANDSHAKES, 1 + calls / CALLS_PER_HANDSHAKE);
+    request_hold(request, SHARE_AGENT_CONNECTIONS, calls);
+    request_hold(request, SHARE_AGENT_HANDSHAKES, 1 + calls / CALLS_PER_HANDSHAKE);
     request->waited = true;
     request->wait.cancel = cancel;
     advance(survey);

@@ -3,15 +3,16 @@
 #include "controlplane/blobs/blob_store.h"
 #include "controlplane/decide/verdict/verdict.h"
 #include "http/api/blob_probe.h"
-#include "http/api/cluster.h"
 #include "http/api/handlers.h"
-#include "http/api/rollouts.h"
+#include "http/api/rollout_view.h"
+#include "http/api/servers.h"
 #include "http/auth/auth.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/handling/reading.h"
-#include "http/http_thread.h"
+#include "http/handling/wait_parameters.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
@@ -26,8 +27,6 @@
 
 #include <string.h>
 
-/* A process that exits sooner has failed to start, for example because of a wrong setting. */
-#define STABLE_DEFAULT_MS 1000
 /* A verdict on n children is repeated at this interval. Once for each event would cost n². */
 #define RECHECK_MS 100
 /* For an agent to grant the lease of a running worker, however short the timeout is. */
@@ -57,65 +56,18 @@ static void wait_free(void *data)
     g_free(wait);
 }
 
-/* ------------------------------------------------------------------ parameters */
-
-static bool is_of_process(enum goal goal)
-{
-    return goal == GOAL_RUNNING || goal == GOAL_MOVED || goal == GOAL_COMPLETED ||
-           goal == GOAL_STOPPED;
-}
-
-/* Whether ?wait may name `goal` instead of the route's own. */
-static bool is_alternative(const struct request *request, enum goal goal)
-{
-    enum goal own = request->goal;
-    if (request->route->handle == outcome_get) {
-        if (own == GOAL_RUNNING) return goal < GOAL_DRAINED;
-        if (own == GOAL_DEPLOYED && goal == GOAL_ROLLED_BACK) return true;
-    }
-    if (own == GOAL_DEPLOYED) return goal == GOAL_COMPLETED && request->route->scope != SCOPE_CHILD;
-    return is_of_process(own) && is_of_process(goal);
-}
-
-/* GOAL_NONE if the value is invalid for the request. */
-static enum goal parse_goal(const struct request *request, const char *value)
-{
-    enum goal own = request->goal;
-    if (value == NULL || *value == '\0' || strcmp(value, "true") == 0 ||
-        strcmp(value, goal_name(own)) == 0)
-        return own;
-    if (strcmp(value, "running") == 0 && (own == GOAL_MOVED || goal_is_of_rollout(own))) return own;
-    if (strcmp(value, "stopped") == 0 && request->route->method == HTTP_DELETE) return own;
-    for (enum goal goal = GOAL_RUNNING; goal < GOALS; goal++)
-        if (strcmp(value, goal_name(goal)) == 0 && is_alternative(request, goal)) return goal;
-    return GOAL_NONE;
-}
-
 static bool parse(struct request *request, struct wait *wait)
 {
-    enum goal goal = parse_goal(request, request_parameter(request, "wait"));
-    *wait = (struct wait){.expected = {.goal = goal, .name = request->arguments[0]},
-                          .timeout_ms = goal_timeout_ms(goal),
+    struct wait_parameters given;
+    if (!wait_parameters_read(request, &given)) return false;
+    *wait = (struct wait){.expected = {.goal = given.goal,
+                                       .name = request->arguments[0],
+                                       .stable_ms = given.stable_ms},
+                          .timeout_ms = given.timeout_ms,
                           .after_epoch = UINT64_MAX,
                           .status = MHD_HTTP_OK};
-    if (goal == GOAL_NONE)
-        return response_problem(request, FAULT_INVALID, "/wait",
-                                "query parameter 'wait' has an invalid value; omit the value, or "
-                                "use '%s'",
-                                goal_name(request->goal));
-    if (goal == GOAL_SERVER_JOINED) wait->expected.server = request->server_id;
-    if (goal != GOAL_READY) wait->expected.stable_ms = STABLE_DEFAULT_MS;
-    /* The stable_ms of a rollout is part of its policy. */
-    if (!request_number(request, "timeout_ms", 0, LIMIT_WAIT_MS, &wait->timeout_ms)) return false;
-    if (goal_is_of_rollout(request->goal)) return true;
-    return request_number(request, "stable_ms", 0, LIMIT_WAIT_MS, &wait->expected.stable_ms);
-}
-
-bool wait_check(struct request *request)
-{
-    struct wait wait;
-    return request->goal == GOAL_NONE || request->target.parameter_count == 0 ||
-           parse(request, &wait);
+    if (given.goal == GOAL_SERVER_JOINED) wait->expected.server = request->server_id;
+    return true;
 }
 
 /* ------------------------------------------------------------------ the response */
@@ -138,8 +90,7 @@ static struct awaited render_awaited(struct request *request, const struct state
             "node", .json = node != NULL ? render_node(state, node, NULL, NULL, NULL, -1) : NULL};
     }
     if (expected->server != 0 && outcome_is_reached(wait->verdict->outcome))
-        return (struct awaited){
-            .json = cluster_render_server(request->thread, state, expected->server)};
+        return (struct awaited){.json = servers_render(request->thread, state, expected->server)};
     if (expected->server != 0 || expected->names != NULL || expected->goal == GOAL_REBALANCED ||
         expected->goal == GOAL_SUPERVISOR_REMOVED || wait->verdict->outcome == OUTCOME(NOT_FOUND))
         return (struct awaited){0};
@@ -172,10 +123,9 @@ static enum fault_code fault_code_of(const struct request *request, Brood__Verdi
     enum goal goal = request->goal;
     if (outcome == OUTCOME(NOT_FOUND)) return FAULT_NOT_FOUND;
     bool cannot_start = outcome == OUTCOME(FAILED) || outcome == OUTCOME(UNPLACED);
-    if (cannot_start && request->route->handle == workers_put)
+    if (cannot_start && request->route->wakes_worker)
         return FAULT_UNAVAILABLE; /* the next request tries again */
-    if (outcome == OUTCOME(BLOCKED) && request->route->handle == workers_put)
-        return FAULT_THROTTLED;
+    if (outcome == OUTCOME(BLOCKED) && request->route->wakes_worker) return FAULT_THROTTLED;
     bool may_repeat = !goal_is_of_rollout(goal) && goal != GOAL_COMPLETED;
     return outcome == OUTCOME(TIMED_OUT) && may_repeat ? FAULT_TIMEOUT : FAULT_CONFLICT;
 }
@@ -256,8 +206,7 @@ static void respond(struct request *request, const struct state *state, struct w
     Brood__Verdict *verdict = wait->verdict;
     if (verdict->outcome == OUTCOME(PENDING)) verdict->outcome = verdict->on_timeout;
     /* These requests can join a rollout that also changes workloads outside the token's scope. */
-    bool may_have_joined =
-        expected->name != NULL || request->route->handle == application_secrets_patch;
+    bool may_have_joined = expected->name != NULL || request->route->may_join_rollout;
     if (expected->rollout != 0 &&
         (!may_have_joined || access_rollout(state, expected->token, BROOD__RULE__RIGHT__READ,
                                             expected->rollout, NULL))) {
@@ -330,7 +279,7 @@ static void check(struct request *request, enum wake_reason reason)
     message_free(wait->verdict);
     expected->token = request->caller.rules;
     if (expected->server != 0)
-        expected->server_votes = cluster_server_votes(request->thread, expected->server);
+        expected->server_votes = servers_is_voter(request->thread, expected->server);
     if (is_being_removed(request, expected)) wait->deadline_ms = now_ms;
     bool probes = expected->goal == GOAL_SERVER_JOINED && expected->server_votes;
     bool is_self = probes && expected->server == http_thread_status(request->thread)->id;
@@ -561,7 +510,7 @@ void outcome_get(struct request *request)
     request_read_unlock(request);
     if (!may_read) auth_refuse(request, &fault);
     else if (request->goal == GOAL_DEPLOYED && rollout == 0)
-        response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found", name);
-    else if (request->goal != GOAL_SERVER_JOINED || cluster_read_server_id(request))
+        rollout_respond_not_found(request, name);
+    else if (request->goal != GOAL_SERVER_JOINED || servers_read_id(request))
         query(request, rollout);
 }

@@ -6,10 +6,6 @@
 #include "http/core/request.h"
 #include "lib/model/outcome.h"
 
-/* Validates the parameters; request_write does so before it writes. Returns false after responding
- * with a problem. */
-bool wait_check(struct request *request);
-
 /* For a write_done callback. Returns false if the request does not wait, or is a dry run; the
  * caller then responds. Otherwise it replaces request->data, and responds later: with `status`, a
  * copy of `body` and the outcome, or with a problem. A NULL `body` stands for the object that was

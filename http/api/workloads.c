@@ -2,7 +2,7 @@
  * application, in one command. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/api/rollouts.h"
+#include "http/api/rollout_view.h"
 #include "http/api/waiting.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"

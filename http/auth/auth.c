@@ -1,12 +1,13 @@
 #include "http/auth/auth.h"
 
 #include "http/auth/audit.h"
+#include "http/auth/foreign_agents.h"
 #include "http/auth/sender.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/forward/forward.h"
-#include "http/http_thread.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
@@ -28,12 +29,9 @@ static const struct http_options *options_of(const struct request *request)
     return &request->thread->server->options;
 }
 
-static void wait_ms(struct request *request, uint64_t ms,
-                    void (*then)(struct request *request, enum wake_reason reason))
+static void wait_ms(struct request *request, uint64_t ms, request_woken *then)
 {
-    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->wait.waiter.deadline_ms = http_thread_now_ms(request->thread) + ms;
-    request_wait(request, then);
+    request_wait_until(request, http_thread_now_ms(request->thread) + ms, then);
 }
 
 /* ------------------------------------------------------------------ the caller */
@@ -67,7 +65,7 @@ static bool is_from_this_machine(const struct request *request)
 
 static void read_address(struct request *request)
 {
-    const char *from = request->forwarded ? request_header(request, AUTH_FROM_HEADER) : NULL;
+    const char *from = request->forwarded ? request_header(request, FORWARD_FROM_HEADER) : NULL;
     if (from == NULL || *from == '\0' || from[strspn(from, "0123456789abcdef.:")] != '\0')
         from = connections_address(request->connection);
     g_strlcpy(request->caller.from, from, sizeof request->caller.from);
@@ -438,10 +436,12 @@ bool auth_check_again(struct request *request)
     return auth_refuse(request, &fault);
 }
 
-void auth_watch(struct request *request, const struct state *state)
+/* Sets caller.denial if what the path names is out of the token's scope in this state, or a
+ * reader's token is revoked. So no handler shows what has been forbidden since the request came. */
+static void watch(struct request *request, const struct state *state)
 {
     struct fault fault;
-    if (!request->caller.admitted || request->route->right == RIGHT_PUBLIC) return;
+    if (request->route->right == RIGHT_PUBLIC) return;
     bool scoped = request->caller.rules != NULL && request->route->scope != SCOPE_NONE;
     if ((request->method == HTTP_GET && !check_credentials(request, state, &fault)) ||
         (scoped && !check_scope(request, state, &fault)))
@@ -543,6 +543,7 @@ static void resolve_token(struct request *request, enum wake_reason reason)
     }
     if (!auth_check_again(request)) return;
     caller->admitted = true;
+    caller->watch = watch;
     request_resume(request);
 }
 
@@ -554,7 +555,7 @@ static bool check_cluster(struct request *request)
     if (request->route->right != RIGHT_AGENT && !joins) return true;
     const struct agent_claim claim = {
         .node = joins ? NULL : request->arguments[0],
-        .cluster_id = request_header(request, FOREIGN_AGENTS_HEADER),
+        .cluster_id = request_header(request, CLIENT_CLUSTER_HEADER),
         .address = request->caller.from,
         .authenticated = options_of(request)->tls == NULL ||
                          (!joins && is_for_path(request, BROOD__TOKEN__KIND__NODE)),

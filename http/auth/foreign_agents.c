@@ -1,5 +1,6 @@
 #include "http/auth/foreign_agents.h"
 #include "lib/base/lock_scope.h"
+#include "lib/client/client.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <string.h>
@@ -61,7 +62,7 @@ bool foreign_agents_check(struct foreign_agents *agents, const struct agent_clai
     /* An id is also a valid name, which makes it safe to log. */
     if (!name_is_valid(claim->cluster_id))
         return fault_set(fault, FAULT_INVALID, "",
-                         FOREIGN_AGENTS_HEADER " is not a valid cluster id");
+                         CLIENT_CLUSTER_HEADER " is not a valid cluster id");
     record(agents, claim, own_id, now_ms);
     return fault_set(fault, FAULT_WRONG_CLUSTER, "",
                      "the server belongs to cluster %s, but node %s belongs to cluster %s", own_id,

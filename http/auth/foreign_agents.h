@@ -7,8 +7,6 @@
 #include "lib/model/fault.h"
 #include <stdint.h>
 
-/* The request header in which an agent names its cluster. */
-#define FOREIGN_AGENTS_HEADER "X-Brood-Cluster"
 /* For how long a refusal is reported. An agent tries again every few seconds. */
 #define FOREIGN_AGENTS_REPORT_MS 15000
 

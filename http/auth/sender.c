@@ -1,8 +1,9 @@
 #include "http/auth/sender.h"
 
-#include "http/api/handlers.h"
+#include "http/agents/agent_facts.h"
 #include "http/core/request_input.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
+#include "http/forward/forward.h"
 #include "lib/base/clock.h"
 #include "lib/base/origin.h"
 #include "lib/httpd/connections.h"
@@ -79,10 +80,24 @@ static bool identify(struct request *request, struct tls_connection *tls, struct
     return false;
 }
 
+/* If the sender is a node and `fault` keeps it out of the cluster, makes it the node's reason. */
+static void record_refusal(const struct request *request, const struct fault *fault)
+{
+    const struct route *route = request->route;
+    if (request->certificate.role != TLS_AGENT || route == NULL) return;
+    if (request->method == HTTP_GET) return; /* a long poll can outlive its agent */
+    bool is_verdict = fault->code == FAULT_CONFLICT || fault->code == FAULT_EXISTS ||
+                      fault->code == FAULT_INVALID || fault->code == FAULT_WRONG_CLUSTER;
+    if (fault->code == FAULT_UNAUTHORIZED || (route->registers_node && is_verdict))
+        agent_facts_record_refusal(request->thread->server->agent_facts, request->certificate.name,
+                                   fault->detail);
+}
+
 bool sender_check(struct request *request, struct fault *fault)
 {
     struct tls_connection *tls = connections_find(request->connection)->tls;
 
+    request->caller.on_fault = record_refusal;
     if (!check_page(request, tls, fault)) return false;
     if (tls != NULL && !identify(request, tls, fault)) return false;
     request->from_server = request->certificate.role == TLS_SERVER;
@@ -92,7 +107,7 @@ bool sender_check(struct request *request, struct fault *fault)
     /* A forwarded request has the original client's identity, never the server's. */
     if (request->from_server && request->forwarded)
         request->certificate =
-            tls_identity_parse(request_header(request, SENDER_CERTIFICATE_HEADER));
+            tls_identity_parse(request_header(request, FORWARD_CERTIFICATE_HEADER));
     return true;
 }
 
@@ -120,21 +135,9 @@ bool sender_check_node(const struct request *request, const struct state *state,
                          "not a member's: run 'brood join' again",
                          shown->name);
     /* A member's certificate from the future only shows that some clock is or was wrong. */
-    if (!has_expired || request->route->handle == certificates_renew_node) return true;
+    if (!has_expired || request->route->renews_certificate) return true;
     return fault_set(fault, FAULT_UNAUTHORIZED, "",
                      "the certificate of node '%s' %s, and must be renewed", shown->name,
                      shown->expires_s == 0 ? "is not from the current CA"
                                            : "has expired by the servers' clocks");
-}
-
-void sender_record_refusal(const struct request *request, const struct fault *fault)
-{
-    const struct route *route = request->route;
-    if (request->certificate.role != TLS_AGENT || route == NULL) return;
-    if (request->method == HTTP_GET) return; /* a long poll can outlive its agent */
-    bool is_verdict = fault->code == FAULT_CONFLICT || fault->code == FAULT_EXISTS ||
-                      fault->code == FAULT_INVALID || fault->code == FAULT_WRONG_CLUSTER;
-    if (fault->code == FAULT_UNAUTHORIZED || (route->handle == agents_register && is_verdict))
-        agent_facts_record_refusal(request->thread->server->agent_facts, request->certificate.name,
-                                   fault->detail);
 }

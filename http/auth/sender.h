@@ -5,9 +5,6 @@
 
 #include "http/core/request.h"
 
-/* On a forwarded request: the certificate that the first server saw, as by tls_identity_format. */
-#define SENDER_CERTIFICATE_HEADER "X-Brood-Certificate"
-
 /* Sets request->certificate, request->from_server and request->forwarded. A node that is known
  * by its key passes with any certificate, so sender_check_node must follow.
  * errors  FAULT_FORBIDDEN for Host or Origin, FAULT_UNAUTHORIZED for the certificate */
@@ -22,9 +19,5 @@ uint64_t sender_date_ms(const struct request *request);
  * errors  FAULT_UNAUTHORIZED */
 bool sender_check_node(const struct request *request, const struct state *state,
                        struct fault *fault);
-
-/* If the sender is a node and `fault` keeps it out of the cluster, records it as the node's reason.
- */
-void sender_record_refusal(const struct request *request, const struct fault *fault);
 
 #endif

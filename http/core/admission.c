@@ -3,54 +3,14 @@
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/clock.h"
 #include "lib/httpd/connections.h"
 
-#define TURN_US 5000    /* for clients, in each turn of the loop; the last step may exceed it */
-#define COSTLY_US 20000 /* a step that takes longer is followed by a pause */
-#define STREAM_READ_US 200
 #define QUEUE_TIMEOUT_MS 10000
 #define CONNECTIONS_PER_NODE 3 /* renewals, reports and assignments */
-/* The most that one response counts for, so that it does not block its client's other requests. */
-#define RESPONSE_BYTES_MAX ((uint64_t)12 << 20)
 
-static uint64_t now_us(void)
-{
-    return uv_hrtime() / 1000;
-}
-
-/* ------------------------------------------------------------------ running steps */
-
-/* A renewal takes several turns if it needs a new connection. The pause lets it, and the requests
- * of other clients, finish between two costly steps. */
-static void charge(struct admission *admission, const struct share_step *step, uint64_t began_us)
-{
-    uint64_t ended_us = now_us();
-    uint64_t cost_us = ended_us - began_us;
-    admission->spent_us += cost_us;
-    share_step_charge(step, cost_us);
-    if (cost_us > COSTLY_US) admission->pause_until_us = ended_us + cost_us / 4;
-}
-
-static void run_step(struct request *request)
-{
-    struct admission_ticket *ticket = &request->ticket;
-    uint64_t began_us = now_us();
-    ticket->run(request);
-    charge(&request->thread->admission, &ticket->step, began_us);
-}
-
-/* libmicrohttpd calls the reader later, so an estimate limits how many streams get one turn. */
-static void resume_stream(struct request *request)
-{
-    struct admission_ticket *ticket = &request->ticket;
-    uint64_t estimate_us = MAX(share_step_estimate_us(&ticket->step), STREAM_READ_US);
-    request->thread->admission.spent_us += estimate_us;
-    share_step_charge(&ticket->step, estimate_us);
-    ticket->may_read = true;
-    request_resume(request);
-}
+/* ------------------------------------------------------------------ the queue */
 
 static bool may_refuse(const struct share_step *step)
 {
@@ -63,7 +23,7 @@ static uint64_t delay_us(struct admission *admission)
     const struct share_step *step = fair_share_next(admission->share);
     if (step == NULL) return UINT64_MAX;
     if (share_step_estimate_us(step) <= COSTLY_US) return 0;
-    uint64_t at_us = now_us();
+    uint64_t at_us = uv_hrtime() / 1000;
     return admission->pause_until_us - MIN(at_us, admission->pause_until_us);
 }
 
@@ -78,9 +38,7 @@ static void serve_queue(uv_idle_t *idle)
             admission_drop(request);
             continue;
         }
-        share_step_dequeue(step);
-        if (request->response.streaming) resume_stream(request);
-        else run_step(request);
+        request_take_turn(request);
     }
 }
 
@@ -106,65 +64,6 @@ static void end_turn(uv_prepare_t *prepare)
         uv_timer_start(&admission->pause, on_pause_over, wait_us / 1000 + 1, 0);
 }
 
-static bool may_run_now(const struct request *request)
-{
-    if (request->thread->closing) return true;
-    return request->thread->admission.spent_us < TURN_US &&
-           share_step_is_first(&request->ticket.step);
-}
-
-static enum share_lane lane_of(const struct request *request)
-{
-    if (request->method == HTTP_GET) return LANE_READS;
-    if (request->ticket.run != request_dispatch) return LANE_CONTINUATIONS;
-    return request->route->where == ON_LEADER ? LANE_WRITES : LANE_READS;
-}
-
-void admission_run(struct request *request, void (*run)(struct request *request))
-{
-    struct admission_ticket *ticket = &request->ticket;
-    if (ticket->step.client == NULL || ticket->step.position != NULL) {
-        run(request);
-        return;
-    }
-    ticket->run = run;
-    ticket->step.lane = lane_of(request);
-    if (may_run_now(request)) {
-        run_step(request);
-        return;
-    }
-    /* A request with several steps finishes before later ones begin to use memory. */
-    ticket->step.order = request->started_ns;
-    ticket->queued_ms = http_thread_now_ms(request->thread);
-    share_step_enqueue(&ticket->step);
-}
-
-ssize_t admission_read_stream(void *data, uint64_t position, char *out, size_t size_max)
-{
-    struct request *request = data;
-    struct admission_ticket *ticket = &request->ticket;
-    if (ticket->step.client == NULL) return ticket->reader(request, position, out, size_max);
-    bool was_queued = ticket->step.position != NULL; /* and something else has resumed it */
-    share_step_dequeue(&ticket->step);
-    ticket->step.lane = LANE_CONTINUATIONS;
-    if (!ticket->may_read && !request->disconnected && !may_run_now(request)) {
-        if (!was_queued) ticket->step.order = uv_hrtime();
-        share_step_enqueue(&ticket->step);
-        request_suspend(request);
-        return 0;
-    }
-    ticket->may_read = false;
-    uint64_t began_us = now_us();
-    ssize_t size = ticket->reader(request, position, out, size_max);
-    charge(&request->thread->admission, &ticket->step, began_us);
-    return size;
-}
-
-void admission_cancel(struct request *request)
-{
-    share_step_dequeue(&request->ticket.step);
-}
-
 bool admission_drop(struct request *request)
 {
     const struct share_step *step = &request->ticket.step;
@@ -177,36 +76,7 @@ bool admission_drop(struct request *request)
     return true;
 }
 
-/* ------------------------------------------------------------------ holding resources */
-
-bool admission_has_capacity(const struct request *request, enum share_resource resource)
-{
-    const struct share_client *client = request->ticket.step.client;
-    return client == NULL || share_has_capacity(client, resource);
-}
-
-void admission_hold(struct request *request, enum share_resource resource, uint64_t amount)
-{
-    struct admission_ticket *ticket = &request->ticket;
-    if (ticket->step.client == NULL) return;
-    uint64_t held = ticket->held[resource];
-    if (amount > held) share_acquire(ticket->step.client, resource, amount - held);
-    if (amount < held) share_return(ticket->step.client, resource, held - amount);
-    ticket->held[resource] = amount;
-}
-
-void admission_hold_response(struct request *request, uint64_t bytes)
-{
-    admission_hold(request, SHARE_RESPONSE_BYTES, MIN(bytes, RESPONSE_BYTES_MAX));
-}
-
-void admission_leave(struct request *request)
-{
-    admission_cancel(request);
-    for (enum share_resource resource = 0; resource < SHARE_RESOURCES; resource++)
-        admission_hold(request, resource, 0);
-    request->ticket.step.client = NULL;
-}
+/* ------------------------------------------------------------------ entering */
 
 static bool is_anonymous(const struct caller *caller)
 {
@@ -266,7 +136,8 @@ void admission_enter(struct request *request)
                                         [SHARE_UNAUTHENTICATED] = "unauthenticated requests"};
     const struct caller *caller = &request->caller;
     struct http_connection *connection = connections_find(request->connection);
-    admission_leave(request); /* it was counted by its address if it has waited in auth_enter */
+    request_release_share(
+        request); /* it was counted by its address if it has waited in auth_enter */
     connection->is_reserved = is_cluster_traffic(request);
     if (connection->is_reserved) return;
 
@@ -286,8 +157,8 @@ void admission_enter(struct request *request)
         admission_refuse(request, "bytes in request bodies");
     } else {
         request->ticket.step = (struct share_step){.client = client, .data = request};
-        admission_hold(request, kind, 1);
-        admission_hold(request, SHARE_BODY_BYTES, bytes);
+        request_hold(request, kind, 1);
+        request_hold(request, SHARE_BODY_BYTES, bytes);
         connection->is_provisional = is_public || kind == SHARE_UNAUTHENTICATED;
     }
 }

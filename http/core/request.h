@@ -8,18 +8,20 @@
 
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/waiters.h"
-#include "http/auth/auth.h"
-#include "http/core/admission.h"
+#include "http/core/request_share.h"
+#include "http/core/routing.h"
 #include "http/core/sharing.h"
 #include "http/core/slices.h"
 #include "http/core/target.h"
-#include "http/routes.h"
 #include "lib/model/fault.h"
+#include "lib/model/limits.h"
 #include "lib/model/manifest/documents.h"
 #include "lib/tls/identity.h"
+#include "raft_fsm/store/access.h"
 #include <cjson/cJSON.h>
 #include <glib.h>
 #include <microhttpd.h>
+#include <netinet/in.h>
 #include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -32,6 +34,7 @@ struct batch_item;
 struct request;
 typedef void (*write_done)(struct request *request, struct apply_result *result);
 enum wake_reason { WAKE_EVENT, WAKE_TIME };
+typedef void request_woken(struct request *request, enum wake_reason reason);
 
 /* The phases only advance. A member of a batch goes from the first straight to the last. */
 enum request_phase {
@@ -39,6 +42,32 @@ enum request_phase {
     REQUEST_AUTHENTICATING, /* auth_enter has neither admitted nor refused the caller yet */
     REQUEST_RECEIVING,      /* the body is being read */
     REQUEST_HANDLING        /* nothing more is read; the response is being prepared or sent */
+};
+
+/* Who has sent the request. auth/ fills it in. */
+struct caller {
+    Brood__Token__Kind kind;
+    char name[LIMIT_CHILD_NAME_SIZE + 8]; /* as in Brood__Caller */
+    char from[INET6_ADDRSTRLEN];
+    bool proxied;                /* a trusted proxy has passed the request on */
+    char hash[TOKEN_HASH_SIZE];  /* of its token; "": it has given none */
+    struct token_record *record; /* NULL: it has no valid token */
+    const Brood__Token *rules;   /* for raft_fsm/store/access.h: the token, if it is a user's */
+    bool is_child;               /* its token comes from a spec's `api` */
+    bool by_local_token;         /* which no other server knows */
+    char *authorization; /* the Authorization header, or what its session stands for; may be NULL */
+    const char *session_key;     /* NULL: it does not use a browser's session */
+    uint64_t session_expires_ms; /* since 1970 */
+
+    bool admitted;
+    bool confirmed;       /* the leader knows its token */
+    bool audited;         /* its audit line is written, or another server writes it */
+    struct fault *denial; /* replaces any response; NULL: none */
+    /* Set with `admitted`. Called whenever the request has locked the state, and may set `denial`.
+     */
+    void (*watch)(struct request *request, const struct state *state);
+    /* Sees each fault that becomes the response. May be NULL. */
+    void (*on_fault)(const struct request *request, const struct fault *fault);
 };
 
 /* How the body is received. */
@@ -60,7 +89,7 @@ struct request_read {
     uint64_t wait_ms;   /* the limit for either wait */
     bool confirmed;     /* a quorum has just confirmed that this server's state is current */
     /* Where a read that waits for a change continues: see reading_wait. */
-    void (*proceed)(struct request *request, enum wake_reason reason);
+    request_woken *proceed;
 };
 
 /* See request_write.h. */
@@ -97,7 +126,7 @@ struct request_suspension {
 /* Everything that can call back; request_stop_waiting cancels all of it. */
 struct request_wait {
     struct waiter waiter;
-    void (*woken)(struct request *request, enum wake_reason reason);
+    request_woken *woken;
     enum wake_reason reason;                 /* for `woken`, while that call is queued */
     struct pending_operation *operation;     /* work in another thread */
     struct client_call *call;                /* an HTTP request to the leader or to an agent */
@@ -108,9 +137,10 @@ struct request_wait {
 /* Forwarding in batches. At the leader, a carrier is the request that has brought a batch. Its
  * members share its connection, and are unknown to libmicrohttpd. */
 struct request_batch {
-    struct outgoing_batch *outgoing; /* at a follower; NULL: it waits for none */
-    struct request *carrier;         /* NULL: this is not a member */
-    const struct batch_item *item;   /* of a member */
+    struct outgoing_batch *outgoing;        /* at a follower; NULL: it waits for none */
+    void (*leave)(struct request *request); /* stops waiting for `outgoing` */
+    struct request *carrier;                /* NULL: this is not a member */
+    const struct batch_item *item;          /* of a member */
     void (*on_member_response)(struct request *carrier);
 };
 
@@ -142,6 +172,8 @@ struct request {
 
     /* Progress. */
     enum request_phase phase;
+    /* Starts its handling: once the body is complete, and again after a wait for a leader. */
+    void (*dispatch)(struct request *request);
     bool waited;              /* it has waited for an event or for another process */
     bool disconnected;        /* a stream ends when its content reader is called next */
     unsigned maybe_delivered; /* children that may have received its message */
@@ -164,24 +196,9 @@ struct request {
     char parsed[]; /* holds the strings of `target`, followed by `raw` */
 };
 
-/* The driver's callbacks (lib/httpd/driver.h); `cls` is the thread, `data` the request. */
-void *request_open(void *cls, const char *uri, struct MHD_Connection *connection);
-enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, const char *url,
-                               const char *method, const char *version, const char *upload,
-                               size_t *upload_size, void **state);
-void request_completed(void *cls, struct MHD_Connection *connection, void **state,
-                       enum MHD_RequestTerminationCode why);
-bool request_disconnected(void *data);
-
-/* Creates a member, for request_free. The carrier and `item` must outlive it. */
-struct request *request_new_member(struct request *carrier, const struct batch_item *item);
-/* Executes it. The carrier's on_member_response is called once, possibly before this returns. */
-void request_start_member(struct request *request);
-/* Cancels what the request waits for, counts and audits it, and frees it. */
-void request_free(struct request *request);
-
-/* Routes the request once its body is complete, and again after it has waited for a leader. */
-void request_dispatch(struct request *request);
+/* The value of a header or a query parameter; NULL: not given. */
+const char *request_header(const struct request *request, const char *name);
+const char *request_parameter(const struct request *request, const char *name);
 
 /* Attaches a handler's data, one at a time. It is freed when it is cleared or the request ends. */
 void request_set_data(struct request *request, void *data, GDestroyNotify data_free);
@@ -201,8 +218,6 @@ void request_read_unlock(struct request *request);
 /* Takes the read lock just to read the index. */
 uint64_t request_state_index(struct request *request);
 
-/* Sends a response that response.h has built. Takes ownership of `response`. */
-void request_respond(struct request *request, unsigned status, struct MHD_Response *response);
 /* Takes the place of a response when the handler has taken over the socket. The connection stays
  * suspended. `cancel` must release the socket; the connection is closed after that. */
 void request_upgrade(struct request *request);
@@ -211,8 +226,7 @@ void request_upgrade(struct request *request);
 void request_suspend(struct request *request);
 /* Lets libmicrohttpd serve the connection again, if it was suspended. */
 void request_resume(struct request *request);
-
-/* The server is closing: ends whatever the request waits for. */
-void request_abort(struct request *request);
+/* Only records the suspension and counts it for the thread; libmicrohttpd is not told. */
+void request_set_suspended(struct request *request, bool suspended, bool lingers);
 
 #endif

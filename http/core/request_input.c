@@ -1,6 +1,5 @@
 #include "http/core/request_input.h"
 
-#include "http/core/batch_format.h"
 #include "http/core/response.h"
 #include "lib/base/message.h"
 #include "lib/model/human.h"
@@ -10,18 +9,7 @@
 
 #include <string.h>
 
-/* ------------------------------------------------------------------ headers and parameters */
-
-const char *request_header(const struct request *request, const char *name)
-{
-    if (request->batch.item != NULL) return batch_item_header(request->batch.item, name);
-    return MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, name);
-}
-
-const char *request_parameter(const struct request *request, const char *name)
-{
-    return target_parameter(&request->target, name);
-}
+/* ------------------------------------------------------------------ parameters */
 
 bool request_flag(struct request *request, const char *name, bool *value)
 {

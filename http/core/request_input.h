@@ -1,12 +1,8 @@
-/* request_input.h — reads the headers, query parameters and body of a request. HTTP thread only. */
+/* request_input.h — validates the query parameters and the body of a request. HTTP thread only. */
 #ifndef BROOD_HTTP_CORE_REQUEST_INPUT_H
 #define BROOD_HTTP_CORE_REQUEST_INPUT_H
 
 #include "http/core/request.h"
-
-/* The value of a header; NULL: not given. */
-const char *request_header(const struct request *request, const char *name);
-const char *request_parameter(const struct request *request, const char *name);
 
 /* Reads an RFC 3339 time as milliseconds since 1970; `*at_ms` is unchanged if the parameter is
  * absent. Returns false after responding with a problem. */

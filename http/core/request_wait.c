@@ -1,11 +1,10 @@
 #include "http/core/request_wait.h"
 
-#include "http/forward/batch_sender.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 
 static void call_woken(struct request *request)
 {
-    void (*woken)(struct request *, enum wake_reason) = request->wait.woken;
+    request_woken *woken = request->wait.woken;
     request->wait.woken = NULL;
     woken(request, request->wait.reason);
 }
@@ -23,21 +22,65 @@ static bool has_costly_steps(const struct request *request)
 void request_wake(struct request *request, enum wake_reason reason)
 {
     request->wait.reason = reason;
-    if (has_costly_steps(request)) admission_run(request, call_woken);
+    if (has_costly_steps(request)) request_run(request, call_woken);
     else call_woken(request);
 }
 
-void request_wait(struct request *request,
-                  void (*woken)(struct request *request, enum wake_reason reason))
+static void on_wait_timer(uv_timer_t *timer);
+
+void request_wake_all(GPtrArray *woken, enum wake_reason reason)
+{
+    EACH_POINTER (struct waiter, waiter, woken)
+        request_wake(waiter->data, reason);
+    g_ptr_array_set_size(woken, 0);
+}
+
+void request_arm_timer(struct http_thread *thread)
+{
+    uint64_t deadline_ms = waiters_deadline_ms(thread->waiters);
+    uint64_t now_ms = uv_now(&thread->loop);
+
+    if (deadline_ms == UINT64_MAX) {
+        uv_timer_stop(&thread->wait_timer);
+    } else {
+        uv_timer_start(&thread->wait_timer, on_wait_timer,
+                       deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
+    }
+}
+
+static void on_wait_timer(uv_timer_t *timer)
+{
+    struct http_thread *thread = timer->data;
+    g_autoptr(GPtrArray) woken = g_ptr_array_new();
+
+    waiters_wake_due(thread->waiters, uv_now(&thread->loop), woken);
+    request_wake_all(woken, WAKE_TIME);
+    request_arm_timer(thread);
+}
+
+void request_wait(struct request *request, request_woken *woken)
 {
     g_assert(woken != NULL);
     /* The new wait replaces one that has fired but is still queued. */
-    if (!request->response.streaming && request->ticket.run == call_woken)
-        admission_cancel(request);
+    if (!request->response.streaming && request->ticket.run == call_woken) request_dequeue(request);
     request->wait.woken = woken;
     request->waited = true;
     waiters_add(request->thread->waiters, &request->wait.waiter);
-    http_thread_arm_waiters(request->thread);
+    request_arm_timer(request->thread);
+}
+
+void request_wait_until(struct request *request, uint64_t deadline_ms, request_woken *woken)
+{
+    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
+    request->wait.waiter.deadline_ms = deadline_ms;
+    request_wait(request, woken);
+}
+
+void request_pause(struct request *request, uint64_t pause_ms, request_woken *woken)
+{
+    uint64_t deadline_ms = http_thread_now_ms(request->thread) + pause_ms;
+    if (pause_ms >= 2 * WAIT_GRID_MS) deadline_ms -= deadline_ms % WAIT_GRID_MS;
+    request_wait_until(request, deadline_ms, woken);
 }
 
 static void free_operation(struct pending_operation *pending)
@@ -58,7 +101,7 @@ void request_finish_operation(struct pending_operation *pending)
     struct request *request = pending->request;
     pending->is_back = true;
     if (request == NULL) free_operation(pending);
-    else if (has_costly_steps(request)) admission_run(request, call_finished);
+    else if (has_costly_steps(request)) request_run(request, call_finished);
     else call_finished(request);
 }
 
@@ -121,12 +164,12 @@ void request_stop_waiting(struct request *request)
 {
     waiters_remove(request->thread->waiters, &request->wait.waiter);
     request->wait.woken = NULL;
-    if (!request->response.streaming) admission_cancel(request);
+    if (!request->response.streaming) request_dequeue(request);
     struct pending_operation *pending = g_steal_pointer(&request->wait.operation);
     if (pending != NULL && pending->is_back) free_operation(pending);
     else if (pending != NULL) pending->request = NULL;
     request_cancel_call(request);
-    batch_leave(request);
+    if (request->batch.outgoing != NULL) request->batch.leave(request);
     if (request->wait.cancel != NULL) {
         void (*cancel)(struct request *) = request->wait.cancel;
         request->wait.cancel = NULL;

@@ -6,11 +6,22 @@
 
 /* Waits for `request->wait.waiter.interest` (with .after and .deadline_ms set), then calls `woken`.
  */
-void request_wait(struct request *request,
-                  void (*woken)(struct request *request, enum wake_reason reason));
+void request_wait(struct request *request, request_woken *woken);
+/* Calls `woken` at this time of the loop; sooner if the client disconnects, or events are missed.
+ */
+void request_wait_until(struct request *request, uint64_t deadline_ms, request_woken *woken);
+/* Long waits end on a grid: libmicrohttpd walks all suspended connections whenever one is resumed.
+ */
+#define WAIT_GRID_MS 50
+/* The same after `pause_ms`, which is shortened to end on the grid if it is long. */
+void request_pause(struct request *request, uint64_t pause_ms, request_woken *woken);
 
 /* For the thread: the request's waiter has fired. Calls `woken` in the client's turn. */
 void request_wake(struct request *request, enum wake_reason reason);
+/* The same for each waiter in `woken`, which is emptied. */
+void request_wake_all(GPtrArray *woken, enum wake_reason reason);
+/* For the thread: the next deadline of its waiters may have moved. */
+void request_arm_timer(struct http_thread *thread);
 /* For the thread: the operation has come back. Takes ownership of it, and calls its `finished`. */
 void request_finish_operation(struct pending_operation *pending);
 

@@ -1,8 +1,7 @@
 #include "http/core/response.h"
 
-#include "http/auth/sender.h"
 #include "http/core/request_input.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/decimal.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
@@ -75,6 +74,29 @@ static char *indent_if_pretty(const struct request *request, char *text)
     return json_text_indent(compact, strlen(compact), &(size_t){0});
 }
 
+void response_send(struct request *request, unsigned status, struct MHD_Response *response)
+{
+    g_assert(request->response.handle == NULL);
+    if (request->caller.denial != NULL && !request->response.streaming) {
+        g_autofree struct fault *denial = g_steal_pointer(&request->caller.denial);
+        MHD_destroy_response(response);
+        request->caller.admitted = false;
+        request->response.etag = 0;
+        response_fault(request, denial);
+        return;
+    }
+    request_dequeue(request);
+    request->response.status = status;
+    request->response.handle = response;
+    if (request->batch.carrier == NULL) {
+        request_resume(request);
+        return;
+    }
+    /* The other members must not wait for this response to be sent, because it waits for them. */
+    request_hold_response(request, 0);
+    request->batch.carrier->batch.on_member_response(request->batch.carrier);
+}
+
 static void finish(struct request *request, unsigned status, const char *type,
                    struct MHD_Response *response)
 {
@@ -85,7 +107,7 @@ static void finish(struct request *request, unsigned status, const char *type,
         MHD_add_response_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
                                 "Bearer realm=\"brood\"");
     response_add_headers(request, response);
-    request_respond(request, status, response);
+    response_send(request, status, response);
 }
 
 static enum MHD_Result copy_header(void *response, enum MHD_ValueKind kind, const char *name,
@@ -117,7 +139,7 @@ void response_empty(struct request *request, unsigned status)
 void response_text(struct request *request, unsigned status, const char *type, char *text)
 {
     size_t size = strlen(text);
-    admission_hold_response(request, size);
+    request_hold_response(request, size);
     request->response.text = text;
     finish(request, status, type,
            MHD_create_response_from_buffer_with_free_callback(size, text, g_free));
@@ -127,7 +149,7 @@ void response_shared_json(struct request *request, GBytes *body)
 {
     size_t size;
     const void *text = g_bytes_get_data(body, &size);
-    admission_hold_response(request, size);
+    request_hold_response(request, size);
     finish(request, MHD_HTTP_OK, "application/json",
            MHD_create_response_from_buffer_with_free_callback_cls(
                size, (void *)text, (GDestroyNotify)g_bytes_unref, g_bytes_ref(body)));
@@ -214,7 +236,7 @@ void response_stream(struct request *request, const char *type, size_t block_siz
     request->response.streaming = request->waited = true;
     request->ticket.reader = reader;
     struct MHD_Response *response = MHD_create_response_from_callback(
-        MHD_SIZE_UNKNOWN, block_size, admission_read_stream, request, NULL);
+        MHD_SIZE_UNKNOWN, block_size, request_read_stream, request, NULL);
     /* Otherwise nginx holds the stream back until a buffer is full. */
     MHD_add_response_header(response, "X-Accel-Buffering", "no");
     finish(request, MHD_HTTP_OK, type, response);
@@ -236,7 +258,7 @@ void response_problem_document(struct request *request, Brood__Problem problem)
 
 bool response_fault(struct request *request, const struct fault *fault)
 {
-    sender_record_refusal(request, fault);
+    if (request->caller.on_fault != NULL) request->caller.on_fault(request, fault);
     response_problem_document(request, problem_from_fault(fault));
     return false;
 }
@@ -284,7 +306,7 @@ void response_refusal(struct request *request, const struct apply_result *result
     Brood__Problem problem = problem_from_fault(&result->fault);
     Brood__JsonValue object = BROOD__JSON_VALUE__INIT;
 
-    sender_record_refusal(request, &result->fault);
+    if (request->caller.on_fault != NULL) request->caller.on_fault(request, &result->fault);
     if (result->fault.code == FAULT_THROTTLED) count_throttled(request);
     if (result->child != NULL) {
         struct child_view view =

@@ -50,7 +50,9 @@ bool response_problem(struct request *request, enum fault_code code, const char 
  * false. */
 bool response_diagnostics(struct request *request, const GArray *diagnostics);
 
-/* Adds the headers that every response has; for callers of request_respond. */
+/* Sends a response that the caller has built. Takes ownership of `response`. */
+void response_send(struct request *request, unsigned status, struct MHD_Response *response);
+/* Adds the headers that every response has; for callers of response_send. */
 void response_add_headers(struct request *request, struct MHD_Response *response);
 
 /* Replaces a stream by an empty body, for HEAD. libmicrohttpd 0.9.75 would send a final chunk,

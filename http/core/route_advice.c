@@ -1,5 +1,4 @@
 #include "http/core/route_advice.h"
-#include "http/routes.h"
 #include "lib/model/nearest.h"
 #include <glib.h>
 #include <string.h>
@@ -51,19 +50,20 @@ static bool is_misspelling_of(const struct target *target, const char *pattern)
 }
 
 /* Returns the route that the target probably means, or NULL. */
-static const char *guess_route(const struct target *target)
+static const char *guess_route(const struct route_list *routes, const struct target *target)
 {
     const char *arguments[TARGET_ARGUMENTS];
     for (size_t i = 0; i < G_N_ELEMENTS(guesses); i++)
         if (target_matches(target, guesses[i].pattern, arguments)) return guesses[i].meant;
-    for (size_t i = 0; i < route_count; i++)
-        if (is_misspelling_of(target, routes[i].pattern)) return routes[i].pattern;
+    for (size_t i = 0; i < routes->count; i++)
+        if (is_misspelling_of(target, routes->rows[i].pattern)) return routes->rows[i].pattern;
     return NULL;
 }
 
-bool route_advice_not_found(const struct target *target, const char *raw, struct fault *fault)
+bool route_advice_not_found(const struct route_list *routes, const struct target *target,
+                            const char *raw, struct fault *fault)
 {
-    const char *meant = guess_route(target);
+    const char *meant = guess_route(routes, target);
     if (meant != NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "", "route '%.100s' not found; use %s", raw,
                          meant);
@@ -74,7 +74,7 @@ bool route_advice_not_found(const struct target *target, const char *raw, struct
 }
 
 /* Whether the target is a list whose items are created by a PUT on their names. */
-static bool has_named_items(const struct target *target)
+static bool has_named_items(const struct route_list *routes, const struct target *target)
 {
     if (target->segment_count == TARGET_SEGMENTS) return false;
     struct target item = *target;
@@ -82,16 +82,16 @@ static bool has_named_items(const struct target *target)
     const struct route *route;
     const char *arguments[TARGET_ARGUMENTS];
     char allow[64];
-    return routes_find(HTTP_PUT, &item, &route, arguments, allow) == ROUTE_FOUND;
+    return routes_find(routes, HTTP_PUT, &item, &route, arguments, allow) == ROUTE_FOUND;
 }
 
-bool route_advice_not_allowed(const struct target *target, const char *method, const char *allow,
-                              struct fault *fault)
+bool route_advice_not_allowed(const struct route_list *routes, const struct target *target,
+                              const char *method, const char *allow, struct fault *fault)
 {
     bool creates = strcmp(method, "POST") == 0 || strcmp(method, "PUT") == 0;
     return fault_set(fault, FAULT_NOT_ALLOWED, "", "%s is not allowed here; use %s%s", method,
                      allow,
-                     creates && has_named_items(target)
+                     creates && has_named_items(routes, target)
                          ? ". To create an item, add /NAME to the path, and use PUT"
                          : "");
 }

@@ -1,9 +1,6 @@
 #include "http/core/sharing.h"
 
-#include "http/core/request_input.h"
-#include "http/core/response.h"
-#include "http/handling/reading.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 
@@ -11,7 +8,6 @@
 
 #define KEPT_BYTES ((size_t)8 * 1024 * 1024)
 #define KEPT_MS 2000 /* a rollout includes log tails, which change without the state */
-#define RETRY_MS 10  /* while another request is rendering */
 
 struct rendering {
     const struct request *renderer; /* of the next body, or NULL */
@@ -77,9 +73,20 @@ static struct rendering *find(const struct request *request)
     return g_hash_table_lookup(request->thread->renderings.by_key, request->sharing.key);
 }
 
-static void share_or_render(struct request *request, enum wake_reason reason)
+void sharing_enter(struct request *request)
 {
-    (void)reason;
+    if (!may_share(request)) return;
+    struct renderings *renderings = &request->thread->renderings;
+    if (renderings->by_key == NULL)
+        renderings->by_key = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, rendering_free);
+    sharing_leave(request);
+    request->sharing.key = key_of(request);
+    request->sharing.index = request_state_index(request);
+}
+
+enum sharing_step sharing_next(struct request *request, GBytes **body)
+{
+    if (request->sharing.key == NULL) return SHARING_RENDER;
     struct rendering *rendering = find(request);
     if (rendering != NULL && rendering->body != NULL &&
         rendering->index >= request->sharing.index &&
@@ -87,17 +94,15 @@ static void share_or_render(struct request *request, enum wake_reason reason)
         request_state_index(request); /* checks the token and its scope again */
         request->response.shown_index = rendering->index;
         request->response.etag = rendering->etag;
-        response_shared_json(request, rendering->body);
-        return;
+        *body = rendering->body;
+        return SHARING_REUSE;
     }
     /* A renderer that has responded without offering a body has failed. */
     if (rendering != NULL && rendering->renderer != NULL &&
         rendering->renderer->response.status == 0) {
         /* Another client's request may be far back in its queue. */
         bool is_own = rendering->renderer->ticket.step.client == request->ticket.step.client;
-        if (is_own) reading_pause(request, RETRY_MS, share_or_render);
-        else request->route->handle(request);
-        return;
+        return is_own ? SHARING_WAIT : SHARING_RENDER;
     }
     struct renderings *renderings = &request->thread->renderings;
     if (rendering == NULL) {
@@ -105,22 +110,7 @@ static void share_or_render(struct request *request, enum wake_reason reason)
         g_hash_table_insert(renderings->by_key, g_strdup(request->sharing.key), rendering);
     }
     rendering->renderer = request;
-    request->route->handle(request);
-}
-
-void sharing_handle(struct request *request)
-{
-    if (!may_share(request)) {
-        request->route->handle(request);
-        return;
-    }
-    struct renderings *renderings = &request->thread->renderings;
-    if (renderings->by_key == NULL)
-        renderings->by_key = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, rendering_free);
-    sharing_leave(request);
-    request->sharing.key = key_of(request);
-    request->sharing.index = request_state_index(request);
-    share_or_render(request, WAKE_EVENT);
+    return SHARING_RENDER;
 }
 
 static gboolean is_finished(void *key, void *value, void *data)

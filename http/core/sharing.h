@@ -24,8 +24,13 @@ struct sharing {
     uint64_t index; /* the oldest index that it accepts */
 };
 
-/* Responds to a read with another request's rendering, or else calls the route's handler. */
-void sharing_handle(struct request *request);
+enum sharing_step { SHARING_RENDER, SHARING_WAIT, SHARING_REUSE };
+
+/* Lets a read that is about to be answered take part, if it may. */
+void sharing_enter(struct request *request);
+/* Returns whether to call the handler, to ask again soon, or to respond with the borrowed `*body`.
+ * In the last case, it has set the index and the ETag of the response. */
+enum sharing_step sharing_next(struct request *request, GBytes **body);
 /* Offers the JSON body of a 200 response to other requests. May take a reference to it. */
 void sharing_offer(struct request *request, GBytes *body);
 /* Must be called when any request ends. */

@@ -1,8 +1,8 @@
 #include "http/core/slices.h"
 
+#include "http/core/request_wait.h"
 #include "http/core/response.h"
-#include "http/handling/reading.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include "lib/base/clock.h"
 #include "lib/model/json/json_text.h"
 
@@ -23,7 +23,7 @@ static void run_slice(struct request *request)
         if (clock_read_ms(CLOCK_THREAD_CPUTIME_ID) < end_ms) continue;
         bool waited = request->waited;
         /* Before version 1.45, libuv runs a timer of 0 ms without polling first. */
-        reading_pause(request, 1, resume);
+        request_pause(request, 1, resume);
         request->waited = waited; /* this pause counts towards its duration in the metrics */
         return;
     }
@@ -90,8 +90,7 @@ void slices_respond(struct request *request, const char *type, slices_writer *wr
     request_read_unlock(request);
     /* A denial replaces an ordinary response, but not a stream. */
     if (slices->write != NULL && request->caller.denial == NULL) {
-        admission_hold_response(request,
-                                slices->buffer->allocated_len + children * BYTES_PER_CHILD);
+        request_hold_response(request, slices->buffer->allocated_len + children * BYTES_PER_CHILD);
         response_stream(request, type, PIECE_BYTES, read_body);
         return;
     }

@@ -1,7 +1,7 @@
 #include "http/forward/batch_sender.h"
 
+#include "http/core/thread_state.h"
 #include "http/forward/forward.h"
-#include "http/http_thread.h"
 #include "lib/base/handles.h"
 #include "lib/model/limits.h"
 
@@ -110,6 +110,15 @@ static struct outgoing_batch *batch_for(const struct request *request)
     return batch;
 }
 
+static void leave_batch(struct request *request)
+{
+    struct outgoing_batch *batch = g_steal_pointer(&request->batch.outgoing);
+    for (unsigned i = 0; i < batch->count; i++)
+        if (batch->members[i].request == request) batch->members[i].request = NULL;
+    batch->waiting_count--;
+    if (batch->waiting_count == 0 && batch->body != NULL) close_batch(batch);
+}
+
 void batch_send(struct request *request, const struct batch_item *item, batch_done *done)
 {
     struct outgoing_batch *batch = batch_for(request);
@@ -119,15 +128,6 @@ void batch_send(struct request *request, const struct batch_item *item, batch_do
     batch->count++;
     batch->waiting_count++;
     request->batch.outgoing = batch;
+    request->batch.leave = leave_batch;
     if (!has_capacity(batch)) uv_timer_start(&batch->timer, transmit, 0, 0);
-}
-
-void batch_leave(struct request *request)
-{
-    struct outgoing_batch *batch = g_steal_pointer(&request->batch.outgoing);
-    if (batch == NULL) return;
-    for (unsigned i = 0; i < batch->count; i++)
-        if (batch->members[i].request == request) batch->members[i].request = NULL;
-    batch->waiting_count--;
-    if (batch->waiting_count == 0 && batch->body != NULL) close_batch(batch);
 }

@@ -18,9 +18,7 @@ typedef void batch_done(struct request *request, const struct batch_item *respon
 /* Whether the request is a client's small write that waits for nothing but its commit. */
 bool batch_accepts(const struct request *request);
 /* Sends a copy of `item` to the current leader within a few milliseconds. Calls `done` once, from
- * the loop, unless batch_leave comes first. */
+ * the loop, unless request_stop_waiting comes first; the write may then still be sent. */
 void batch_send(struct request *request, const struct batch_item *item, batch_done *done);
-/* Stops waiting for the response, if the request is in a batch. The write may still be sent. */
-void batch_leave(struct request *request);
 
 #endif

@@ -1,13 +1,11 @@
 #include "http/forward/forward.h"
 
-#include "http/api/handlers.h"
-#include "http/auth/sender.h"
+#include "http/core/admission.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/forward/batch_sender.h"
-#include "http/handling/reading.h"
-#include "http/http_thread.h"
 #include "lib/base/decimal.h"
 #include "lib/base/origin.h"
 #include "lib/base/threads/resolver.h"
@@ -30,7 +28,7 @@ struct forwarded {
 
 static const char *const request_headers[] = {
     "Accept",        "Content-Type",        "If-Match",        "If-None-Match", "Idempotency-Key",
-    "Authorization", FOREIGN_AGENTS_HEADER, CLIENT_ERA_HEADER,
+    "Authorization", CLIENT_CLUSTER_HEADER, CLIENT_ERA_HEADER,
 };
 static const char *const response_headers[] = {
     "Content-Type",
@@ -71,7 +69,7 @@ static struct MHD_Response *relayed_response_new(struct request *request, const 
 {
     char *copy = g_memdup2(text, size + 1);
     request->response.text = copy;
-    admission_hold_response(request, size);
+    request_hold_response(request, size);
     return MHD_create_response_from_buffer_with_free_callback(size, copy, g_free);
 }
 
@@ -92,7 +90,7 @@ static void relay_response(struct request *request, const struct call_response *
         g_strstrip(value);
         MHD_add_response_header(response, name, *value == '\0' ? " " : value);
     }
-    request_respond(request, received->status, response);
+    response_send(request, received->status, response);
 }
 
 static void free_forwarded(void *data)
@@ -112,7 +110,7 @@ static bool streams_body(const struct request *request)
 static void poll_leader(struct request *request, enum wake_reason reason)
 {
     (void)reason; /* it polls */
-    request_dispatch(request);
+    request->dispatch(request);
 }
 
 /* Waits out an election instead of failing the request. Only for a request that has not been sent,
@@ -126,17 +124,14 @@ static bool wait_for_leader(struct request *request)
     if (request->wait.leader_by_ms == 0) request->wait.leader_by_ms = now_ms + LEADER_MS;
     if (now_ms >= request->wait.leader_by_ms) return false;
     request_clear_data(request);
-    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
     uint64_t waited_ms = now_ms + LEADER_MS - request->wait.leader_by_ms;
-    request->wait.waiter.deadline_ms = now_ms + CLAMP(waited_ms / 8, 1, LEADER_POLL_MS);
-    request_wait(request, poll_leader);
+    request_wait_until(request, now_ms + CLAMP(waited_ms / 8, 1, LEADER_POLL_MS), poll_leader);
     return true;
 }
 
-/* A blob is named by its content, so pushing it twice does no harm. */
 static bool is_repeatable(const struct request *request)
 {
-    return request->method == HTTP_GET || request->route->receive == blobs_receive;
+    return request->method == HTTP_GET || request->route->is_repeatable;
 }
 
 static void on_not_executed(struct request *request, const char *error)
@@ -196,7 +191,7 @@ static void relay_item(struct request *request, const struct batch_item *item)
     EACH_IN (const struct batch_header, header, item->headers, item->header_count)
         if (is_relayed(header->name))
             MHD_add_response_header(response, header->name, header->value);
-    request_respond(request, (unsigned)status, response);
+    response_send(request, (unsigned)status, response);
 }
 
 static void on_batch_done(struct request *request, const struct batch_item *item,
@@ -262,7 +257,7 @@ static GPtrArray *headers_for_leader(struct request *request, bool as_server)
             headers, g_strdelimit(g_strconcat(request_headers[i], ": ", value, NULL), "\r\n", ' '));
     }
     g_ptr_array_add(headers, g_strconcat("X-Request-Id: ", request->id, NULL));
-    g_ptr_array_add(headers, g_strconcat(AUTH_FROM_HEADER ": ", request->caller.from, NULL));
+    g_ptr_array_add(headers, g_strconcat(FORWARD_FROM_HEADER ": ", request->caller.from, NULL));
     add_number(headers, "X-Brood-Forwarded", request->thread->server->options.server_id);
     add_number(headers, TERM_HEADER, http_thread_status(request->thread)->term);
     add_number(headers, FORWARD_WAITED_HEADER, request_age_ms(request));
@@ -272,7 +267,7 @@ static GPtrArray *headers_for_leader(struct request *request, bool as_server)
         add_number(headers, FORWARD_TAKEN_HEADER, request->write.taken_index);
     if (sender.role != TLS_NOBODY) {
         g_autofree char *certificate = tls_identity_format(&sender);
-        g_ptr_array_add(headers, g_strconcat(SENDER_CERTIFICATE_HEADER ": ", certificate, NULL));
+        g_ptr_array_add(headers, g_strconcat(FORWARD_CERTIFICATE_HEADER ": ", certificate, NULL));
     }
     g_ptr_array_add(headers, NULL);
     return headers;
@@ -414,7 +409,7 @@ void forward_on_leader(struct http_thread *thread)
         request_cancel_call(request);
         request_clear_data(request);
         request->wait.leader_by_ms = 0;
-        request_dispatch(request);
+        request->dispatch(request);
     }
 }
 
@@ -427,7 +422,7 @@ static void redirect(struct request *request, const char *leader)
 
     MHD_add_response_header(response, MHD_HTTP_HEADER_LOCATION, location);
     response_add_headers(request, response);
-    request_respond(request, MHD_HTTP_TEMPORARY_REDIRECT, response);
+    response_send(request, MHD_HTTP_TEMPORARY_REDIRECT, response);
 }
 
 /* Was it forwarded in another term? TCP keeps what a follower sent to a leader that is cut off, and
@@ -474,7 +469,7 @@ void forward_unconfirmed_read(struct request *request)
                          "no quorum has confirmed that this server is the leader");
     } else if (request->route->cannot_forward && another_leads(request)) {
         if (!status->failed && request_age_ms(request) < CATCH_UP_MS) {
-            reading_pause(request, LEADER_POLL_MS, poll_leader);
+            request_pause(request, LEADER_POLL_MS, poll_leader);
             return;
         }
         response_problem(request, FAULT_UNAVAILABLE, "",

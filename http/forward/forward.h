@@ -10,6 +10,8 @@
 #define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"    /* by the client, before it was forwarded */
 #define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index"   /* request.taken_index */
 #define FORWARD_STORED_HEADER "X-Brood-Stored-Bytes" /* request.stored_bytes */
+#define FORWARD_FROM_HEADER "X-Brood-From"           /* the client's address */
+#define FORWARD_CERTIFICATE_HEADER "X-Brood-Certificate" /* its own, by tls_identity_format */
 
 /* For every request that needs the leader. False: this server leads, and the caller handles
  * the request. True: the request was forwarded, redirected (?redirect) or refused with 503, or it

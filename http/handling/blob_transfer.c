@@ -1,6 +1,6 @@
 #include "http/handling/blob_transfer.h"
 #include "http/core/request_wait.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 
 static void transfer_free(void *data)
 {

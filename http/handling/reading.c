@@ -3,15 +3,15 @@
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/forward/forward.h"
-#include "http/http_thread.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys.h"
 
 #define WAIT_DEFAULT_MS 30000
-#define GRID_MS 50
+#define SHARING_RETRY_MS 10 /* while another request is rendering */
 
 /* ------------------------------------------------------------------ an index that was lost */
 
@@ -81,8 +81,7 @@ static void on_confirmed(struct request *request, struct operation *operation)
     }
 }
 
-void reading_confirm(struct request *request,
-                     void (*then)(struct request *request, enum wake_reason reason))
+void reading_confirm(struct request *request, request_woken *then)
 {
     if (!is_linearizable(request)) {
         then(request, WAKE_EVENT);
@@ -107,8 +106,7 @@ static void on_wait_over(struct request *request, enum wake_reason reason)
     request->read.proceed(request, reason);
 }
 
-void reading_wait(struct request *request,
-                  void (*woken)(struct request *request, enum wake_reason reason))
+void reading_wait(struct request *request, request_woken *woken)
 {
     if (!is_linearizable(request)) {
         request_wait(request, woken);
@@ -138,27 +136,15 @@ void reading_tick(struct http_thread *thread)
 /* ------------------------------------------------------------------ blocking queries */
 
 /* Adds up to 1/16, so that clients that began together do not all repeat their requests together.
- * Within that, long waits end on a grid: libmicrohttpd walks all suspended connections whenever one
- * is resumed.
- */
+ * Within that, long waits end on the grid. */
 static uint64_t deadline_ms_of(struct request *request)
 {
     uint64_t spread_ms = request->read.wait_ms / 16;
     uint64_t end_ms = http_thread_now_ms(request->thread) + request->read.wait_ms;
     uint64_t share = g_str_hash(request->id) % 256;
-    if (spread_ms < 2 * GRID_MS) return end_ms + spread_ms * share / 256;
-    end_ms += (spread_ms - GRID_MS) * share / 256;
-    return end_ms + GRID_MS - end_ms % GRID_MS;
-}
-
-void reading_pause(struct request *request, uint64_t pause_ms,
-                   void (*then)(struct request *request, enum wake_reason reason))
-{
-    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->wait.waiter.deadline_ms = http_thread_now_ms(request->thread) + pause_ms;
-    if (pause_ms >= 2 * GRID_MS)
-        request->wait.waiter.deadline_ms -= request->wait.waiter.deadline_ms % GRID_MS;
-    request_wait(request, then);
+    if (spread_ms < 2 * WAIT_GRID_MS) return end_ms + spread_ms * share / 256;
+    end_ms += (spread_ms - WAIT_GRID_MS) * share / 256;
+    return end_ms + WAIT_GRID_MS - end_ms % WAIT_GRID_MS;
 }
 
 bool reading_interest(struct request *request, struct waiter_interest *interest)
@@ -169,6 +155,17 @@ bool reading_interest(struct request *request, struct waiter_interest *interest)
     return true;
 }
 
+static void share_or_render(struct request *request, enum wake_reason reason)
+{
+    (void)reason;
+    GBytes *body = NULL;
+    switch (sharing_next(request, &body)) {
+    case SHARING_RENDER: request->route->handle(request); break;
+    case SHARING_WAIT: request_pause(request, SHARING_RETRY_MS, share_or_render); break;
+    case SHARING_REUSE: response_shared_json(request, body); break;
+    }
+}
+
 static void show(struct request *request, enum wake_reason reason)
 {
     /* A server that is cut off sees no changes either. */
@@ -176,7 +173,8 @@ static void show(struct request *request, enum wake_reason reason)
         reading_confirm(request, show);
         return;
     }
-    sharing_handle(request);
+    sharing_enter(request);
+    share_or_render(request, reason);
 }
 
 /* Did an event after `index` match the interest? Assumes so if the ring no longer reaches back. */
@@ -296,7 +294,7 @@ static void block_after_index(struct request *request)
         request_read_unlock(request);
     }
     if (changed) {
-        sharing_handle(request);
+        show(request, WAKE_EVENT);
         return;
     }
     request->wait.waiter.after = request->read.index;

@@ -14,19 +14,14 @@
 void reading_begin(struct request *request);
 /* A route's `interest` that is its `waiter` and `topics`, for the name in the path if any. */
 bool reading_interest(struct request *request, struct waiter_interest *interest);
-/* Calls `then` after `pause_ms`; sooner if the client disconnects, or events are missed. */
-void reading_pause(struct request *request, uint64_t pause_ms,
-                   void (*then)(struct request *request, enum wake_reason reason));
 /* Calls `then` with WAKE_EVENT once this server has every write that was acknowledged before this
  * call; at once for a write or a ?stale read. If that cannot be confirmed, the request goes to
  * forward_unconfirmed_read instead. */
-void reading_confirm(struct request *request,
-                     void (*then)(struct request *request, enum wake_reason reason));
+void reading_confirm(struct request *request, request_woken *then);
 /* As request_wait, for a change of the state. If this server stops receiving changes, a
  * linearizable read goes to forward_unconfirmed_read instead. That takes up to two ticks, so call
  * reading_confirm before concluding from WAKE_TIME that nothing has changed. */
-void reading_wait(struct request *request,
-                  void (*woken)(struct request *request, enum wake_reason reason));
+void reading_wait(struct request *request, request_woken *woken);
 /* Call every few seconds. Checks that this server keeps up with the leader while reads wait. */
 void reading_tick(struct http_thread *thread);
 

@@ -1,11 +1,12 @@
 #include "http/handling/request_write.h"
 
-#include "http/api/waiting.h"
+#include "http/auth/auth.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/forward/forward.h"
-#include "http/http_thread.h"
+#include "http/handling/wait_parameters.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/auth/secrets.h"
@@ -97,7 +98,7 @@ static void finish_write(struct request *request, struct apply_result *result)
 static void on_applied(struct request *request, struct operation *operation)
 {
     enum fault_code code = operation->result.fault.code;
-    admission_hold(request, SHARE_WRITES, 0);
+    request_hold(request, SHARE_WRITES, 0);
     auth_audit(request, code == FAULT_NONE ? "done" : fault_code_name(code),
                operation->result.index);
     finish_write(request, &operation->result);
@@ -248,7 +249,7 @@ void request_write(struct request *request, Brood__Command *command, write_done 
     if (request->dry_run) {
         try_write(request, command);
     } else {
-        admission_hold(request, SHARE_WRITES, write_units(command));
+        request_hold(request, SHARE_WRITES, write_units(command));
         proposals_submit(request->thread->plane->proposals,
                          request_start_operation(request, on_applied), command);
     }

@@ -1,7 +1,7 @@
 #include "http/handling/transfer_body.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include <string.h>
 
 #define BUFFER_BYTES (480u * 1024) /* plus one more read, still below a power of two */
@@ -148,7 +148,7 @@ void outbound_respond(struct request *request, struct operation *operation)
     }
     response_add_headers(request, response);
     request->response.streaming = !request->head;
-    request_respond(request, start > 0 ? MHD_HTTP_PARTIAL_CONTENT : MHD_HTTP_OK, response);
+    response_send(request, start > 0 ? MHD_HTTP_PARTIAL_CONTENT : MHD_HTTP_OK, response);
 }
 
 void outbound_clear(struct outbound *outbound)

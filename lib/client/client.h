@@ -30,6 +30,8 @@ void client_skip_verification(struct client *client);
 /* Later requests present the certificate chain in this file, with the usual key; or none if `path`
  * is NULL. Copies the path. The file is read for each new connection. */
 void client_set_certificate(struct client *client, const char *path);
+/* The request header in which an agent names its cluster. */
+#define CLIENT_CLUSTER_HEADER "X-Brood-Cluster"
 /* Later requests name this era of the cluster, so that servers of earlier eras refuse them with
  * FAULT_NO_LEADER. With 0, as at first, no server does. */
 #define CLIENT_ERA_HEADER "X-Brood-Era"

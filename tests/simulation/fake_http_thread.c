@@ -1,6 +1,6 @@
 #include "tests/simulation/fake_http_thread.h"
 #include "http/agents/evictor.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 
 uint64_t http_thread_now_ms(struct http_thread *thread)
 {

@@ -1,8 +1,9 @@
 /* blob_receive.c — the body of PUT /v1/blobs/{sum} goes to this server's disk. The request is
  * then forwarded to the leader without its body (blob_replicate.c). */
 #include "http/api/handlers.h"
+#include "http/core/thread_state.h"
+#include "http/handling/request_flow.h"
 #include "http/handling/transfer_body.h"
-#include "http/http_thread.h"
 #include "lib/client/summed_file.h"
 #include "lib/model/limits.h"
 #include <fcntl.h>

@@ -4,11 +4,11 @@
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/forward/forward.h"
 #include "http/handling/blob_transfer.h"
 #include "http/handling/reading.h"
 #include "http/handling/request_write.h"
-#include "http/http_thread.h"
 #include "lib/client/call.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/blobs.h"
@@ -149,7 +149,7 @@ static void watch_peers(struct request *request, enum wake_reason reason)
 {
     struct replication *replication = request->data;
     (void)reason;
-    reading_pause(request, POLL_MS, watch_peers);
+    request_pause(request, POLL_MS, watch_peers);
     EACH_IN (struct peer, peer, replication->peers, replication->peer_count) {
         peer->silent_polls = server_status_reaches(request->thread->plane->status, peer->id)
                                  ? 0

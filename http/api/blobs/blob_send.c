@@ -2,8 +2,8 @@
  */
 #include "http/api/handlers.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/handling/transfer_body.h"
-#include "http/http_thread.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/parameters.h"
 #include <errno.h>

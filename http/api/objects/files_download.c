@@ -2,9 +2,10 @@
  * advance, so after a failure the connection is closed without the last chunk. */
 #include "http/api/handlers.h"
 #include "http/api/objects/archive_transfer.h"
+#include "http/auth/auth.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/http_thread.h"
+#include "http/core/thread_state.h"
 #include <string.h>
 
 struct download {

@@ -2,10 +2,11 @@
 #include "http/api/objects/object_transfer.h"
 #include "http/api/handlers.h"
 #include "http/core/request_input.h"
+#include "http/core/request_wait.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/handling/reading.h"
 #include "http/handling/transfer_body.h"
-#include "http/http_thread.h"
 #include "lib/base/error.h"
 #include <sys/uio.h>
 #include <unistd.h>
@@ -221,7 +222,7 @@ static void check_complete(struct request *request, enum wake_reason reason)
     if (object_store_is_complete(request->thread->server->objects, index))
         response_empty(request, MHD_HTTP_NO_CONTENT);
     else if (request_age_ms(request) < COMPLETE_WAIT_MS && !request->disconnected)
-        reading_pause(request, COMPLETE_POLL_MS, check_complete);
+        request_pause(request, COMPLETE_POLL_MS, check_complete);
     else
         response_problem(request, FAULT_CONFLICT, "",
                          "this server is still copying versions of saved files");

@@ -48,15 +48,15 @@ START_TEST(every_route_is_described_and_nothing_else)
     const cJSON *path = NULL;
     size_t described = 0;
 
-    for (size_t i = 0; i < route_count; i++) {
-        ck_assert_msg(operation_of(&routes[i]) != NULL, "%s %s", http_method_name(routes[i].method),
-                      routes[i].pattern);
+    for (size_t i = 0; i < routes.count; i++) {
+        ck_assert_msg(operation_of(&routes.rows[i]) != NULL, "%s %s",
+                      http_method_name(routes.rows[i].method), routes.rows[i].pattern);
     }
     cJSON_ArrayForEach(path, cJSON_GetObjectItemCaseSensitive(description, "paths"))
     {
         described += (size_t)cJSON_GetArraySize(path);
     }
-    ck_assert_uint_eq(described, route_count);
+    ck_assert_uint_eq(described, routes.count);
 }
 END_TEST
 
@@ -83,26 +83,27 @@ static bool is_in(const char *const *list, const char *name)
 
 START_TEST(every_query_parameter_is_described)
 {
-    for (size_t i = 0; i < route_count; i++) {
+    for (size_t i = 0; i < routes.count; i++) {
         const cJSON *parameters =
-            cJSON_GetObjectItemCaseSensitive(operation_of(&routes[i]), "parameters");
+            cJSON_GetObjectItemCaseSensitive(operation_of(&routes.rows[i]), "parameters");
         const cJSON *item = NULL;
         size_t own = 0;
-        while (routes[i].parameters[own] != NULL)
+        while (routes.rows[i].parameters[own] != NULL)
             own++;
         cJSON_ArrayForEach(item, parameters)
         {
             const cJSON *parameter = resolve(item);
             const char *name = text_of(parameter, "name");
             if (strcmp(text_of(parameter, "in"), "query") != 0) continue;
-            if (is_in(routes[i].parameters, name)) {
+            if (is_in(routes.rows[i].parameters, name)) {
                 own--;
             } else {
-                ck_assert_msg(is_in(routes_common_parameters(&routes[i]), name),
-                              "%s does not take '%s'", routes[i].pattern, name);
+                ck_assert_msg(is_in(routes_common_parameters(&routes.rows[i]), name),
+                              "%s does not take '%s'", routes.rows[i].pattern, name);
             }
         }
-        ck_assert_msg(own == 0, "%s: %zu parameters are not described", routes[i].pattern, own);
+        ck_assert_msg(own == 0, "%s: %zu parameters are not described", routes.rows[i].pattern,
+                      own);
     }
 }
 END_TEST

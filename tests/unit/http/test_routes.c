@@ -13,47 +13,49 @@ static enum route_match find(enum http_method method, const char *path, const st
 
     g_strlcpy(buffer, path, sizeof buffer);
     ck_assert(target_parse(buffer, &target, NULL));
-    return routes_find(method, &target, route, arguments, allow);
+    return routes_find(&routes, method, &target, route, arguments, allow);
 }
 
 START_TEST(every_route_is_found_by_its_own_pattern)
 {
     const struct route *route = NULL;
     char allow[64];
-    ck_assert_int_eq(find(routes[_i].method, routes[_i].pattern, &route, allow), ROUTE_FOUND);
-    ck_assert_msg(route == &routes[_i], "%s is hidden by %s", routes[_i].pattern, route->pattern);
+    ck_assert_int_eq(find(routes.rows[_i].method, routes.rows[_i].pattern, &route, allow),
+                     ROUTE_FOUND);
+    ck_assert_msg(route == &routes.rows[_i], "%s is hidden by %s", routes.rows[_i].pattern,
+                  route->pattern);
 }
 END_TEST
 
 START_TEST(every_blocking_route_declares_its_interest)
 {
-    for (size_t i = 0; i < route_count; i++) {
-        bool reads =
-            routes[i].method == HTTP_GET &&
-            (routes[i].where != HERE || g_str_has_suffix(routes[i].pattern, "/assignments"));
+    for (size_t i = 0; i < routes.count; i++) {
+        bool reads = routes.rows[i].method == HTTP_GET &&
+                     (routes.rows[i].where != HERE ||
+                      g_str_has_suffix(routes.rows[i].pattern, "/assignments"));
         /* Problems and outcomes also change with the time, Prometheus polls for its targets, and a
          * name is resolved only once. Downloads, searches and machines do not block either. */
-        bool is_polled = routes[i].cannot_forward ||
-                         g_str_has_suffix(routes[i].pattern, "/state") ||
-                         g_str_equal(routes[i].pattern, "/v1/problems") ||
-                         g_str_equal(routes[i].pattern, "/v1/status") ||
-                         g_str_equal(routes[i].pattern, "/v1/resolve") ||
-                         g_str_equal(routes[i].pattern, "/v1/search") ||
-                         g_str_equal(routes[i].pattern, "/v1/traffic") ||
-                         g_str_has_prefix(routes[i].pattern, "/v1/machines") ||
-                         g_str_has_suffix(routes[i].pattern, "/outcome") ||
-                         g_str_has_prefix(routes[i].pattern, "/v1/targets/");
-        ck_assert_msg((reads && !is_polled) == (routes[i].interest != NULL), "%s",
-                      routes[i].pattern);
-        ck_assert_msg(routes[i].interest == NULL || routes[i].method == HTTP_GET, "%s",
-                      routes[i].pattern);
+        bool is_polled = routes.rows[i].cannot_forward ||
+                         g_str_has_suffix(routes.rows[i].pattern, "/state") ||
+                         g_str_equal(routes.rows[i].pattern, "/v1/problems") ||
+                         g_str_equal(routes.rows[i].pattern, "/v1/status") ||
+                         g_str_equal(routes.rows[i].pattern, "/v1/resolve") ||
+                         g_str_equal(routes.rows[i].pattern, "/v1/search") ||
+                         g_str_equal(routes.rows[i].pattern, "/v1/traffic") ||
+                         g_str_has_prefix(routes.rows[i].pattern, "/v1/machines") ||
+                         g_str_has_suffix(routes.rows[i].pattern, "/outcome") ||
+                         g_str_has_prefix(routes.rows[i].pattern, "/v1/targets/");
+        ck_assert_msg((reads && !is_polled) == (routes.rows[i].interest != NULL), "%s",
+                      routes.rows[i].pattern);
+        ck_assert_msg(routes.rows[i].interest == NULL || routes.rows[i].method == HTTP_GET, "%s",
+                      routes.rows[i].pattern);
     }
 }
 END_TEST
 
 START_TEST(every_route_declares_its_location_and_required_right)
 {
-    for (const struct route *route = routes; route < routes + route_count; route++) {
+    for (const struct route *route = routes.rows; route < routes.rows + routes.count; route++) {
         const char *path = route->pattern;
         ck_assert_msg(route->where != 0 && route->right != 0 && route->handle != NULL, "%s", path);
         ck_assert_msg((route->right == RIGHT_AGENT) == g_str_has_prefix(path, "/v1/agents/"), "%s",
@@ -117,7 +119,7 @@ END_TEST
 TCase *routes_tests(void)
 {
     TCase *tests = tcase_create("routes");
-    tcase_add_loop_test(tests, every_route_is_found_by_its_own_pattern, 0, (int)route_count);
+    tcase_add_loop_test(tests, every_route_is_found_by_its_own_pattern, 0, (int)routes.count);
     tcase_add_test(tests, every_blocking_route_declares_its_interest);
     tcase_add_test(tests, every_route_declares_its_location_and_required_right);
     tcase_add_test(tests, an_unknown_path_is_distinguished_from_a_wrong_method);

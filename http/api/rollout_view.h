@@ -1,8 +1,14 @@
-/* rollouts.h — a rollout as the API shows it. HTTP thread only. */
-#ifndef BROOD_HTTP_API_ROLLOUTS_H
-#define BROOD_HTTP_API_ROLLOUTS_H
+/* rollout_view.h — a rollout as the API shows it. HTTP thread only. */
+#ifndef BROOD_HTTP_API_ROLLOUT_VIEW_H
+#define BROOD_HTTP_API_ROLLOUT_VIEW_H
 
 #include "http/core/request.h"
+#include "raft_fsm/store/rollouts.h"
+
+/* The rollout without its steps, for message_free. The caller holds the read lock. */
+Brood__Rollout *rollout_summary(const struct state *state, const struct rollout *rollout);
+/* Responds with 404, and returns false. */
+bool rollout_respond_not_found(struct request *request, const char *id);
 
 /* It must respond. `data` is what request->data was when rollout_show was called. Both pointers
  * are borrowed. */
