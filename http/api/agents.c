@@ -12,7 +12,6 @@
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include "http/forward/forward.h"
-#include "http/handling/reading.h"
 #include "http/handling/request_write.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"

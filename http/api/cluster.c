@@ -5,7 +5,6 @@
 #include "http/api/files_store.h"
 #include "http/api/handlers.h"
 #include "http/api/problems.h"
-#include "http/api/server_removal.h"
 #include "http/api/servers.h"
 #include "http/api/waiting.h"
 #include "http/core/request_input.h"
@@ -16,11 +15,9 @@
 #include "lib/base/clock.h"
 #include "lib/base/log/trace.h"
 #include "lib/base/message.h"
-#include "lib/model/json/json.h"
 #include "lib/model/server_settings.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/format.h"
-#include "raft_fsm/store/machines.h"
 
 #include <string.h>
 

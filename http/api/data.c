@@ -12,7 +12,6 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/manifest/key_files.h"
 #include "lib/model/manifest/replica.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 

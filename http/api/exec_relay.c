@@ -2,7 +2,6 @@
 
 #include "http/auth/audit.h"
 #include "http/auth/auth.h"
-#include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"

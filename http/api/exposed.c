@@ -6,7 +6,6 @@
 #include "http/api/traffic_history.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/core/thread_state.h"
 #include "http/forward/forward.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"

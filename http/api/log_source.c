@@ -1,8 +1,6 @@
 #include "http/api/log_source.h"
 #include "http/agents/agent_calls.h"
-#include "http/api/log_places.h"
 #include "http/core/thread_state.h"
-#include "lib/httpd/connections.h"
 #include "raft_fsm/store/keys.h"
 
 #define BUFFER_BYTES ((size_t)128 * 1024) /* held here before the agent is made to wait */

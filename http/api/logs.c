@@ -13,9 +13,7 @@
 #include "http/core/thread_state.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/keys.h"
-#include "raft_fsm/store/workloads.h"
 
 #include <string.h>
 

@@ -1,8 +1,6 @@
 #include "http/api/name_filter.h"
 #include "http/api/handlers.h"
-#include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/workloads.h"

@@ -14,7 +14,6 @@
 #include "http/api/name_filter.h"
 #include "http/api/servers.h"
 #include "http/auth/foreign_agents.h"
-#include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include "lib/base/clock.h"

@@ -1,23 +1,14 @@
 /* rollouts.c — /v1/rollouts: list, read, pause, resume, promote, abort. */
-#include "controlplane/decide/verdict/verdict.h"
 #include "http/api/handlers.h"
-#include "http/api/log_source.h"
 #include "http/api/name_filter.h"
 #include "http/api/rollout_view.h"
 #include "http/api/waiting.h"
-#include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/core/thread_state.h"
 #include "http/handling/list.h"
 #include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "lib/model/limits.h"
-#include "raft_fsm/rollout/canary.h"
-#include "raft_fsm/store/runs.h"
-#include "raft_fsm/views/release_views.h"
-#include "raft_fsm/views/step_records.h"
 
 static void respond(struct request *request, Brood__Rollout *rollout, void *data)
 {

@@ -14,7 +14,6 @@
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/sealed_secrets.h"
-#include "raft_fsm/store/workloads.h"
 
 #define NAMES_SHOWN 10
 

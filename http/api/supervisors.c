@@ -4,7 +4,6 @@
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/core/thread_state.h"
 #include "http/handling/list.h"
 #include "http/handling/request_write.h"
 #include "lib/base/message.h"

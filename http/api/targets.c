@@ -3,8 +3,6 @@
 #include "http/agents/agent_calls.h"
 #include "http/api/handlers.h"
 #include "http/core/render.h"
-#include "http/core/request_input.h"
-#include "http/core/response.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

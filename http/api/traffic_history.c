@@ -2,7 +2,6 @@
 #include "lib/base/each.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
-#include <string.h>
 
 /* Intervals are numbered from the beginning of the history. Interval N is stored at N modulo
  * TRAFFIC_INTERVALS. */

@@ -11,7 +11,6 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/replica.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
 
 #include <string.h>

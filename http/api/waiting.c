@@ -18,7 +18,6 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"

@@ -1,6 +1,5 @@
 /* workers.c — /v1/services/{name}/workers/{key}: wake, call and delete a worker by its key. */
 #include "http/api/workers.h"
-#include "controlplane/decide/verdict/verdict.h"
 #include "http/agents/agent_links.h"
 #include "http/agents/call_retry.h"
 #include "http/api/handlers.h"
@@ -17,7 +16,6 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/worker_queue.h"
-#include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
 

@@ -3,7 +3,6 @@
 #include "http/auth/audit.h"
 #include "http/auth/foreign_agents.h"
 #include "http/auth/sender.h"
-#include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"

@@ -1,7 +1,6 @@
 #include "http/auth/sender.h"
 
 #include "http/agents/agent_facts.h"
-#include "http/core/request_input.h"
 #include "http/core/thread_state.h"
 #include "http/forward/forward.h"
 #include "lib/base/clock.h"

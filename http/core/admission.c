@@ -1,6 +1,5 @@
 #include "http/core/admission.h"
 
-#include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"

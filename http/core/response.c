@@ -1,6 +1,5 @@
 #include "http/core/response.h"
 
-#include "http/core/request_input.h"
 #include "http/core/thread_state.h"
 #include "lib/base/decimal.h"
 #include "lib/base/message.h"
@@ -9,7 +8,6 @@
 #include "raft_fsm/views/application_views.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
 /* ------------------------------------------------------------------ headers */

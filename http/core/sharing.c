@@ -1,7 +1,6 @@
 #include "http/core/sharing.h"
 
 #include "http/core/thread_state.h"
-#include "lib/base/message.h"
 #include "lib/model/json/json.h"
 
 #include <string.h>

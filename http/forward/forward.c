@@ -1,7 +1,6 @@
 #include "http/forward/forward.h"
 
 #include "http/core/admission.h"
-#include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"

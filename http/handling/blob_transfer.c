@@ -1,5 +1,4 @@
 #include "http/handling/blob_transfer.h"
-#include "http/core/request_wait.h"
 #include "http/core/thread_state.h"
 
 static void transfer_free(void *data)

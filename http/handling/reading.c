@@ -1,11 +1,9 @@
 #include "http/handling/reading.h"
 
-#include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include "http/forward/forward.h"
-#include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys.h"

@@ -13,7 +13,6 @@
 #include "http/handling/reading.h"
 #include "http/handling/request_write.h"
 #include "lib/httpd/connections.h"
-#include "lib/model/limits.h"
 #include "raft_fsm/views/selection.h"
 
 #include <string.h>

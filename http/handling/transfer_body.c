@@ -1,5 +1,4 @@
 #include "http/handling/transfer_body.h"
-#include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include <string.h>

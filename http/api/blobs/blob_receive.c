@@ -1,7 +1,6 @@
 /* blob_receive.c — the body of PUT /v1/blobs/{sum} goes to this server's disk. The request is
  * then forwarded to the leader without its body (blob_replicate.c). */
 #include "http/api/handlers.h"
-#include "http/core/thread_state.h"
 #include "http/handling/request_flow.h"
 #include "http/handling/transfer_body.h"
 #include "lib/client/summed_file.h"

@@ -7,7 +7,6 @@
 #include "http/core/thread_state.h"
 #include "http/forward/forward.h"
 #include "http/handling/blob_transfer.h"
-#include "http/handling/reading.h"
 #include "http/handling/request_write.h"
 #include "lib/client/call.h"
 #include "lib/model/limits.h"

@@ -2,13 +2,11 @@
  */
 #include "http/api/handlers.h"
 #include "http/core/response.h"
-#include "http/core/thread_state.h"
 #include "http/handling/transfer_body.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/parameters.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>

@@ -2,7 +2,6 @@
 #include "http/api/handlers.h"
 #include "http/api/objects/object_transfer.h"
 #include "http/auth/auth.h"
-#include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include "http/forward/forward.h"

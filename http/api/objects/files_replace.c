@@ -10,12 +10,9 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/api/objects/archive_transfer.h"
-#include "http/api/objects/object_transfer.h"
 #include "http/api/waiting.h"
 #include "http/auth/auth.h"
-#include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/core/thread_state.h"
 #include "http/forward/forward.h"
 #include "http/handling/request_write.h"
 #include "http/handling/wait_parameters.h"
@@ -28,7 +25,6 @@
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/child_files.h"
-#include "raft_fsm/store/object_settings.h"
 #include <inttypes.h>
 
 /* What tar may add to each file: headers for a long name, and padding. */

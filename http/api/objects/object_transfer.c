@@ -5,7 +5,6 @@
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
-#include "http/handling/reading.h"
 #include "http/handling/transfer_body.h"
 #include "lib/base/error.h"
 #include <sys/uio.h>
