@@ -1,6 +1,7 @@
 #include "http/routes.h"
 
 #include "http/api/handlers.h"
+#include "http/core/response.h"
 #include "http/handling/reading.h"
 #include "lib/model/limits.h"
 
@@ -234,7 +235,7 @@ static const struct route rows[] = {
     ROUTE_AT(HERE, GET, "/v1/objects", SERVER, NONE, objects_check, .parameters = {"min_index"}),
     ROUTE_AT(HERE, GET, "/v1/objects/{object}", BACKUP, ALL, objects_get, .servers_too = true,
              .parameters = {"local"}),
-    ROUTE_AT(HERE, PUT, "/v1/objects/{object}", SERVER, NONE, objects_put,
+    ROUTE_AT(HERE, PUT, "/v1/objects/{object}", SERVER, NONE, response_no_content,
              .receive = objects_receive),
 
     ROUTE(POST, "/v1/rebalance", OPERATE, ALL, nodes_rebalance, WAITS(REBALANCED)),

@@ -52,7 +52,7 @@ static void register_done(struct request *request, struct apply_result *result)
     Brood__AgentRegistered response = BROOD__AGENT_REGISTERED__INIT;
 
     if (request->dry_run) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+        response_no_content(request);
         return;
     }
     if (result->registered != NULL) response = *result->registered;

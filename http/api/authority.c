@@ -167,19 +167,13 @@ void authority_tick(struct http_thread *thread)
     complete_key_rotation(thread, &facts);
 }
 
-static void rotate_done(struct request *request, struct apply_result *result)
-{
-    (void)result;
-    response_empty(request, MHD_HTTP_ACCEPTED);
-}
-
 void authority_rotate(struct request *request)
 {
     if (!request_check_empty(request)) return;
     message_autofree Brood__Authority *current = authority_for_request(request);
     if (current == NULL) return;
     if (current->has_rotating_since_ms) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+        response_no_content(request);
         return;
     }
     g_autoptr(GError) error = NULL;
@@ -188,6 +182,6 @@ void authority_rotate(struct request *request)
     /* A repetition has another CA, so it would count as a misuse of the idempotency key. */
     request->write.idempotency_key = NULL;
     if (put.authority == NULL) response_problem(request, FAULT_CONFLICT, "", "%s", error->message);
-    else request_write(request, COMMAND(PUT_AUTHORITY, .put_authority = &put), rotate_done);
+    else request_write(request, COMMAND(PUT_AUTHORITY, .put_authority = &put), response_accepted);
     message_free(put.authority);
 }

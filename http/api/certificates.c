@@ -57,7 +57,7 @@ static void issue(struct request *request, struct tls_subject subject, const cha
     response.certificate = certificate;
     response.bundle = authority->bundle;
     if (certificate == NULL) response_problem(request, FAULT_CONFLICT, "", "%s", error->message);
-    else if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (request->dry_run) response_no_content(request);
     else response_message(request, MHD_HTTP_OK, &response.base);
 }
 

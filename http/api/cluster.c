@@ -215,7 +215,7 @@ static bool check_server(struct request *request, const Brood__ServerRequest *bo
 static void add_done(struct request *request, struct apply_result *result)
 {
     unsigned status = result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK;
-    if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    if (request->dry_run) response_no_content(request);
     else if (!wait_begin(request, result, status, NULL)) respond_server(request, status);
 }
 

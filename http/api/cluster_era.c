@@ -66,5 +66,5 @@ void cluster_put_era(struct request *request)
     }
     if (announced->era_id > own->era_id)
         request->thread->plane->announced_era_id = announced->era_id;
-    response_empty(request, MHD_HTTP_NO_CONTENT);
+    response_no_content(request);
 }

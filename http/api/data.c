@@ -98,7 +98,7 @@ static void on_deleted(const struct client_response *response, void *data)
     request_read_unlock(request);
     if (is_bound && (response->status == MHD_HTTP_OK || response->status == MHD_HTTP_NOT_FOUND))
         request_write(request, COMMAND(FORGET_DATA, .forget_data = forget), response_deleted);
-    else if (response->status == MHD_HTTP_OK) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (response->status == MHD_HTTP_OK) response_no_content(request);
     else respond_failure(request, response);
 }
 

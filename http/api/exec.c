@@ -117,5 +117,5 @@ void exec_get(struct request *request)
     bool is_accepted = begin_session(request, state, query, &fault);
     request_read_unlock(request);
     if (!is_accepted) auth_refuse(request, &fault);
-    else if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (request->dry_run) response_no_content(request);
 }

@@ -81,15 +81,6 @@ static void propose_settings(struct request *request)
     request_write(request, COMMAND(PUT_CLUSTER, .put_cluster = attempt->put), attempt->done);
 }
 
-static void on_tested(struct request *request, struct operation *operation)
-{
-    struct selection_attempt *attempt = request->data;
-    struct fault *fault = &attempt->transfer.fault;
-    (void)operation;
-    if (fault->code != FAULT_NONE) response_fault(request, fault);
-    else propose_settings(request);
-}
-
 /* Without a key the secret stays plain, and may then enter the log only if no server has one. */
 static bool check_sealing(struct request *request, struct fault *fault)
 {
@@ -151,6 +142,6 @@ void files_store_select(struct request *request, const Brood__FilesStore *wanted
         is_valid = read_bucket(request, wanted, &attempt->bucket, &fault);
     }
     if (is_valid) is_valid = prepare_settings(request, &fault);
-    if (is_valid) transfer_step(request, test_bucket, on_tested);
+    if (is_valid) transfer_try(request, test_bucket, propose_settings);
     else response_fault(request, &fault);
 }

@@ -68,7 +68,7 @@ bool blobs_receive(struct request *request, struct fault *fault);
 /* Responds with the record of the blob in the path. */
 void blobs_respond(struct request *request, unsigned status);
 /* http/api/objects/ */
-route_handler objects_check, objects_get, objects_hold, objects_put, agents_object, agents_save;
+route_handler objects_check, objects_get, objects_hold, agents_object, agents_save;
 bool objects_receive(struct request *request, struct fault *fault);
 bool agents_receive_save(struct request *request, struct fault *fault);
 /* problems.c */

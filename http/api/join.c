@@ -117,7 +117,7 @@ static void joined(struct request *request, struct apply_result *result)
 {
     (void)result;
     if (request->dry_run) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+        response_no_content(request);
         return;
     }
     struct joining *joining = request->data;

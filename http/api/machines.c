@@ -42,7 +42,7 @@ void machines_get(struct request *request)
 
 static void remove_done(struct request *request, struct apply_result *result)
 {
-    if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    if (request->dry_run) response_no_content(request);
     else if (!wait_begin(request, result, MHD_HTTP_OK, NULL))
         response_empty(request, MHD_HTTP_ACCEPTED);
 }

@@ -92,7 +92,7 @@ static void change_done(struct request *request, struct apply_result *result)
 {
     if (request->method == HTTP_DELETE) respond_removal(request);
     /* After a recovery, a witness that has no record in the state can be confirmed dead. */
-    else if (result->node == NULL) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (result->node == NULL) response_no_content(request);
     else if (!wait_begin(request, result, MHD_HTTP_OK, NULL)) nodes_get(request);
 }
 

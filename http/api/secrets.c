@@ -106,12 +106,6 @@ void secrets_reseal(struct request *request)
 
 /* ------------------------------------------------------------------ rotation */
 
-static void rotate_done(struct request *request, struct apply_result *result)
-{
-    (void)result;
-    response_empty(request, MHD_HTTP_ACCEPTED);
-}
-
 void secrets_rotate_key(struct request *request)
 {
     bool with_authority = false;
@@ -120,7 +114,7 @@ void secrets_rotate_key(struct request *request)
     if (!authority_check_stored(request)) return;
     Brood__RotateKeys rotate = BROOD__ROTATE_KEYS__INIT;
     rotate.with_authority = with_authority;
-    request_write(request, COMMAND(ROTATE_KEYS, .rotate_keys = &rotate), rotate_done);
+    request_write(request, COMMAND(ROTATE_KEYS, .rotate_keys = &rotate), response_accepted);
 }
 
 void secrets_receive_key(struct request *request)

@@ -48,6 +48,6 @@ void session_delete(struct request *request)
 {
     const char *key = request->caller.session_key;
     if (!request_check_empty(request)) return;
-    response_empty(request, MHD_HTTP_NO_CONTENT);
+    response_no_content(request);
     if (key != NULL) set_cookie(request, key, "", 0);
 }

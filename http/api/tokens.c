@@ -114,7 +114,7 @@ static char *compose_join_token(struct request *request, Brood__Token__Kind kind
 static void created(struct request *request, struct apply_result *result)
 {
     if (request->dry_run) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+        response_no_content(request);
     } else if (result->token == NULL) {
         response_problem(request, FAULT_NOT_FOUND, "",
                          "the token was created, but has since been revoked");

@@ -216,6 +216,17 @@ void response_put_action(struct request *request, unsigned status,
     response_action(request, status, response_put_action_name(result));
 }
 
+void response_no_content(struct request *request)
+{
+    response_empty(request, MHD_HTTP_NO_CONTENT);
+}
+
+void response_accepted(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    response_empty(request, MHD_HTTP_ACCEPTED);
+}
+
 void response_written(struct request *request, struct apply_result *result)
 {
     (void)result;

@@ -22,7 +22,11 @@ void response_put_action(struct request *request, unsigned status,
                          const struct apply_result *result);
 /* The action of that response; static. */
 const char *response_put_action_name(const struct apply_result *result);
-/* write_done callbacks that respond with 204. The second gives a dry run the action "delete". */
+/* 204, for a handler or a continuation. */
+void response_no_content(struct request *request);
+/* write_done callbacks that respond with 202, and with 204. The last gives a dry run the action
+ * "delete". */
+void response_accepted(struct request *request, struct apply_result *result);
 void response_written(struct request *request, struct apply_result *result);
 void response_deleted(struct request *request, struct apply_result *result);
 /* A child with its ETag. Takes ownership of the view's references. */

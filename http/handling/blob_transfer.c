@@ -1,4 +1,5 @@
 #include "http/handling/blob_transfer.h"
+#include "http/core/response.h"
 #include "http/core/thread_state.h"
 
 static void transfer_free(void *data)
@@ -65,4 +66,20 @@ void transfer_step(struct request *request, void (*step)(void *transfer),
     transfer->step = step;
     transfer->operation = request_start_operation(request, finished);
     blob_store_run(transfer->store, run_step, transfer);
+}
+
+static void on_tried(struct request *request, struct operation *operation)
+{
+    const struct transfer *transfer = request->data;
+    (void)operation;
+    if (transfer->fault.code == FAULT_NONE) transfer->then(request);
+    else response_fault(request, &transfer->fault);
+}
+
+void transfer_try(struct request *request, void (*step)(void *transfer),
+                  void (*then)(struct request *request))
+{
+    struct transfer *transfer = request->data;
+    transfer->then = then;
+    transfer_step(request, step, on_tried);
 }

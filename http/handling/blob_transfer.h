@@ -23,6 +23,7 @@ struct transfer {
     char *caller;
     void (*step)(void *transfer);
     struct operation *operation;
+    void (*then)(struct request *request);
 };
 
 /* A zeroed struct of `size` bytes, which becomes request->data. `sum` is NULL unless it is about a
@@ -33,5 +34,9 @@ void *transfer_begin(struct request *request, enum blob_transfer kind, const cha
  * request has ended. One at a time: request->wait.operation is set meanwhile. */
 void transfer_step(struct request *request, void (*step)(void *transfer),
                    operation_finished finished);
+/* The same, but responds with the fault of the transfer if it has one, and otherwise calls `then`.
+ */
+void transfer_try(struct request *request, void (*step)(void *transfer),
+                  void (*then)(struct request *request));
 
 #endif

@@ -126,14 +126,9 @@ static uint64_t range_start(const char *range, uint64_t size)
     return strcmp(end, "-") == 0 && start < size ? start : 0;
 }
 
-void outbound_respond(struct request *request, struct operation *operation)
+void outbound_respond(struct request *request)
 {
     struct outbound *outbound = request->data;
-    (void)operation;
-    if (outbound->transfer.fault.code != FAULT_NONE) {
-        response_fault(request, &outbound->transfer.fault);
-        return;
-    }
     uint64_t start = range_start(request_header(request, MHD_HTTP_HEADER_RANGE), outbound->size);
     outbound->start = start;
     struct MHD_Response *response = MHD_create_response_from_callback(

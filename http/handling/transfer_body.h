@@ -44,7 +44,7 @@ struct outbound {
 };
 /* The `finished` of the step that has filled in request->data: responds with its fault, or else
  * with its bytes. A Range header of the form "bytes=N-" is honoured. */
-void outbound_respond(struct request *request, struct operation *operation);
+void outbound_respond(struct request *request);
 /* For the transfer's `clear`. */
 void outbound_clear(struct outbound *outbound);
 

@@ -53,14 +53,6 @@ static struct replication *replication_begin(struct request *request)
     return replication;
 }
 
-static void respond_to_leader(struct request *request, struct operation *operation)
-{
-    const struct transfer *transfer = request->data;
-    (void)operation;
-    if (transfer->fault.code == FAULT_NONE) response_empty(request, MHD_HTTP_NO_CONTENT);
-    else response_fault(request, &transfer->fault);
-}
-
 void blobs_copy(struct request *request)
 {
     struct replication *replication = replication_begin(request);
@@ -71,7 +63,7 @@ void blobs_copy(struct request *request)
     if (!request_number(request, "from", 0, INT64_MAX, &replication->copy.from)) return;
     if (!request_number(request, "asked_index", 0, LIMIT_INDEX, &replication->copy.asked_index))
         return;
-    transfer_step(request, fetch_blob, respond_to_leader);
+    transfer_try(request, fetch_blob, response_no_content);
 }
 
 /* ------------------------------------------------------------------ on the leader */

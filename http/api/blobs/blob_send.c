@@ -70,7 +70,7 @@ static void send_blob(struct request *request, const char *sum)
     struct fault fault;
     if (transfer_begin(request, BLOB_SEND, sum, sizeof(struct stream), &fault) == NULL)
         response_fault(request, &fault);
-    else transfer_step(request, open_file, outbound_respond);
+    else transfer_try(request, open_file, outbound_respond);
 }
 
 void blobs_content(struct request *request)

@@ -33,8 +33,9 @@ void *archive_transfer_begin(struct request *request, size_t size, void (*clear)
     return transfer;
 }
 
-void archive_transfer_clear(struct archive_transfer *transfer)
+void archive_transfer_clear(void *data)
 {
+    struct archive_transfer *transfer = data;
     version_archive_free(transfer->archive);
     inbound_clear(&transfer->inbound);
     g_free(transfer->source);

@@ -28,10 +28,10 @@ struct archive_transfer {
     } save;
 };
 
-/* As transfer_begin. `clear` must call archive_transfer_clear. */
+/* As transfer_begin. `clear` must be or call archive_transfer_clear. */
 void *archive_transfer_begin(struct request *request, size_t size, void (*clear)(void *transfer),
                              struct fault *fault);
-void archive_transfer_clear(struct archive_transfer *transfer);
+void archive_transfer_clear(void *transfer);
 
 /* Calls `then` once the newest version of `child` has all that its processes wrote before this
  * call. If it cannot have that, responds with 409, which names `field` and ends with `advice`. The

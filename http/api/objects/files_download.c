@@ -15,11 +15,6 @@ struct download {
     bool is_last;
 };
 
-static void download_clear(void *data)
-{
-    archive_transfer_clear(data);
-}
-
 static void read_piece(void *data)
 {
     struct download *download = data;
@@ -75,22 +70,17 @@ static void read_first_piece(void *data)
     if (transfer->fault.code == FAULT_NONE) read_piece(data);
 }
 
-static void on_first_piece(struct request *request, struct operation *operation)
+static void on_first_piece(struct request *request)
 {
     const struct download *download = request->data;
-    const struct transfer *transfer = request->data;
-    (void)operation;
-    if (transfer->fault.code != FAULT_NONE) {
-        response_fault(request, &transfer->fault);
-    } else if (auth_check_again(request)) {
-        request->response.etag = download->transfer.version.number;
-        response_stream(request, "application/zstd", sizeof download->piece, read_content);
-    }
+    if (!auth_check_again(request)) return;
+    request->response.etag = download->transfer.version.number;
+    response_stream(request, "application/zstd", sizeof download->piece, read_content);
 }
 
 static void on_selected(struct request *request)
 {
-    transfer_step(request, read_first_piece, on_first_piece);
+    transfer_try(request, read_first_piece, on_first_piece);
 }
 
 void files_get(struct request *request)
@@ -98,7 +88,8 @@ void files_get(struct request *request)
     uint64_t number = 0;
     struct fault fault;
     if (!request_number(request, "version", 1, INT64_MAX, &number)) return;
-    if (archive_transfer_begin(request, sizeof(struct download), download_clear, &fault) == NULL)
+    if (archive_transfer_begin(request, sizeof(struct download), archive_transfer_clear, &fault) ==
+        NULL)
         response_fault(request, &fault);
     else archive_transfer_select(request, request->arguments[0], number, on_selected);
 }

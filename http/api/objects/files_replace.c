@@ -209,14 +209,9 @@ static void store_archive(void *data)
     else fault_set(fault_of(replacement), FAULT_UNAVAILABLE, "", "%s", error->message);
 }
 
-static void on_stored(struct request *request, struct operation *operation)
+static void on_stored(struct request *request)
 {
     struct replacement *replacement = request->data;
-    (void)operation;
-    if (fault_of(replacement)->code != FAULT_NONE) {
-        response_fault(request, fault_of(replacement));
-        return;
-    }
     replacement->command->base_id = object_upload_id(replacement->upload);
     /* The upload has made the child's later saves fail. Its node sets those changes aside. */
     MESSAGE_SET(replacement->command, abandon_data, true);
@@ -252,7 +247,7 @@ static void store(struct request *request)
     if (try_command(request, state, &fault))
         replacement->header = header_new(state, replacement->command);
     request_read_unlock(request);
-    if (replacement->header != NULL) transfer_step(request, store_archive, on_stored);
+    if (replacement->header != NULL) transfer_try(request, store_archive, on_stored);
     else auth_refuse(request, &fault);
 }
 
@@ -269,14 +264,6 @@ static void save_and_store(struct request *request)
 }
 
 /* ------------------------------------------------------------------ a stored version */
-
-static void on_loaded(struct request *request, struct operation *operation)
-{
-    (void)operation;
-    const struct fault *fault = fault_of(request->data);
-    if (fault->code != FAULT_NONE) response_fault(request, fault);
-    else save_and_store(request);
-}
 
 /* A new key that is copied from a key of the same service runs the same way. */
 static void inherit_parameters(const struct state *state, struct replacement *replacement)
@@ -303,7 +290,8 @@ static void on_selected(struct request *request)
     MESSAGE_SET(replacement->command, size_bytes, replacement->transfer.version.size_bytes);
     inherit_parameters(request_read_lock(request), replacement);
     request_read_unlock(request);
-    if (check_command(request, &fault)) transfer_step(request, archive_transfer_load, on_loaded);
+    if (check_command(request, &fault))
+        transfer_try(request, archive_transfer_load, save_and_store);
     else auth_refuse(request, &fault);
 }
 

@@ -124,7 +124,7 @@ static void send_object(struct request *request, const struct object_name *name,
     download->store = request->thread->server->objects;
     download->name = *name;
     download->form = form;
-    transfer_step(request, open_object, outbound_respond);
+    transfer_try(request, open_object, outbound_respond);
 }
 
 void object_send_plain(struct request *request, const struct object_name *name)
@@ -154,7 +154,7 @@ void objects_hold(struct request *request)
     if (!request_number(request, "duration_ms", 0, HOLD_MAX_MS, &duration_ms)) return;
     if (request->dry_run ||
         object_store_hold(request->thread->server->objects, holder, duration_ms))
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+        response_no_content(request);
     else response_problem(request, FAULT_CONFLICT, "", "too many backups are in progress");
 }
 
@@ -187,11 +187,6 @@ static void write_copy(void *data, const GByteArray *bytes, bool is_last)
     g_clear_pointer(&copy->file, object_file_close);
 }
 
-void objects_put(struct request *request)
-{
-    response_empty(request, MHD_HTTP_NO_CONTENT);
-}
-
 bool objects_receive(struct request *request, struct fault *fault)
 {
     struct object_name name;
@@ -204,7 +199,7 @@ bool objects_receive(struct request *request, struct fault *fault)
     if (copy == NULL) return false;
     copy->inbound.transfer.clear = copy_clear;
     copy->inbound.write = write_copy;
-    copy->inbound.received = objects_put;
+    copy->inbound.received = response_no_content;
     copy->store = request->thread->server->objects;
     copy->name = name;
     inbound_begin(request);
@@ -219,7 +214,7 @@ static void check_complete(struct request *request, enum wake_reason reason)
     (void)reason;
     if (!request_number(request, "min_index", 0, LIMIT_INDEX, &index)) return;
     if (object_store_is_complete(request->thread->server->objects, index))
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+        response_no_content(request);
     else if (request_age_ms(request) < COMPLETE_WAIT_MS && !request->disconnected)
         request_pause(request, COMPLETE_POLL_MS, check_complete);
     else
