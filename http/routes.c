@@ -25,6 +25,7 @@
 /* A full node may list each child twice. Packed, that still fits a log entry. */
 #define REGISTRATION_BYTES (2 * (size_t)LIMIT_BODY_BYTES)
 #define DELIVERS .delivers = true, .body_max = LIMIT_MESSAGE_BYTES
+#define AWAITS_REPLY DELIVERS, .awaits_reply = true
 #define WATCHES(KIND) .interest = reading_interest, .waiter = WAITER_##KIND
 #define WATCHES_TOPIC(TOPIC) WATCHES(EVENTS), .topics = 1u << BROOD__EVENT__TOPIC__##TOPIC
 #define ON_CHILD(KIND) children_act, .action = BROOD__CHILD_REQUEST__KIND__##KIND
@@ -62,7 +63,7 @@ static const struct route rows[] = {
     ROUTE(POST, NAME "/check", READ, CHILD, names_check),
     ROUTE_AT(HERE, POST, NAME "/messages", CALL, CHILD, names_send, DELIVERS,
              .parameters = {"timeout_ms"}),
-    ROUTE_AT(HERE, POST, NAME "/call", CALL, CHILD, names_call, DELIVERS,
+    ROUTE_AT(HERE, POST, NAME "/call", CALL, CHILD, names_send, AWAITS_REPLY,
              .parameters = {"timeout_ms"}),
 
     ROUTE(GET, "/v1/children", READ, EACH, children_list, .interest = children_interest,
@@ -141,7 +142,7 @@ static const struct route rows[] = {
     ROUTE(DELETE, WORKER "/state", OPERATE, CHILD, states_delete, .parameters = {"timeout_ms"}),
     ROUTE_AT(HERE, POST, WORKER "/messages", CALL, CHILD, workers_send, DELIVERS,
              .parameters = {"timeout_ms"}),
-    ROUTE_AT(HERE, POST, WORKER "/call", CALL, CHILD, workers_call, DELIVERS,
+    ROUTE_AT(HERE, POST, WORKER "/call", CALL, CHILD, workers_send, AWAITS_REPLY,
              .parameters = {"timeout_ms"}),
 
     ROUTE(GET, "/v1/supervisors", READ, EACH, supervisors_list, WATCHES(SUPERVISORS),
@@ -162,7 +163,7 @@ static const struct route rows[] = {
 
     ROUTE_AT(HERE, POST, GROUP "/messages", CALL, GROUP, groups_send, DELIVERS,
              .parameters = {"timeout_ms"}),
-    ROUTE_AT(HERE, POST, GROUP "/call", CALL, GROUP, groups_call, DELIVERS,
+    ROUTE_AT(HERE, POST, GROUP "/call", CALL, GROUP, groups_send, AWAITS_REPLY,
              .parameters = {"timeout_ms"}),
 
     ROUTE(POST, "/v1/applications/{name}/start", OPERATE, EACH, ON_APPLICATION(START),
@@ -309,7 +310,7 @@ static const struct route rows[] = {
     ROUTE(POST, "/v1/agents/{name}/certificate", AGENT, NONE, certificates_renew_node,
           .renews_certificate = true),
     ROUTE(POST, "/v1/agents/{name}/sweep", AGENT, NONE, agents_sweep),
-    ROUTE_AT(HERE, POST, "/v1/agents/{name}/call", AGENT, NONE, agents_call, DELIVERS,
+    ROUTE_AT(HERE, POST, "/v1/agents/{name}/call", AGENT, NONE, agents_call, AWAITS_REPLY,
              .parameters = {"from", "epoch", "to", "key", "timeout_ms", "since_s"}),
 
     ROUTE_AT(HERE, GET, "/livez", PUBLIC, NONE, health_live),

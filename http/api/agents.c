@@ -497,6 +497,6 @@ void agents_call(struct request *request)
     request_read_unlock(request);
 
     if (fault.code != FAULT_NONE) response_fault(request, &fault);
-    else if (key != NULL) workers_deliver(request, true, to, key);
-    else messages_deliver(request, true, &(struct message_target){.name = to});
+    else if (key != NULL) workers_deliver(request, to, key);
+    else messages_deliver(request, &(struct message_target){.name = to});
 }

@@ -154,7 +154,7 @@ static GPtrArray *read_batch(const struct state *state, const struct request *re
 }
 
 struct listing {
-    struct list list;
+    struct list list; /* first, for list_respond_data */
     struct waiter_interest filter;
     bool failed_run, with_sleepers, only_sleepers, with_specs;
     GArray *found;  /* struct child_view: the matches in the last batch */
@@ -217,12 +217,6 @@ static bool list_step(struct request *request)
     return true;
 }
 
-static void respond_listing(struct request *request)
-{
-    struct listing *listing = request->data;
-    list_respond(&listing->list);
-}
-
 /* Advances to a name shortly before the prefix, unless the cursor is beyond it. */
 static void skip_to_prefix(struct listing *listing)
 {
@@ -260,7 +254,7 @@ void children_list(struct request *request)
         filter->service = request->about->name; /* uses the index */
     if (listing->with_sleepers && filter->prefix != NULL) skip_to_prefix(listing);
     request->response.shown_index = 0; /* the first batch sets it */
-    slices_run(request, list_step, respond_listing);
+    slices_run(request, list_step, list_respond_data);
 }
 
 /* ------------------------------------------------------------------ write */

@@ -68,19 +68,13 @@ static bool census_step(struct request *request)
     return true;
 }
 
-static void respond_census(struct request *request)
-{
-    struct census *census = request->data;
-    list_respond(&census->list);
-}
-
 void groups_list(struct request *request)
 {
     struct census *census = g_new0(struct census, 1);
     request_set_data(request, census, census_free);
     if (!list_open(&census->list, request)) return;
     request->response.shown_index = request_state_index(request);
-    slices_run(request, census_step, respond_census);
+    slices_run(request, census_step, list_respond_data);
 }
 
 /* ------------------------------------------------------------------ members */
@@ -92,8 +86,8 @@ bool group_interest(struct request *request, struct waiter_interest *interest)
 }
 
 struct scan {
-    struct list list;
-    int wanted; /* Brood__ChildState, -1: any */
+    struct list list; /* first, for list_respond_data, as in a census */
+    int wanted;       /* Brood__ChildState, -1: any */
     GArray
         *found; /* struct child_view; up to one more than the page holds, to detect a next page */
     bool continues; /* more members have to be examined */
@@ -171,7 +165,7 @@ static bool scan_step(struct request *request)
     if (list->count >= scan->found->len) return false;
     if (!list_has_capacity(list)) return false;
     const struct child_view *member = &g_array_index(scan->found, struct child_view, list->count);
-    list_add(list, member->child->name, render_name_text(member->child, member->node));
+    list_add(list, member->child->name, render_name_text(member));
     return true;
 }
 
@@ -181,12 +175,6 @@ static bool is_service(const struct state *state, const char *name)
     if (state_service(state, name) != NULL) return true;
     struct record_walk replicas = walk_replicas(state, name, NULL);
     return replicas.next(&replicas) != NULL;
-}
-
-static void respond_members(struct request *request)
-{
-    struct scan *scan = request->data;
-    list_respond(&scan->list);
 }
 
 /* A group whose members are all hidden from the token must not look empty: a load balancer would
@@ -203,7 +191,7 @@ static void respond_group(struct request *request)
         request_read_unlock(request);
     }
     if (!allowed) response_fault(request, &fault);
-    else if (scan->exists) respond_members(request);
+    else if (scan->exists) list_respond_data(request);
     else response_problem(request, FAULT_NOT_FOUND, "", "group '%s' has no members", group);
 }
 
@@ -265,7 +253,7 @@ void names_members(struct request *request)
     else if (to.registered != NULL && !scan->has_cursor)
         list_add(&scan->list, name, render_external_name(to.registered));
     request_read_unlock(request);
-    if (exists) slices_run(request, scan_step, respond_members);
+    if (exists) slices_run(request, scan_step, list_respond_data);
     else names_respond_not_found(request);
 }
 
@@ -278,7 +266,7 @@ static void list_child(struct list *list, const struct state *state,
     if (!access_child(list->request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) return;
     if (!list_has_capacity(list)) return;
     struct child_view view = member_view(state, child);
-    list_add(list, child->name, render_name_text(child, view.node));
+    list_add(list, child->name, render_name_text(&view));
     child_view_clear(&view);
 }
 

@@ -25,7 +25,7 @@ route_interest children_interest;
 route_handler services_list, services_get, services_patch, services_delete, services_scale;
 route_interest services_interest, service_interest;
 /* workers.c */
-route_handler workers_put, workers_delete, workers_send, workers_call;
+route_handler workers_put, workers_delete, workers_send;
 /* keys.c */
 route_handler keys_list, keys_get;
 route_handler exposed_post;
@@ -35,11 +35,11 @@ route_handler states_get, states_put, states_delete;
 route_handler files_get, files_put;
 bool files_receive(struct request *request, struct fault *fault);
 /* names.c */
-route_handler names_get, names_check, names_put, names_delete, names_send, names_call;
+route_handler names_get, names_check, names_put, names_delete, names_send;
 /* Responds with 404 for the name in the path, and says so if it is a service's. */
 void names_respond_not_found(struct request *request);
 /* messages.c */
-route_handler groups_send, groups_call;
+route_handler groups_send;
 /* manifests.c */
 route_handler manifests_apply;
 /* applications.c */

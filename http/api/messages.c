@@ -602,13 +602,12 @@ static bool accept_message(struct delivery *delivery, struct fault *fault)
     return true;
 }
 
-static void begin(struct request *request, bool call, bool to_group,
-                  const struct message_target *target)
+static void begin(struct request *request, bool to_group, const struct message_target *target)
 {
     struct delivery *delivery = g_new(struct delivery, 1);
     *delivery = (struct delivery){.request = request,
                                   .target = *target,
-                                  .call = call,
+                                  .call = request->route->awaits_reply,
                                   .to_group = to_group,
                                   .start = OUTCOME(PENDING)};
     request_set_data(request, delivery, free_delivery);
@@ -630,17 +629,12 @@ static void begin(struct request *request, bool call, bool to_group,
     else attempt(request, WAKE_EVENT);
 }
 
-void messages_deliver(struct request *request, bool call, const struct message_target *target)
+void messages_deliver(struct request *request, const struct message_target *target)
 {
-    begin(request, call, false, target);
+    begin(request, false, target);
 }
 
 void groups_send(struct request *request)
 {
-    begin(request, false, true, &(struct message_target){.name = request->arguments[0]});
-}
-
-void groups_call(struct request *request)
-{
-    begin(request, true, true, &(struct message_target){.name = request->arguments[0]});
+    begin(request, true, &(struct message_target){.name = request->arguments[0]});
 }

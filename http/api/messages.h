@@ -17,9 +17,9 @@ struct message_target {
     void (*free_data)(void *data); /* may be NULL */
 };
 
-/* Delivers the body at most once, waiting for the child within ?timeout_ms, and responds. With
- * `call`, the response is the child's reply. Uses request->data, and owns `target->data`. */
-void messages_deliver(struct request *request, bool call, const struct message_target *target);
+/* Delivers the body at most once, waiting for the child within ?timeout_ms, and responds: with
+ * the child's reply, if the route awaits one. Uses request->data, and owns `target->data`. */
+void messages_deliver(struct request *request, const struct message_target *target);
 /* If the delivery is waiting for its child, makes the next attempt now. Not from `wake`. */
 void messages_retry(struct request *request);
 

@@ -153,20 +153,10 @@ void names_delete(struct request *request)
     request_write(request, COMMAND(DELETE_NAME, .delete_name = &command), response_deleted);
 }
 
-static void deliver_to_name(struct request *request, bool call)
+void names_send(struct request *request)
 {
     const char *name = request->arguments[0];
     g_autofree char *service = worker_name_service(name);
-    if (service != NULL) workers_deliver(request, call, service, worker_name_key(name));
-    else messages_deliver(request, call, &(struct message_target){.name = name});
-}
-
-void names_send(struct request *request)
-{
-    deliver_to_name(request, false);
-}
-
-void names_call(struct request *request)
-{
-    deliver_to_name(request, true);
+    if (service != NULL) workers_deliver(request, service, worker_name_key(name));
+    else messages_deliver(request, &(struct message_target){.name = name});
 }

@@ -101,9 +101,7 @@ static void add_servers(struct problem_list *list, struct http_thread *thread,
     /* A server that has not joined yet has a record, but is no peer. */
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        const struct server_peer *peer = NULL;
-        for (size_t j = 0; j < count; j++)
-            if (peers[j].id == server->id) peer = &peers[j];
+        const struct server_peer *peer = servers_find_peer(peers, count, server->id);
         const char *overdue =
             convergence_of_server(server, peer != NULL && g_str_equal(peer->role, "voter"),
                                   peer != NULL ? clock_boot_ms() - peer->log.advanced_ms : 0,

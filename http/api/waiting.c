@@ -104,14 +104,13 @@ static struct awaited render_awaited(struct request *request, const struct state
     }
     g_autoptr(child_scope) child = state_child_or_sleeper(state, expected->name);
     if (child == NULL) return (struct awaited){0};
-    const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
     bool is_name = expected->goal == GOAL_READY && outcome_is_reached(wait->verdict->outcome);
     if (!is_name && request->route->right == RIGHT_CALL)
         return (struct awaited){0}; /* that right does not reveal a spec */
     request->response.etag = child->modify_index;
-    if (is_name) return (struct awaited){"child", .json = render_name_text(child, node)};
     struct child_view view = child_view_acquire_whole(state, child);
-    struct awaited awaited = {"child", .json = render_child_text(&view)};
+    struct awaited awaited = {"child",
+                              .json = is_name ? render_name_text(&view) : render_child_text(&view)};
     child_view_clear(&view);
     return awaited;
 }

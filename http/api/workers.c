@@ -364,7 +364,7 @@ static bool check_callee(const struct state *state, const char *service, const c
     return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' has no channel", service);
 }
 
-void workers_deliver(struct request *request, bool call, const char *service, const char *key)
+void workers_deliver(struct request *request, const char *service, const char *key)
 {
     struct fault fault;
     g_autofree char *name = worker_name(service, key);
@@ -377,22 +377,15 @@ void workers_deliver(struct request *request, bool call, const char *service, co
         return;
     }
     struct waking *waking = waking_new(request, service, key);
-    messages_deliver(request, call,
-                     &(struct message_target){.name = waking->name,
-                                              .wake = wake,
-                                              .since = since,
-                                              .data = waking,
-                                              .free_data = waking_free});
+    messages_deliver(request, &(struct message_target){.name = waking->name,
+                                                       .wake = wake,
+                                                       .since = since,
+                                                       .data = waking,
+                                                       .free_data = waking_free});
 }
 
 void workers_send(struct request *request)
 {
     if (request_flag(request, "stale", &request->stale))
-        workers_deliver(request, false, request->arguments[0], request->arguments[1]);
-}
-
-void workers_call(struct request *request)
-{
-    if (request_flag(request, "stale", &request->stale))
-        workers_deliver(request, true, request->arguments[0], request->arguments[1]);
+        workers_deliver(request, request->arguments[0], request->arguments[1]);
 }

@@ -6,6 +6,6 @@
 
 /* Like messages_deliver, for the worker with this key, which is created or woken if necessary. The
  * caller has authorized the request. Copies both strings. */
-void workers_deliver(struct request *request, bool call, const char *service, const char *key);
+void workers_deliver(struct request *request, const char *service, const char *key);
 
 #endif

@@ -333,8 +333,9 @@ char *render_listed_child(const struct child_view *view, bool with_spec)
                         with_spec ? json_encode_text : json_encode_summary);
 }
 
-char *render_name_text(const struct child_record *child, const struct node_record *node)
+char *render_name_text(const struct child_view *view)
 {
+    const struct child_record *child = view->child;
     Brood__Name message = BROOD__NAME__INIT;
     g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
     g_autofree Brood__PortEntry **pointers = g_new(Brood__PortEntry *, child->port_count + 1);
@@ -344,7 +345,7 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     message.service = child->spec->service;
     message.key = (char *)child_key(child);
     message.node = (char *)child->node;
-    message.address = node != NULL ? node->registration->address : NULL;
+    message.address = view->node != NULL ? view->node->registration->address : NULL;
     message.n_ports = partition_ports(child, pointers);
     message.ports = pointers;
     message.n_local_ports = child->port_count - message.n_ports;
@@ -436,14 +437,9 @@ const char *render_child(const struct child_view *view, bool *cached)
     return render_cached(&view->child->rendered_child, view, render_child_text, cached);
 }
 
-static char *render_name_of_view(const struct child_view *view)
-{
-    return render_name_text(view->child, view->node);
-}
-
 const char *render_name(const struct child_view *view, bool *cached)
 {
-    return render_cached(&view->child->rendered_name, view, render_name_of_view, cached);
+    return render_cached(&view->child->rendered_name, view, render_name_text, cached);
 }
 
 /* ------------------------------------------------------------------ the others */

@@ -30,7 +30,7 @@ child_renderer render_child, render_name;
 /* New text, for g_free. For lists, which would otherwise leave a kilobyte cached in every record.
  */
 char *render_child_text(const struct child_view *view);
-char *render_name_text(const struct child_record *child, const struct node_record *node);
+char *render_name_text(const struct child_view *view);
 /* An item of a list, for g_free. Without `with_spec`, it has only a summary of its spec. */
 char *render_listed_child(const struct child_view *view, bool with_spec);
 /* A child with a key as a Worker, for g_free. The caller holds the read lock. */

@@ -65,6 +65,7 @@ struct route {
     bool servers_too;     /* a server may call it without the right */
     bool readers_may_try; /* with ?dry_run, `read` is enough: see access_dry_run */
     bool delivers;        /* its body is a message for a child, and its problems have `delivered` */
+    bool awaits_reply;    /* that message is a call, and the response is the child's reply */
     bool takes_yaml;      /* the body is a manifest or spec: see request_read_document */
     bool takes_bytes;     /* the body may have any content type */
     bool is_routine;      /* a POST that changes nothing, and is too frequent for the audit log */

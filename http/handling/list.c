@@ -94,7 +94,7 @@ static void list_free(void *list)
     g_free(list);
 }
 
-static void respond_data(struct request *request)
+void list_respond_data(struct request *request)
 {
     list_respond(request->data);
 }
@@ -105,5 +105,5 @@ void list_run(struct request *request, slices_step *step)
     if (!list_open(&list, request)) return;
     request_set_data(request, g_memdup2(&list, sizeof list), list_free);
     request->response.shown_index = request_state_index(request);
-    slices_run(request, step, respond_data);
+    slices_run(request, step, list_respond_data);
 }

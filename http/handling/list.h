@@ -28,6 +28,8 @@ void list_add(struct list *list, const char *name, char *text);
 void list_add_message(struct list *list, const char *name, const ProtobufCMessage *message);
 /* Responds, and clears the list. */
 void list_respond(struct list *list);
+/* The same for request->data, which is a list or begins with one. */
+void list_respond_data(struct request *request);
 void list_clear(struct list *list);
 
 /* Sets `after` to a copy of `name`. */
