@@ -91,8 +91,7 @@ static bool lock_application(struct request *request, struct application_view *v
     if (application_view_find(view, state, request->caller.rules, request->arguments[0], &fault))
         return true;
     request_read_unlock(request);
-    response_fault(request, &fault);
-    return false;
+    return response_fault(request, &fault);
 }
 
 void applications_get(struct request *request)

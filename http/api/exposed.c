@@ -28,9 +28,8 @@ char *exposed_ticket_key(const struct http_thread *thread, const struct state *s
 static bool check_count(struct request *request, size_t count, size_t max, const char *field)
 {
     if (count <= max) return true;
-    response_problem(request, FAULT_INVALID, field, "'%s' must not exceed %zu entries", field + 1,
-                     max);
-    return false;
+    return response_problem(request, FAULT_INVALID, field, "'%s' must not exceed %zu entries",
+                            field + 1, max);
 }
 
 static void add_moved_workers(Brood__Routes *answer, const struct state *state,

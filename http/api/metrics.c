@@ -23,12 +23,6 @@
 
 #include <string.h>
 
-/* A counter of a thread, which may be writing it. */
-static uint64_t get(const uint64_t *counter)
-{
-    return __atomic_load_n(counter, __ATOMIC_RELAXED);
-}
-
 static void append_head(GString *out, const char *name, const char *type, const char *help)
 {
     g_string_append_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
@@ -254,8 +248,10 @@ static void append_raft(GString *out, const struct server_status *status)
 static uint64_t sum(const struct http_server *server, size_t offset)
 {
     uint64_t total = 0;
-    for (unsigned i = 0; i < server->thread_count; i++)
-        total += get((const uint64_t *)((const char *)&server->threads[i].counts + offset));
+    for (unsigned i = 0; i < server->thread_count; i++) {
+        const char *counts = (const char *)&server->threads[i].counts;
+        total += __atomic_load_n((const uint64_t *)(counts + offset), __ATOMIC_RELAXED);
+    }
     return total;
 }
 
@@ -263,6 +259,7 @@ static void append_responses(GString *out, const struct http_server *server)
 {
     append_head(out, "brood_http_requests_total", "counter", "HTTP requests completed.");
     for (size_t row = 0; row < ROUTES_MAX; row++) {
+        const struct route *route = row < server->routes->count ? &server->routes->rows[row] : NULL;
         for (size_t class = 1; class < 6; class ++) {
             uint64_t count = sum(server, offsetof(struct request_counts, responses) +
                                              (row * 6 + class) * sizeof(uint64_t));
@@ -271,10 +268,8 @@ static void append_responses(GString *out, const struct http_server *server)
                 out,
                 "brood_http_requests_total{method=\"%s\",route=\"%s\",status=\"%zuxx\"} "
                 "%" G_GUINT64_FORMAT "\n",
-                row < server->routes->count ? http_method_name(server->routes->rows[row].method)
-                                            : "",
-                row < server->routes->count ? server->routes->rows[row].pattern : "unknown", class,
-                count);
+                route != NULL ? http_method_name(route->method) : "",
+                route != NULL ? route->pattern : "unknown", class, count);
         }
     }
 }

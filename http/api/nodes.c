@@ -206,14 +206,12 @@ void nodes_confirm_dead(struct request *request)
         request_decode(request, &brood__confirm_dead_request__descriptor);
 
     if (body == NULL) return;
-    bool is_valid = check_text(request, "/by", body->by);
-    if (is_valid) is_valid = check_text(request, "/reason", body->reason);
-    if (is_valid) is_valid = nodes_check_not_renewing(request);
-    if (is_valid) {
-        command.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
-        command.confirmed = body;
-        change(request, &command, change_done);
-    }
+    if (!check_text(request, "/by", body->by)) return;
+    if (!check_text(request, "/reason", body->reason)) return;
+    if (!nodes_check_not_renewing(request)) return;
+    command.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
+    command.confirmed = body;
+    change(request, &command, change_done);
 }
 
 /* ------------------------------------------------------------------ rebalancing */

@@ -98,5 +98,5 @@ void rollback_rollout(struct request *request)
     Brood__RolloutRequest command = BROOD__ROLLOUT_REQUEST__INIT;
     command.rollout = request_rollout_number(request, id);
     if (command.rollout != 0) submit(request, &command, &brood__restart_request__descriptor);
-    else response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found", id);
+    else rollout_respond_not_found(request, id);
 }

@@ -577,10 +577,8 @@ static bool check_era(struct request *request)
     const char *header = request_header(request, CLIENT_ERA_HEADER);
     if (header == NULL) return true;
     guint64 era_id;
-    if (!g_ascii_string_to_unsigned(header, 10, 0, G_MAXUINT64, &era_id, NULL)) {
-        response_problem(request, FAULT_INVALID, "", CLIENT_ERA_HEADER " must be a number");
-        return false;
-    }
+    if (!g_ascii_string_to_unsigned(header, 10, 0, G_MAXUINT64, &era_id, NULL))
+        return response_problem(request, FAULT_INVALID, "", CLIENT_ERA_HEADER " must be a number");
     if (era_id <= request->thread->plane->era_id) return true;
     if (request->route->right == RIGHT_AGENT) {
         bool is_open = options_of(request)->tls == NULL;
@@ -588,10 +586,10 @@ static bool check_era(struct request *request)
             foreign_agents_record_later_era(request->thread->server->foreign_agents,
                                             request->arguments[0], clock_boot_ms());
     }
-    response_problem(request, FAULT_NO_LEADER, "",
-                     "this server belongs to an earlier era: the client has already used a later "
-                     "recovery of the cluster");
-    return false;
+    return response_problem(
+        request, FAULT_NO_LEADER, "",
+        "this server belongs to an earlier era: the client has already used a later "
+        "recovery of the cluster");
 }
 
 void auth_enter(struct request *request)

@@ -1,5 +1,6 @@
 #include "http/handling/reading.h"
 
+#include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
@@ -361,19 +362,17 @@ static uint64_t waited_ms(const struct request *request)
     return request_age_ms(request) + (before == NULL ? 0 : g_ascii_strtoull(before, NULL, 10));
 }
 
-static bool parse(struct request *request, struct fault *fault)
+/* False after responding with a problem. */
+static bool parse(struct request *request)
 {
-    const struct target *target = &request->target;
-
     request->read.wait_ms = WAIT_DEFAULT_MS;
     request->read.has_index = request_parameter(request, "index") != NULL;
-    if (!target_flag(target, "stale", &request->stale, fault)) return false;
-    if (!target_flag(target, "redirect", &request->redirect, fault)) return false;
-    if (!target_number(target, "index", 0, UINT64_MAX, &request->read.index, fault)) return false;
-    if (!target_number(target, "min_index", 0, UINT64_MAX, &request->read.min_index, fault))
+    if (!request_flag(request, "stale", &request->stale)) return false;
+    if (!request_flag(request, "redirect", &request->redirect)) return false;
+    if (!request_number(request, "index", 0, UINT64_MAX, &request->read.index)) return false;
+    if (!request_number(request, "min_index", 0, UINT64_MAX, &request->read.min_index))
         return false;
-    if (!target_number(target, "wait_ms", 0, UINT64_MAX, &request->read.wait_ms, fault))
-        return false;
+    if (!request_number(request, "wait_ms", 0, UINT64_MAX, &request->read.wait_ms)) return false;
     request->read.wait_ms = MIN(request->read.wait_ms, LIMIT_WAIT_MS);
     request->read.wait_ms -= MIN(request->read.wait_ms, waited_ms(request));
     return true;
@@ -381,12 +380,7 @@ static bool parse(struct request *request, struct fault *fault)
 
 void reading_begin(struct request *request)
 {
-    struct fault fault = {.code = FAULT_NONE};
-
-    if (request->target.parameter_count > 0 && !parse(request, &fault)) {
-        response_fault(request, &fault);
-        return;
-    }
+    if (request->target.parameter_count > 0 && !parse(request)) return;
     if (request->route->where == HERE) request->stale = true;
     const struct route *route = request->route;
     bool needs_leader = route->where == ON_LEADER || request->forwarded || request->redirect ||
