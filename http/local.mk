@@ -25,14 +25,14 @@ http_libhttp_a_SOURCES = \
 	http/api/exec.c \
 	http/api/exec_relay.c http/api/exec_relay.h \
 	http/api/export.c \
-	http/api/exposed.c http/api/exposed.h \
+	http/api/exposed.c \
 	http/api/files_store.c http/api/files_store.h \
 	http/api/forwarded.c \
 	http/api/groups.c \
 	http/api/handlers.h \
 	http/api/health.c \
 	http/api/join.c \
-	http/api/keys.c http/api/keys.h \
+	http/api/keys.c \
 	http/api/log_places.c http/api/log_places.h \
 	http/api/log_source.c http/api/log_source.h \
 	http/api/logs.c \
@@ -42,7 +42,7 @@ http_libhttp_a_SOURCES = \
 	http/api/metrics.c \
 	http/api/name_filter.c http/api/name_filter.h \
 	http/api/names.c \
-	http/api/nodes.c http/api/nodes.h \
+	http/api/nodes.c \
 	http/api/problems.c http/api/problems.h \
 	http/api/rollback.c \
 	http/api/rollout_view.c http/api/rollout_view.h \
@@ -52,7 +52,7 @@ http_libhttp_a_SOURCES = \
 	http/api/secrets.c \
 	http/api/server_removal.c http/api/server_removal.h \
 	http/api/servers.c http/api/servers.h \
-	http/api/services.c http/api/services.h \
+	http/api/services.c \
 	http/api/session.c \
 	http/api/snapshot.c \
 	http/api/states.c \
@@ -63,7 +63,7 @@ http_libhttp_a_SOURCES = \
 	http/api/traffic_history.c http/api/traffic_history.h \
 	http/api/usage.c \
 	http/api/waiting.c http/api/waiting.h \
-	http/api/workers.c http/api/workers.h \
+	http/api/workers.c \
 	http/api/workloads.c \
 	http/api/blobs/blob_receive.c \
 	http/api/blobs/blob_replicate.c \
@@ -89,7 +89,6 @@ http_libhttp_a_SOURCES = \
 	http/core/request_share.c http/core/request_share.h \
 	http/core/request_wait.c http/core/request_wait.h \
 	http/core/response.c http/core/response.h \
-	http/core/route_advice.c http/core/route_advice.h \
 	http/core/routing.c http/core/routing.h \
 	http/core/sharing.c http/core/sharing.h \
 	http/core/slices.c http/core/slices.h \

@@ -2,7 +2,6 @@
 #include "http/api/handlers.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
-#include "http/core/route_advice.h"
 #include "http/core/thread_state.h"
 #include "lib/base/each.h"
 #include "lib/base/message.h"

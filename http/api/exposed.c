@@ -1,11 +1,12 @@
 /* exposed.c — /v1/proxy/routes: tells a proxy where the exposed processes run, issues its tickets,
  * and takes its reports of failures and traffic. */
-#include "http/api/exposed.h"
+#include "raft_fsm/store/exposed.h"
 #include "http/agents/agent_facts.h"
 #include "http/api/handlers.h"
 #include "http/api/traffic_history.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/forward/forward.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
@@ -13,7 +14,6 @@
 #include "lib/model/auth/secret_sealing.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/exposed.h"
 
 /* Only the servers and the agent know its instance. With the secrets key, a backup does not. */
 char *exposed_ticket_key(const struct http_thread *thread, const struct state *state,

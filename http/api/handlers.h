@@ -1,5 +1,5 @@
-/* handlers.h — the handlers in the route table, with one file for each resource. HTTP thread only.
- */
+/* handlers.h — the handlers in the route table, with one file for each resource, and single
+ * functions that these files offer each other. HTTP thread only. */
 #ifndef BROOD_HTTP_API_HANDLERS_H
 #define BROOD_HTTP_API_HANDLERS_H
 
@@ -24,11 +24,25 @@ route_interest children_interest;
 /* services.c */
 route_handler services_list, services_get, services_patch, services_delete, services_scale;
 route_interest services_interest, service_interest;
+/* Responds with 404, and says so if the name is a child's. */
+void services_respond_not_found(struct request *request, const char *name);
 /* workers.c */
 route_handler workers_put, workers_delete, workers_send;
+/* Like messages_deliver, for the worker with this key, which is created or woken if necessary. The
+ * caller has authorized the request. Copies both strings. */
+void workers_deliver(struct request *request, const char *service, const char *key);
 /* keys.c */
 route_handler keys_list, keys_get;
+/* Returns the worker of /v1/services/{name}/workers/{key}, awake or asleep, for child_unref.
+ * Returns NULL with a fault if there is none, or if the caller lacks the route's right for its
+ * service. The caller holds the read lock. */
+struct child_record *keys_find(const struct request *request, const struct state *state,
+                               struct fault *fault);
+/* exposed.c */
 route_handler exposed_post;
+/* Returns the key of the proxies' tickets for this node, for g_free. Needs the state's lock. */
+char *exposed_ticket_key(const struct http_thread *thread, const struct state *state,
+                         const struct node_record *node);
 /* states.c */
 route_handler states_get, states_put, states_delete;
 /* objects/files_download.c, objects/files_replace.c */
@@ -52,6 +66,10 @@ route_handler rollback_application, rollback_rollout;
 /* nodes.c */
 route_handler nodes_list, nodes_get, nodes_patch, nodes_cordon, nodes_drain, nodes_confirm_dead,
     nodes_rebalance, nodes_act;
+/* Precedes a confirmation that the node in the path is dead. The state machine refuses a node that
+ * is ready, but only the leader knows that a silent one is alive. Returns false after responding
+ * with a problem. */
+bool nodes_check_not_renewing(struct request *request);
 /* authority.c */
 route_handler authority_get, authority_rotate;
 /* cluster.c */
@@ -72,8 +90,8 @@ route_handler objects_check, objects_get, objects_hold, agents_object, agents_sa
 bool objects_receive(struct request *request, struct fault *fault);
 bool agents_receive_save(struct request *request, struct fault *fault);
 /* problems.c */
-route_handler problems_list;
-route_handler problems_status;
+route_handler problems_list, problems_status;
+/* name_filter.c */
 route_handler name_filter_resolve;
 /* targets.c */
 route_handler targets_children, targets_agents;

@@ -1,10 +1,9 @@
 /* keys.c — lists and looks up the keys of an on-demand service, without waking their workers. */
-#include "http/api/keys.h"
+#include "raft_fsm/store/keys.h"
 #include "http/api/handlers.h"
 #include "http/core/response.h"
 #include "http/handling/list.h"
 #include "raft_fsm/store/access.h"
-#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/workloads.h"
 
 /* The scope is checked again, because the service may have been created since auth_enter checked

@@ -5,7 +5,6 @@
 #include "http/api/log_places.h"
 #include "http/api/log_source.h"
 #include "http/api/name_filter.h"
-#include "http/api/services.h"
 #include "http/core/admission.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"

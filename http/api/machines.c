@@ -1,7 +1,6 @@
 /* machines.c — machines: list, read, remove. */
 #include "raft_fsm/store/machines.h"
 #include "http/api/handlers.h"
-#include "http/api/nodes.h"
 #include "http/api/server_removal.h"
 #include "http/api/waiting.h"
 #include "http/core/request_input.h"

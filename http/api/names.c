@@ -2,7 +2,6 @@
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
 #include "http/api/waiting.h"
-#include "http/api/workers.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"

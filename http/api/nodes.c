@@ -1,5 +1,4 @@
 /* nodes.c — nodes: list, read, label, cordon, drain, confirm dead, rebalance. */
-#include "http/api/nodes.h"
 #include "controlplane/decide/rebalance.h"
 #include "http/agents/agent_facts.h"
 #include "http/api/handlers.h"

@@ -1,6 +1,5 @@
 /* services.c — /v1/services, for workloads with or without a count: read, list, remove; and scale
  * and secrets, which a rollout carries out. */
-#include "http/api/services.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/api/rollout_view.h"

@@ -1,7 +1,6 @@
 /* states.c — reads, replaces and deletes the stored state of a child or of a key. A state stays
  * text throughout, so that its numbers keep their precision. */
 #include "http/api/handlers.h"
-#include "http/api/keys.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"

@@ -1,5 +1,4 @@
 /* workers.c — /v1/services/{name}/workers/{key}: wake, call and delete a worker by its key. */
-#include "http/api/workers.h"
 #include "http/agents/agent_links.h"
 #include "http/agents/call_retry.h"
 #include "http/api/handlers.h"

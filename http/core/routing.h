@@ -115,6 +115,14 @@ enum route_match routes_find(const struct route_list *routes, enum http_method m
                              const struct target *target, const struct route **route,
                              const char *arguments[TARGET_ARGUMENTS], char allow[64]);
 
+/* Sets FAULT_NOT_FOUND, which names the route that the client probably means, and returns false.
+ * `raw` is the target as the client has sent it. */
+bool route_advice_not_found(const struct route_list *routes, const struct target *target,
+                            const char *raw, struct fault *fault);
+/* Sets FAULT_NOT_ALLOWED, and returns false. `allow` lists the methods that the path has. */
+bool route_advice_not_allowed(const struct route_list *routes, const struct target *target,
+                              const char *method, const char *allow, struct fault *fault);
+
 /* Whether its response is a stream that ?follow keeps open. */
 bool route_can_follow(const struct route *route);
 

@@ -6,7 +6,6 @@
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
-#include "http/core/route_advice.h"
 #include "http/core/thread_state.h"
 #include "http/forward/batch_sender.h"
 #include "http/forward/forward.h"
