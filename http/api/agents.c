@@ -268,10 +268,9 @@ static void respond_with_secrets(struct request *request, Brood__Assignments *re
     response_json(request, MHD_HTTP_OK, json_encode_for_agent(&response->base, NULL));
 }
 
-static void respond_assignments(struct request *request, enum wake_reason reason)
+static void respond_assignments(struct request *request)
 {
     struct agent_assignments collected;
-    (void)reason;
 
     agent_assignments_collect(&collected, request_read_lock(request), request->arguments[0],
                               request->read.index);
@@ -304,12 +303,11 @@ static bool has_only_new_children(struct request *request)
 }
 
 /* Delays the response until the time in request->data, or until an urgent assignment arrives. */
-static void hold_assignments(struct request *request, enum wake_reason reason)
+static void hold_assignments(struct request *request)
 {
     const uint64_t *until_ms = request->data;
     uint64_t left_ms = *until_ms - MIN(*until_ms, http_thread_now_ms(request->thread));
-    if (request->disconnected || !has_only_new_children(request))
-        respond_assignments(request, reason);
+    if (request->disconnected || !has_only_new_children(request)) respond_assignments(request);
     else if (left_ms <= HELD_POLL_MS) request_pause(request, left_ms, respond_assignments);
     else request_pause(request, MIN(left_ms / 2, HELD_POLL_MS), hold_assignments);
 }
@@ -328,12 +326,12 @@ void agents_assignments(struct request *request)
 {
     uint64_t hold_ms = hold_ms_of(request);
     if (hold_ms == 0) {
-        respond_assignments(request, WAKE_EVENT);
+        respond_assignments(request);
         return;
     }
     uint64_t until_ms = http_thread_now_ms(request->thread) + hold_ms;
     request_set_data(request, g_memdup2(&until_ms, sizeof until_ms), g_free);
-    hold_assignments(request, WAKE_EVENT);
+    hold_assignments(request);
 }
 
 /* ------------------------------------------------------------------ reports */

@@ -7,7 +7,7 @@
 
 /* Starts zeroed, and must not move while a call is in progress. */
 struct blob_probe {
-    void (*done)(struct request *request); /* called after a response or a failure; or NULL */
+    request_step *done; /* called after a response or a failure; or NULL */
     struct request *request;
     struct client_call *call; /* in progress, or NULL */
     GHashTable *missing;      /* checksums, from the last call; NULL: the server did not respond */

@@ -125,18 +125,12 @@ static void fill(struct request *request, struct stream *stream)
     request_hold_response(request, stream->out->len + events->len * sizeof(void *));
 }
 
-static void stream_gathered(struct request *request, enum wake_reason reason)
-{
-    (void)reason;
-    request_resume(request);
-}
-
 static void stream_woken(struct request *request, enum wake_reason reason)
 {
     struct stream *stream = request->data;
     if (reason == WAKE_TIME && stream->sse) g_string_append(stream->out, ": still here\n\n");
     if (reason == WAKE_EVENT && stream->thread->event_streams > STREAMS_AT_ONCE)
-        request_pause(request, GATHER_MS, stream_gathered);
+        request_pause(request, GATHER_MS, request_resume);
     else request_resume(request);
 }
 

@@ -28,9 +28,9 @@ struct log_query {
     bool follow, timestamps, positions, incarnations;
     bool whole_lines; /* an unfinished last line gets a newline */
     /* Called from the loop when a source has begun, or has more output. */
-    void (*on_output)(struct request *request);
+    request_step *on_output;
     /* Called from the loop when an agent's response has ended. It may free the source. */
-    void (*on_end)(struct request *request);
+    request_step *on_end;
 };
 
 struct log_source {

@@ -179,9 +179,11 @@ static void synchronize(struct delivery *delivery)
 {
     delivery->synchronized = delivery->maybe_behind = true;
     struct request *request = delivery->request;
-    uint64_t end_ms = call_retry_catch_up_end_ms(&delivery->retry, now_ms_of(delivery));
+    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
+    request->wait.waiter.deadline_ms =
+        call_retry_catch_up_end_ms(&delivery->retry, now_ms_of(delivery));
     request->wait.cancel = cancel;
-    request_wait_until(request, end_ms, attempt);
+    request_wait(request, attempt);
     request_barrier(request, on_barrier);
 }
 

@@ -17,7 +17,7 @@ struct removal {
     size_t count, responses;
     const struct holder *leaving;
     bool abandons_data;
-    void (*proceed)(struct request *request);
+    request_step *proceed;
 };
 
 static void clear_probes(struct request *request)
@@ -125,8 +125,7 @@ static bool is_member(const Brood__ServerRecord *server)
     return server != NULL && !server->awaited && !server->leaving;
 }
 
-void blobs_check_server_removal(struct request *request, uint64_t id,
-                                void (*proceed)(struct request *request))
+void blobs_check_server_removal(struct request *request, uint64_t id, request_step *proceed)
 {
     bool abandons_data = false;
     if (!request_flag(request, "abandon_data", &abandons_data)) return;

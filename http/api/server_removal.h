@@ -9,7 +9,6 @@
  * blob that server `id` has. If that one responds to neither HTTP nor Raft, it is enough that one
  * other has all objects, or that the request has `abandon_data`. Otherwise responds with 409,
  * retryable. Uses request->data. */
-void blobs_check_server_removal(struct request *request, uint64_t id,
-                                void (*proceed)(struct request *request));
+void blobs_check_server_removal(struct request *request, uint64_t id, request_step *proceed);
 
 #endif

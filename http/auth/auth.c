@@ -28,7 +28,7 @@ static const struct http_options *options_of(const struct request *request)
     return &request->thread->server->options;
 }
 
-static void wait_ms(struct request *request, uint64_t ms, request_woken *then)
+static void wait_ms(struct request *request, uint64_t ms, request_step *then)
 {
     request_wait_until(request, http_thread_now_ms(request->thread) + ms, then);
 }
@@ -404,9 +404,8 @@ static void deny(struct request *request, const struct fault *fault)
     request->caller.denial = g_memdup2(fault, sizeof *fault);
 }
 
-static void respond_denied(struct request *request, enum wake_reason reason)
+static void respond_denied(struct request *request)
 {
-    (void)reason;
     g_autofree struct fault *fault = g_steal_pointer(&request->caller.denial);
     response_fault(request, fault);
 }
@@ -424,7 +423,7 @@ bool auth_refuse(struct request *request, const struct fault *fault)
     request->response.etag = 0;
     deny(request, fault);
     if (delay_ms > 0 && !request->thread->closing) wait_ms(request, delay_ms, respond_denied);
-    else respond_denied(request, WAKE_TIME);
+    else respond_denied(request);
     return false;
 }
 
@@ -469,7 +468,7 @@ void auth_review(struct http_thread *thread)
 
 /* ------------------------------------------------------------------ entering */
 
-static void resolve_token(struct request *request, enum wake_reason reason);
+static void resolve_token(struct request *request);
 
 static void refuse_unknown(struct request *request, bool bootstrapped)
 {
@@ -520,10 +519,9 @@ static void learn_token(struct request *request, bool leads, bool bootstrapped, 
     }
 }
 
-static void resolve_token(struct request *request, enum wake_reason reason)
+static void resolve_token(struct request *request)
 {
     struct caller *caller = &request->caller;
-    (void)reason;
     if (caller->hash[0] != '\0') {
         bool leads =
             http_thread_status(request->thread)->leads; /* first: then the state is complete */
@@ -603,6 +601,6 @@ void auth_enter(struct request *request)
         request->route->right == RIGHT_PUBLIC || request->route->right == RIGHT_BOOTSTRAP;
     bool is_well_formed = true;
     if (!needs_no_token) is_well_formed = parse_authorization(request, &fault);
-    if (is_well_formed || options_of(request)->tls == NULL) resolve_token(request, WAKE_EVENT);
+    if (is_well_formed || options_of(request)->tls == NULL) resolve_token(request);
     else auth_refuse(request, &fault);
 }

@@ -32,6 +32,7 @@ struct client_call;
 struct batch_item;
 
 struct request;
+typedef void request_step(struct request *request);
 typedef void (*write_done)(struct request *request, struct apply_result *result);
 enum wake_reason { WAKE_EVENT, WAKE_TIME };
 typedef void request_woken(struct request *request, enum wake_reason reason);
@@ -100,7 +101,7 @@ struct request_write {
     write_done done;
     /* For a command that was derived from the state. It is called instead of responding if the
      * refusal is retryable, and may write again. NULL: the refusal is the response. */
-    void (*derive_again)(struct request *request);
+    request_step *derive_again;
     uint32_t addresses_digest; /* of a LeaseRequest */
 };
 
@@ -127,21 +128,22 @@ struct request_suspension {
 struct request_wait {
     struct waiter waiter;
     request_woken *woken;
-    enum wake_reason reason;                 /* for `woken`, while that call is queued */
-    struct pending_operation *operation;     /* work in another thread */
-    struct client_call *call;                /* an HTTP request to the leader or to an agent */
-    void (*cancel)(struct request *request); /* ends any other wait, without responding */
+    enum wake_reason reason;             /* for `woken`, while that call is queued */
+    request_step *then;                  /* of request_wait_until */
+    struct pending_operation *operation; /* work in another thread */
+    struct client_call *call;            /* an HTTP request to the leader or to an agent */
+    request_step *cancel;                /* ends any other wait, without responding */
     uint64_t leader_by_ms; /* until when it waits for a leader; 0: it has not had to */
 };
 
 /* Forwarding in batches. At the leader, a carrier is the request that has brought a batch. Its
  * members share its connection, and are unknown to libmicrohttpd. */
 struct request_batch {
-    struct outgoing_batch *outgoing;        /* at a follower; NULL: it waits for none */
-    void (*leave)(struct request *request); /* stops waiting for `outgoing` */
-    struct request *carrier;                /* NULL: this is not a member */
-    const struct batch_item *item;          /* of a member */
-    void (*on_member_response)(struct request *carrier);
+    struct outgoing_batch *outgoing; /* at a follower; NULL: it waits for none */
+    request_step *leave;             /* stops waiting for `outgoing` */
+    struct request *carrier;         /* NULL: this is not a member */
+    const struct batch_item *item;   /* of a member */
+    request_step *on_member_response;
 };
 
 struct request {
@@ -173,7 +175,7 @@ struct request {
     /* Progress. */
     enum request_phase phase;
     /* Starts its handling: once the body is complete, and again after a wait for a leader. */
-    void (*dispatch)(struct request *request);
+    request_step *dispatch;
     bool waited;              /* it has waited for an event or for another process */
     bool disconnected;        /* a stream ends when its content reader is called next */
     unsigned maybe_delivered; /* children that may have received its message */

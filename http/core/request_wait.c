@@ -69,18 +69,25 @@ void request_wait(struct request *request, request_woken *woken)
     request_arm_timer(request->thread);
 }
 
-void request_wait_until(struct request *request, uint64_t deadline_ms, request_woken *woken)
+static void on_time(struct request *request, enum wake_reason reason)
+{
+    (void)reason;
+    request->wait.then(request);
+}
+
+void request_wait_until(struct request *request, uint64_t deadline_ms, request_step *then)
 {
     request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
     request->wait.waiter.deadline_ms = deadline_ms;
-    request_wait(request, woken);
+    request->wait.then = then;
+    request_wait(request, on_time);
 }
 
-void request_pause(struct request *request, uint64_t pause_ms, request_woken *woken)
+void request_pause(struct request *request, uint64_t pause_ms, request_step *then)
 {
     uint64_t deadline_ms = http_thread_now_ms(request->thread) + pause_ms;
     if (pause_ms >= 2 * WAIT_GRID_MS) deadline_ms -= deadline_ms % WAIT_GRID_MS;
-    request_wait_until(request, deadline_ms, woken);
+    request_wait_until(request, deadline_ms, then);
 }
 
 static void free_operation(struct pending_operation *pending)
@@ -171,7 +178,7 @@ void request_stop_waiting(struct request *request)
     request_cancel_call(request);
     if (request->batch.outgoing != NULL) request->batch.leave(request);
     if (request->wait.cancel != NULL) {
-        void (*cancel)(struct request *) = request->wait.cancel;
+        request_step *cancel = request->wait.cancel;
         request->wait.cancel = NULL;
         cancel(request);
     }

@@ -7,14 +7,14 @@
 /* Waits for `request->wait.waiter.interest` (with .after and .deadline_ms set), then calls `woken`.
  */
 void request_wait(struct request *request, request_woken *woken);
-/* Calls `woken` at this time of the loop; sooner if the client disconnects, or events are missed.
+/* Calls `then` at this time of the loop; sooner if the client disconnects, or events are missed.
  */
-void request_wait_until(struct request *request, uint64_t deadline_ms, request_woken *woken);
+void request_wait_until(struct request *request, uint64_t deadline_ms, request_step *then);
 /* Long waits end on a grid: libmicrohttpd walks all suspended connections whenever one is resumed.
  */
 #define WAIT_GRID_MS 50
 /* The same after `pause_ms`, which is shortened to end on the grid if it is long. */
-void request_pause(struct request *request, uint64_t pause_ms, request_woken *woken);
+void request_pause(struct request *request, uint64_t pause_ms, request_step *then);
 
 /* For the thread: the request's waiter has fired. Calls `woken` in the client's turn. */
 void request_wake(struct request *request, enum wake_reason reason);

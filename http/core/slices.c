@@ -14,7 +14,7 @@
 
 /* ------------------------------------------------------------------ steps */
 
-static void resume(struct request *request, enum wake_reason reason);
+static void resume(struct request *request);
 
 static void run_slice(struct request *request)
 {
@@ -30,9 +30,8 @@ static void run_slice(struct request *request)
     if (request->response.status == 0) request->slices.then(request);
 }
 
-static void resume(struct request *request, enum wake_reason reason)
+static void resume(struct request *request)
 {
-    (void)reason;
     if (request->disconnected) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the client has disconnected");
         return;

@@ -106,12 +106,6 @@ static bool streams_body(const struct request *request)
            ((const struct forwarded *)request->data)->unsent != NULL;
 }
 
-static void poll_leader(struct request *request, enum wake_reason reason)
-{
-    (void)reason; /* it polls */
-    request->dispatch(request);
-}
-
 /* Waits out an election instead of failing the request. Only for a request that has not been sent,
  * or is safe to repeat. Agents do not wait: their time is short, and they try another server. */
 static bool wait_for_leader(struct request *request)
@@ -124,7 +118,8 @@ static bool wait_for_leader(struct request *request)
     if (now_ms >= request->wait.leader_by_ms) return false;
     request_clear_data(request);
     uint64_t waited_ms = now_ms + LEADER_MS - request->wait.leader_by_ms;
-    request_wait_until(request, now_ms + CLAMP(waited_ms / 8, 1, LEADER_POLL_MS), poll_leader);
+    request_wait_until(request, now_ms + CLAMP(waited_ms / 8, 1, LEADER_POLL_MS),
+                       request->dispatch);
     return true;
 }
 
@@ -468,7 +463,7 @@ void forward_unconfirmed_read(struct request *request)
                          "no quorum has confirmed that this server is the leader");
     } else if (request->route->cannot_forward && another_leads(request)) {
         if (!status->failed && request_age_ms(request) < CATCH_UP_MS) {
-            request_pause(request, LEADER_POLL_MS, poll_leader);
+            request_pause(request, LEADER_POLL_MS, request->dispatch);
             return;
         }
         response_problem(request, FAULT_UNAVAILABLE, "",

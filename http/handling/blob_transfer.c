@@ -76,8 +76,7 @@ static void on_tried(struct request *request, struct operation *operation)
     else response_fault(request, &transfer->fault);
 }
 
-void transfer_try(struct request *request, void (*step)(void *transfer),
-                  void (*then)(struct request *request))
+void transfer_try(struct request *request, void (*step)(void *transfer), request_step *then)
 {
     struct transfer *transfer = request->data;
     transfer->then = then;

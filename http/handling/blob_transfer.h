@@ -23,7 +23,7 @@ struct transfer {
     char *caller;
     void (*step)(void *transfer);
     struct operation *operation;
-    void (*then)(struct request *request);
+    request_step *then;
 };
 
 /* A zeroed struct of `size` bytes, which becomes request->data. `sum` is NULL unless it is about a
@@ -36,7 +36,6 @@ void transfer_step(struct request *request, void (*step)(void *transfer),
                    operation_finished finished);
 /* The same, but responds with the fault of the transfer if it has one, and otherwise calls `then`.
  */
-void transfer_try(struct request *request, void (*step)(void *transfer),
-                  void (*then)(struct request *request));
+void transfer_try(struct request *request, void (*step)(void *transfer), request_step *then);
 
 #endif

@@ -154,9 +154,8 @@ bool reading_interest(struct request *request, struct waiter_interest *interest)
     return true;
 }
 
-static void share_or_render(struct request *request, enum wake_reason reason)
+static void share_or_render(struct request *request)
 {
-    (void)reason;
     GBytes *body = NULL;
     switch (sharing_next(request, &body)) {
     case SHARING_RENDER: request->route->handle(request); break;
@@ -173,7 +172,7 @@ static void show(struct request *request, enum wake_reason reason)
         return;
     }
     sharing_enter(request);
-    share_or_render(request, reason);
+    share_or_render(request);
 }
 
 /* Did an event after `index` match the interest? Assumes so if the ring no longer reaches back. */
@@ -211,7 +210,7 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
 struct index_check {
     uint64_t index;
     const char *field;
-    void (*then)(struct request *request);
+    request_step *then;
 };
 
 /* A follower whose state is not confirmed cannot say that an index does not exist. */
@@ -256,7 +255,7 @@ static void index_heard(struct request *request, enum wake_reason reason)
 }
 
 void reading_check_index(struct request *request, uint64_t index, const char *field,
-                         void (*then)(struct request *request))
+                         request_step *then)
 {
     if (index <= request_state_index(request)) {
         then(request);

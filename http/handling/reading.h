@@ -33,6 +33,6 @@ bool reading_refuses_lost(struct request *request, uint64_t index, const char *f
  * client would wait for ever. A leader decides after a barrier; a follower may just be behind, so
  * it waits a little. `field` names the parameter. */
 void reading_check_index(struct request *request, uint64_t index, const char *field,
-                         void (*then)(struct request *request));
+                         request_step *then);
 
 #endif

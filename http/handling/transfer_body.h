@@ -13,7 +13,7 @@ struct inbound {
      */
     void (*write)(void *inbound, const GByteArray *bytes, bool is_last);
     /* Called after the last write, unless there is a fault. */
-    void (*received)(struct request *request);
+    request_step *received;
 
     /* Private. */
     GByteArray *filling, *writing;
@@ -42,8 +42,8 @@ struct outbound {
     uint64_t piece_at;
     ssize_t piece_size; /* 0: there is none; -1: it could not be read */
 };
-/* The `finished` of the step that has filled in request->data: responds with its fault, or else
- * with its bytes. A Range header of the form "bytes=N-" is honoured. */
+/* For transfer_try, after the step that has filled in request->data: responds with its bytes. A
+ * Range header of the form "bytes=N-" is honoured. */
 void outbound_respond(struct request *request);
 /* For the transfer's `clear`. */
 void outbound_clear(struct outbound *outbound);

@@ -136,10 +136,9 @@ static void on_peer_copy(struct call_response *response, void *data)
 }
 
 /* A copy can take minutes, so a timeout cannot detect a frozen server. Raft's heartbeats can. */
-static void watch_peers(struct request *request, enum wake_reason reason)
+static void watch_peers(struct request *request)
 {
     struct replication *replication = request->data;
-    (void)reason;
     request_pause(request, POLL_MS, watch_peers);
     EACH_IN (struct peer, peer, replication->peers, replication->peer_count) {
         peer->silent_polls = server_status_reaches(request->thread->plane->status, peer->id)
@@ -182,7 +181,7 @@ static void request_copies(struct request *request)
     request_read_unlock(request);
     request->wait.cancel = cancel_calls;
     transfer_step(request, fetch_blob, on_own_copy);
-    watch_peers(request, WAKE_TIME);
+    watch_peers(request);
 }
 
 static uint64_t number_header(const struct request *request, const char *name, uint64_t max,

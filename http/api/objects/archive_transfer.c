@@ -123,7 +123,7 @@ static struct client_call *ask_agent(struct request *request, const struct node_
 }
 
 void archive_transfer_save(struct request *request, const char *child, const char *field,
-                           const char *advice, archive_continuation *then)
+                           const char *advice, request_step *then)
 {
     struct archive_transfer *transfer = request->data;
     g_clear_pointer(&transfer->save.error, g_free);
@@ -177,7 +177,7 @@ static void select_version(struct request *request)
 }
 
 void archive_transfer_select(struct request *request, const char *child, uint64_t number,
-                             archive_continuation *then)
+                             request_step *then)
 {
     struct archive_transfer *transfer = request->data;
     transfer->source = g_strdup(child);

@@ -6,8 +6,6 @@
 #include "controlplane/objects/version_archive.h"
 #include "http/handling/transfer_body.h"
 
-typedef void archive_continuation(struct request *request);
-
 /* The first member of a handler's own struct. */
 struct archive_transfer {
     struct inbound inbound; /* only an upload uses more than its `transfer` */
@@ -18,13 +16,13 @@ struct archive_transfer {
     Brood__FilesVersion version;
 
     /* Private. */
-    archive_continuation *selected;
+    request_step *selected;
     struct {
         const char *child;
         uint64_t epoch; /* whose agent was asked; 0: none */
         char *error;
         const char *field, *advice;
-        archive_continuation *then;
+        request_step *then;
     } save;
 };
 
@@ -37,12 +35,12 @@ void archive_transfer_clear(void *transfer);
  * call. If it cannot have that, responds with 409, which names `field` and ends with `advice`. The
  * strings must last as long as the request. */
 void archive_transfer_save(struct request *request, const char *child, const char *field,
-                           const char *advice, archive_continuation *then);
+                           const char *advice, request_step *then);
 
 /* Finds a version of `child`, which needs the right `operate`, and calls `then`; or responds with a
  * problem. A `number` of 0 means the present files, for which a running child saves first. */
 void archive_transfer_select(struct request *request, const char *child, uint64_t number,
-                             archive_continuation *then);
+                             request_step *then);
 /* A step: begins to read that version, or sets the transfer's fault. */
 void archive_transfer_load(void *transfer);
 /* Sets the transfer's fault for an error in reading that version. Any thread. */

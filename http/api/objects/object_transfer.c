@@ -208,21 +208,15 @@ bool objects_receive(struct request *request, struct fault *fault)
 
 /* ------------------------------------------------------------------ completeness */
 
-static void check_complete(struct request *request, enum wake_reason reason)
+void objects_check(struct request *request)
 {
     uint64_t index = 0;
-    (void)reason;
     if (!request_number(request, "min_index", 0, LIMIT_INDEX, &index)) return;
     if (object_store_is_complete(request->thread->server->objects, index))
         response_no_content(request);
     else if (request_age_ms(request) < COMPLETE_WAIT_MS && !request->disconnected)
-        request_pause(request, COMPLETE_POLL_MS, check_complete);
+        request_pause(request, COMPLETE_POLL_MS, objects_check);
     else
         response_problem(request, FAULT_CONFLICT, "",
                          "this server is still copying versions of saved files");
-}
-
-void objects_check(struct request *request)
-{
-    check_complete(request, WAKE_TIME);
 }
