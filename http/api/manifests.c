@@ -75,9 +75,7 @@ static void warn_of_uncompared(Brood__ApplyResponse *response, GHashTable *warni
 {
     EACH_REPEATED (Brood__PlanStep, step, response, plan) {
         const char *warning = g_hash_table_lookup(warnings, step->name);
-        if (warning == NULL) continue;
-        step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
-        step->warnings[step->n_warnings++] = g_strdup(warning);
+        if (warning != NULL) MESSAGE_APPEND(step, warnings, g_strdup(warning));
     }
 }
 

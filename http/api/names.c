@@ -69,7 +69,8 @@ static bool is_child(struct request *request)
 void names_get(struct request *request)
 {
     if (!wait_check(request)) return;
-    if (request_parameter(request, "wait") != NULL && is_child(request)) wait_for_name(request);
+    if (request_parameter(request, "wait") != NULL && is_child(request))
+        wait_for_name(request, &(struct wait_renewal){0});
     else respond_current(request, MHD_HTTP_OK);
 }
 

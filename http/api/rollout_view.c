@@ -133,9 +133,9 @@ static void read_next_tail(struct request *request)
     showing->shown(request, showing->message, showing->data);
 }
 
-bool rollout_respond_not_found(struct request *request, const char *id)
+void rollout_respond_not_found(struct request *request, const char *id)
 {
-    return response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found", id);
+    response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found", id);
 }
 
 void rollout_show(struct request *request, uint64_t number, rollout_shown shown)

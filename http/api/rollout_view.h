@@ -7,8 +7,8 @@
 
 /* The rollout without its steps, for message_free. The caller holds the read lock. */
 Brood__Rollout *rollout_summary(const struct state *state, const struct rollout *rollout);
-/* Responds with 404, and returns false. */
-bool rollout_respond_not_found(struct request *request, const char *id);
+/* Responds with 404. */
+void rollout_respond_not_found(struct request *request, const char *id);
 
 /* It must respond. `data` is what request->data was when rollout_show was called. Both pointers
  * are borrowed. */

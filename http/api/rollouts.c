@@ -16,17 +16,11 @@ static void respond(struct request *request, Brood__Rollout *rollout, void *data
     response_message(request, MHD_HTTP_OK, &rollout->base);
 }
 
-static bool read_number(struct request *request, uint64_t *number)
-{
-    *number = request_rollout_number(request, request->arguments[0]);
-    if (*number != 0) return true;
-    return rollout_respond_not_found(request, request->arguments[0]);
-}
-
 void rollouts_get(struct request *request)
 {
-    uint64_t number;
-    if (read_number(request, &number)) rollout_show(request, number, respond);
+    uint64_t number = request_rollout_number(request, request->arguments[0]);
+    if (number != 0) rollout_show(request, number, respond);
+    else rollout_respond_not_found(request, request->arguments[0]);
 }
 
 /* ------------------------------------------------------------------ the list */

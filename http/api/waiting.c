@@ -396,19 +396,11 @@ void wait_for_removal(struct request *request, struct apply_result *result)
                          &response.base);
 }
 
-void wait_for_name(struct request *request)
-{
-    struct wait wait;
-    if (!parse(request, &wait)) return;
-    wait.expected.since = request_state_index(request);
-    start(request, &wait);
-}
-
-void wait_for_worker(struct request *request, const struct wait_renewal *renewal)
+void wait_for_name(struct request *request, const struct wait_renewal *renewal)
 {
     struct wait wait;
     if (!parse(request, &wait)) {
-        renewal->free_data(renewal->data);
+        if (renewal->free_data != NULL) renewal->free_data(renewal->data);
         return;
     }
     wait.expected.since = request_state_index(request);

@@ -16,9 +16,6 @@ bool wait_begin(struct request *request, const struct apply_result *result, unsi
 /* A write_done callback for a DELETE that takes time: responds with 202, or waits. */
 void wait_for_removal(struct request *request, struct apply_result *result);
 
-/* For a look-up with ?wait: responds with the Name once the child runs, or with a problem. */
-void wait_for_name(struct request *request);
-
 /* For a request that has waited by other means: responds with a problem that has this outcome. */
 void wait_respond_failure(struct request *request, Brood__Verdict__Outcome outcome,
                           const struct fault *fault);
@@ -36,9 +33,9 @@ struct wait_renewal {
     const char *action;  /* static; if not NULL, a success is a 202 with this action */
     bool has_parameters; /* the request gave new ones, so it is judged like a start */
 };
-/* The same as wait_for_name for a worker that has been requested, except that its failure is a 503.
- * Takes ownership of `renewal->data`. */
-void wait_for_worker(struct request *request, const struct wait_renewal *renewal);
+/* Responds with the Name once the child runs, or with a problem. `renewal` is all zero, except for
+ * a worker that has been requested. Takes ownership of `renewal->data`. */
+void wait_for_name(struct request *request, const struct wait_renewal *renewal);
 /* Evaluates the outcome again now, if the request is still waiting. Not from a wait_renewal. */
 void wait_evaluate_again(struct request *request);
 

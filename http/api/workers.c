@@ -225,9 +225,9 @@ static void async_put_done(struct request *request, struct apply_result *result)
     if (!request->dry_run && !is_visitor && is_served(request, name)) {
         struct waking *waking = waking_new(request, request->arguments[0], request->arguments[1]);
         name_worker(request);
-        wait_for_worker(request,
-                        &(struct wait_renewal){renew, find_delay, waking, waking_free,
-                                               .action = result->changed ? "update" : "none"});
+        wait_for_name(request,
+                      &(struct wait_renewal){renew, find_delay, waking, waking_free,
+                                             .action = result->changed ? "update" : "none"});
         return;
     }
     name_worker(request);
@@ -258,7 +258,7 @@ static void put_done(struct request *request, struct apply_result *result)
                                    .has_parameters =
                                        has_new_parameters(request, result, waking->name)};
     name_worker(request);
-    wait_for_worker(request, &renewal);
+    wait_for_name(request, &renewal);
 }
 
 static void delete_done(struct request *request, struct apply_result *result)

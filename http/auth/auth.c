@@ -191,11 +191,6 @@ static void identify_as_child(struct request *request)
     caller->is_child = true;
 }
 
-static uint64_t certified_ms(const struct request *request)
-{
-    return (uint64_t)MAX(request->certificate.issued_s, 0) * 1000;
-}
-
 static bool check_credentials(const struct request *request, const struct state *state,
                               struct fault *fault)
 {
@@ -351,7 +346,7 @@ Brood__Caller auth_caller(struct request *request)
     message.request_id = request->id;
     if (caller->record != NULL) message.token = caller->record->token->id;
     if (caller->kind == BROOD__TOKEN__KIND__NODE) {
-        MESSAGE_SET(&message, certified_at, certified_ms(request));
+        MESSAGE_SET(&message, certified_at, (uint64_t)MAX(request->certificate.issued_s, 0) * 1000);
         message.key = request->certificate.key;
     }
     return message;
