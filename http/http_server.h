@@ -6,7 +6,6 @@
 #ifndef BROOD_HTTP_HTTP_SERVER_H
 #define BROOD_HTTP_HTTP_SERVER_H
 
-#include "controlplane/controlplane.h"
 #include "http/core/http_options.h"
 #include <glib.h>
 #include <stdint.h>

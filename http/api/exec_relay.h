@@ -4,7 +4,6 @@
 #define BROOD_HTTP_API_EXEC_RELAY_H
 
 #include "http/core/request.h"
-#include "raft_fsm/store/state.h"
 
 /* Opens a WebSocket to `path` at the agent of `node`. If the agent accepts it, the connection of
  * `request` is upgraded; otherwise the request gets a problem. The request must be authorized, and

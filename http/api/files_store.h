@@ -3,8 +3,6 @@
 #define BROOD_HTTP_API_FILES_STORE_H
 
 #include "http/core/request.h"
-#include "lib/model/schema/api.pb-c.h"
-#include "raft_fsm/store/state.h"
 
 /* The setting without its secret, for message_free. */
 Brood__FilesStore *files_store_describe(const struct state *state);

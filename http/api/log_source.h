@@ -8,7 +8,6 @@
 
 #include "http/api/log_places.h"
 #include "http/core/request.h"
-#include "lib/client/client.h"
 
 struct log_position {
     uint64_t epoch; /* 0: no position */

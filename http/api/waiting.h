@@ -4,7 +4,6 @@
 #define BROOD_HTTP_API_WAITING_H
 
 #include "http/core/request.h"
-#include "lib/model/outcome.h"
 
 /* For a write_done callback. Returns false if the request does not wait, or is a dry run; the
  * caller then responds. Otherwise it replaces request->data, and responds later: with `status`, a

@@ -2,7 +2,6 @@
 #ifndef BROOD_HTTP_CORE_RENDER_H
 #define BROOD_HTTP_CORE_RENDER_H
 
-#include "controlplane/controlplane.h"
 #include "raft_fsm/store/state.h"
 
 /* References to a child and its node, which can be rendered after the read lock is released. */

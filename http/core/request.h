@@ -18,11 +18,9 @@
 #include "lib/model/manifest/documents.h"
 #include "lib/tls/identity.h"
 #include "raft_fsm/store/access.h"
-#include <cjson/cJSON.h>
 #include <glib.h>
 #include <microhttpd.h>
 #include <netinet/in.h>
-#include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>
 #include <stdint.h>
 

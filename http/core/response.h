@@ -6,7 +6,6 @@
 #include "http/core/render.h"
 #include "http/core/request.h"
 #include "lib/httpd/problem.h"
-#include "raft_fsm/store/state.h"
 
 /* JSON text; takes ownership of it (g_free). With request->response.etag set it carries an ETag,
  * and a read whose If-None-Match names it is 304. */

@@ -3,9 +3,7 @@
 #ifndef BROOD_HTTP_CORE_THREAD_STATE_H
 #define BROOD_HTTP_CORE_THREAD_STATE_H
 
-#include "controlplane/controlplane.h"
 #include "controlplane/decide/agent_responses.h"
-#include "controlplane/decide/waiters.h"
 #include "http/core/http_options.h"
 #include "http/core/overloads.h"
 #include "http/core/refusal_counts.h"

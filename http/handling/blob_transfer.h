@@ -4,7 +4,6 @@
 #define BROOD_HTTP_HANDLING_BLOB_TRANSFER_H
 
 #include "controlplane/blobs/blob_store.h"
-#include "http/core/request.h"
 #include "http/core/request_wait.h"
 #include "lib/model/spec/artifact.h"
 

@@ -7,7 +7,6 @@
 #define BROOD_HTTP_HANDLING_READING_H
 
 #include "http/core/request.h"
-#include "raft_fsm/store/state.h"
 
 /* Waits as the parameters require, then calls the route's handler; or forwards the read; or
  * responds with a problem. */
