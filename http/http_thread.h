@@ -1,5 +1,4 @@
-/* http_thread.h — runs one HTTP thread: its loop, its libmicrohttpd daemon and its libcurl client.
- */
+/* http_thread.h — runs one HTTP thread: its loop, libmicrohttpd daemon and libcurl client. */
 #ifndef BROOD_HTTP_HTTP_THREAD_H
 #define BROOD_HTTP_HTTP_THREAD_H
 

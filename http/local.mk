@@ -1,4 +1,4 @@
-# http: the REST API; api/ has one file for each resource.
+# http: the REST API; docs/internals/architecture.md describes its directories.
 noinst_LIBRARIES += http/libhttp.a
 http_libhttp_a_SOURCES = \
 	http/http_server.c http/http_server.h \

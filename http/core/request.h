@@ -1,4 +1,4 @@
-/* request.h — one HTTP request from its first line to its last byte. HTTP thread only.
+/* request.h — the record of one HTTP request, and its access to the state. HTTP thread only.
  *
  * A handler responds at once (response.h), or starts something that will; the connection is
  * suspended meanwhile and holds no thread. Exactly one response is given. Handlers also use
@@ -62,8 +62,7 @@ struct caller {
     bool confirmed;       /* the leader knows its token */
     bool audited;         /* its audit line is written, or another server writes it */
     struct fault *denial; /* replaces any response; NULL: none */
-    /* Set with `admitted`. Called whenever the request has locked the state, and may set `denial`.
-     */
+    /* Set with `admitted`. Called each time the request locks the state; may set `denial`. */
     void (*watch)(struct request *request, const struct state *state);
     /* Sees each fault that becomes the response. May be NULL. */
     void (*on_fault)(const struct request *request, const struct fault *fault);

@@ -39,8 +39,7 @@ void request_run(struct request *request, void (*run)(struct request *request));
 void request_dequeue(struct request *request);
 /* Removes the queued step, and runs it. */
 void request_take_turn(struct request *request);
-/* A content reader that calls the ticket's `reader` in the client's turns. `data` is the request.
- */
+/* A content reader that calls the ticket's `reader` in the client's turns. `data`: the request. */
 ssize_t request_read_stream(void *data, uint64_t position, char *out, size_t size_max);
 
 /* Releases all that the request holds. */

@@ -7,11 +7,9 @@
 /* Waits for `request->wait.waiter.interest` (with .after and .deadline_ms set), then calls `woken`.
  */
 void request_wait(struct request *request, request_woken *woken);
-/* Calls `then` at this time of the loop; sooner if the client disconnects, or events are missed.
- */
+/* Calls `then` at this time of the loop; sooner if the client leaves, or events are missed. */
 void request_wait_until(struct request *request, uint64_t deadline_ms, request_step *then);
-/* Long waits end on a grid: libmicrohttpd walks all suspended connections whenever one is resumed.
- */
+/* Long waits end on a grid: libmicrohttpd walks all suspended connections to resume one. */
 #define WAIT_GRID_MS 50
 /* The same after `pause_ms`, which is shortened to end on the grid if it is long. */
 void request_pause(struct request *request, uint64_t pause_ms, request_step *then);

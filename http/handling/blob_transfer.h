@@ -33,8 +33,7 @@ void *transfer_begin(struct request *request, enum blob_transfer kind, const cha
  * request has ended. One at a time: request->wait.operation is set meanwhile. */
 void transfer_step(struct request *request, void (*step)(void *transfer),
                    operation_finished finished);
-/* The same, but responds with the fault of the transfer if it has one, and otherwise calls `then`.
- */
+/* The same, but calls `then` only if the transfer has no fault; otherwise responds with it. */
 void transfer_try(struct request *request, void (*step)(void *transfer), request_step *then);
 
 #endif

@@ -1,6 +1,7 @@
 /* server_requests.c — request handling of a simulated server. It mirrors http/api/agents.c,
- * http/handling/reading.c and http/core/request.c, which run in their own threads and cannot be
- * simulated. Responses to agents come from the real controlplane/decide/agent_responses.c. */
+ * http/handling/reading.c and http/handling/request_flow.c, which run in their own threads and
+ * cannot be simulated. Responses to agents come from the real
+ * controlplane/decide/agent_responses.c. */
 #include "controlplane/decide/agent_responses.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
