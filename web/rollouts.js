@@ -210,7 +210,8 @@ function newCard({id}) {
       part('p', 'reason'), part('ul', 'steps'), part('ul', 'record'), part('ul', 'failing'));
 }
 
-const stateOf = (one) => (one.status_text === 'running' ? 'rolling out' : one.status_text);
+const stateOf = (one) =>
+    (one.state === 'running' && !one.superseded_by ? 'rolling out' : one.status_text);
 
 function titleOf(one, state) {
   const message = one.message?.split('\n')[0];
@@ -233,7 +234,8 @@ function titleOf(one, state) {
 const stepItem = (child) =>
     element('li', {}, childLink(child.name), ` ${child.reason || child.state}`);
 
-const hasTurnedBack = (one) => one.state === 'rolled_back' || one.status_text === 'rolling back';
+const hasTurnedBack = (one) =>
+    one.state === 'rolled_back' || (one.outcome === 'pending' && Boolean(one.superseded_by));
 
 const step_labels = {
   done: 'Done',
