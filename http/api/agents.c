@@ -1,18 +1,16 @@
 /* agents.c — the routes for agents: registration, lease renewal, assignments and status reports. */
 #include "controlplane/decide/agent_responses.h"
+#include "http/agents/agent_facts.h"
 #include "http/api/authority.h"
-#include "http/api/exposed.h"
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
-#include "http/api/workers.h"
 #include "http/auth/sender.h"
-#include "http/forward.h"
-#include "http/http_thread.h"
-#include "http/reading.h"
-#include "http/request_input.h"
-#include "http/request_wait.h"
-#include "http/request_write.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/request_wait.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/forward/forward.h"
+#include "http/handling/request_write.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
@@ -52,7 +50,7 @@ static void register_done(struct request *request, struct apply_result *result)
     Brood__AgentRegistered response = BROOD__AGENT_REGISTERED__INIT;
 
     if (request->dry_run) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+        response_no_content(request);
         return;
     }
     if (result->registered != NULL) response = *result->registered;
@@ -270,10 +268,9 @@ static void respond_with_secrets(struct request *request, Brood__Assignments *re
     response_json(request, MHD_HTTP_OK, json_encode_for_agent(&response->base, NULL));
 }
 
-static void respond_assignments(struct request *request, enum wake_reason reason)
+static void respond_assignments(struct request *request)
 {
     struct agent_assignments collected;
-    (void)reason;
 
     agent_assignments_collect(&collected, request_read_lock(request), request->arguments[0],
                               request->read.index);
@@ -306,14 +303,13 @@ static bool has_only_new_children(struct request *request)
 }
 
 /* Delays the response until the time in request->data, or until an urgent assignment arrives. */
-static void hold_assignments(struct request *request, enum wake_reason reason)
+static void hold_assignments(struct request *request)
 {
     const uint64_t *until_ms = request->data;
     uint64_t left_ms = *until_ms - MIN(*until_ms, http_thread_now_ms(request->thread));
-    if (request->disconnected || !has_only_new_children(request))
-        respond_assignments(request, reason);
-    else if (left_ms <= HELD_POLL_MS) reading_pause(request, left_ms, respond_assignments);
-    else reading_pause(request, MIN(left_ms / 2, HELD_POLL_MS), hold_assignments);
+    if (request->disconnected || !has_only_new_children(request)) respond_assignments(request);
+    else if (left_ms <= HELD_POLL_MS) request_pause(request, left_ms, respond_assignments);
+    else request_pause(request, MIN(left_ms / 2, HELD_POLL_MS), hold_assignments);
 }
 
 /* How long the response may be delayed to collect more changes: at most 20% of the poll's wait. The
@@ -330,12 +326,12 @@ void agents_assignments(struct request *request)
 {
     uint64_t hold_ms = hold_ms_of(request);
     if (hold_ms == 0) {
-        respond_assignments(request, WAKE_EVENT);
+        respond_assignments(request);
         return;
     }
     uint64_t until_ms = http_thread_now_ms(request->thread) + hold_ms;
     request_set_data(request, g_memdup2(&until_ms, sizeof until_ms), g_free);
-    hold_assignments(request, WAKE_EVENT);
+    hold_assignments(request);
 }
 
 /* ------------------------------------------------------------------ reports */
@@ -497,6 +493,6 @@ void agents_call(struct request *request)
     request_read_unlock(request);
 
     if (fault.code != FAULT_NONE) response_fault(request, &fault);
-    else if (key != NULL) workers_deliver(request, true, to, key);
-    else messages_deliver(request, true, &(struct message_target){.name = to});
+    else if (key != NULL) workers_deliver(request, to, key);
+    else messages_deliver(request, &(struct message_target){.name = to});
 }

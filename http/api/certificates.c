@@ -2,10 +2,11 @@
  * agents' metrics. Neither changes the state. */
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
+#include "http/auth/auth.h"
 #include "http/auth/sender.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 
@@ -56,7 +57,7 @@ static void issue(struct request *request, struct tls_subject subject, const cha
     response.certificate = certificate;
     response.bundle = authority->bundle;
     if (certificate == NULL) response_problem(request, FAULT_CONFLICT, "", "%s", error->message);
-    else if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (request->dry_run) response_no_content(request);
     else response_message(request, MHD_HTTP_OK, &response.base);
 }
 

@@ -1,8 +1,8 @@
 /* cluster_era.c — the requests of controlplane/server/era_exchange.h. They need no leader. */
 #include "http/api/handlers.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 
@@ -66,5 +66,5 @@ void cluster_put_era(struct request *request)
     }
     if (announced->era_id > own->era_id)
         request->thread->plane->announced_era_id = announced->era_id;
-    response_empty(request, MHD_HTTP_NO_CONTENT);
+    response_no_content(request);
 }

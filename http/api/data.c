@@ -1,18 +1,17 @@
 /* data.c — the files that children keep on a node. The agent lists and deletes them, and the
  * servers decide which are in use. */
+#include "http/agents/agent_calls.h"
 #include "http/api/handlers.h"
-#include "http/api/log_source.h"
-#include "http/request_input.h"
-#include "http/request_wait.h"
-#include "http/request_write.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/request_wait.h"
+#include "http/core/response.h"
+#include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/manifest/key_files.h"
 #include "lib/model/manifest/replica.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 
@@ -37,7 +36,7 @@ static void ask_agent(struct request *request, const char *child,
                                   .timeout_ms = AGENT_MS,
                                   .body_size_max = RESPONSE_BYTES_MAX,
                                   .done = done};
-    if (!is_gone && !request->dry_run && logs_fetch_from_agent(request, name, path, call)) return;
+    if (!is_gone && !request->dry_run && fetch_from_agent(request, name, path, call)) return;
     response_problem(request, node == NULL ? FAULT_NOT_FOUND : FAULT_CONFLICT, "",
                      "node '%s' %s%s%s", name, node == NULL ? "not found" : "has no running agent",
                      bound != NULL ? "; " : "", bound != NULL ? bound : "");
@@ -99,7 +98,7 @@ static void on_deleted(const struct client_response *response, void *data)
     request_read_unlock(request);
     if (is_bound && (response->status == MHD_HTTP_OK || response->status == MHD_HTTP_NOT_FOUND))
         request_write(request, COMMAND(FORGET_DATA, .forget_data = forget), response_deleted);
-    else if (response->status == MHD_HTTP_OK) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (response->status == MHD_HTTP_OK) response_no_content(request);
     else respond_failure(request, response);
 }
 

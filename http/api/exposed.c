@@ -1,19 +1,19 @@
 /* exposed.c — /v1/proxy/routes: tells a proxy where the exposed processes run, issues its tickets,
  * and takes its reports of failures and traffic. */
-#include "http/api/exposed.h"
-#include "http/agent_facts.h"
+#include "raft_fsm/store/exposed.h"
+#include "http/agents/agent_facts.h"
 #include "http/api/handlers.h"
-#include "http/forward.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/api/traffic_history.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/forward/forward.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/proxy_ticket.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/exposed.h"
 
 /* Only the servers and the agent know its instance. With the secrets key, a backup does not. */
 char *exposed_ticket_key(const struct http_thread *thread, const struct state *state,
@@ -28,9 +28,8 @@ char *exposed_ticket_key(const struct http_thread *thread, const struct state *s
 static bool check_count(struct request *request, size_t count, size_t max, const char *field)
 {
     if (count <= max) return true;
-    response_problem(request, FAULT_INVALID, field, "'%s' must not exceed %zu entries", field + 1,
-                     max);
-    return false;
+    return response_problem(request, FAULT_INVALID, field, "'%s' must not exceed %zu entries",
+                            field + 1, max);
 }
 
 static void add_moved_workers(Brood__Routes *answer, const struct state *state,

@@ -3,10 +3,10 @@
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
 #include "http/auth/sender.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/handling/request_write.h"
 #include "lib/base/address.h"
 #include "lib/base/message.h"
 #include "lib/model/server_settings.h"
@@ -117,7 +117,7 @@ static void joined(struct request *request, struct apply_result *result)
 {
     (void)result;
     if (request->dry_run) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+        response_no_content(request);
         return;
     }
     struct joining *joining = request->data;

@@ -7,8 +7,7 @@
 #define BROOD_HTTP_API_LOG_SOURCE_H
 
 #include "http/api/log_places.h"
-#include "http/request.h"
-#include "lib/client/client.h"
+#include "http/core/request.h"
 
 struct log_position {
     uint64_t epoch; /* 0: no position */
@@ -28,9 +27,9 @@ struct log_query {
     bool follow, timestamps, positions, incarnations;
     bool whole_lines; /* an unfinished last line gets a newline */
     /* Called from the loop when a source has begun, or has more output. */
-    void (*on_output)(struct request *request);
+    request_step *on_output;
     /* Called from the loop when an agent's response has ended. It may free the source. */
-    void (*on_end)(struct request *request);
+    request_step *on_end;
 };
 
 struct log_source {
@@ -84,20 +83,5 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
 /* The output that has not been consumed, followed by a NUL. Valid until the loop runs. */
 const char *log_source_peek(const struct log_source *source, size_t *size);
 void log_source_consume(struct log_source *source, size_t size);
-
-/* Whether the node, which may be NULL, has an HTTP address. */
-bool node_has_agent(const struct node_record *node);
-/* client_send to `path` on the node's agent, by default a GET. NULL unless node_has_agent. */
-struct client_call *send_to_agent(struct client *client, const struct node_record *node,
-                                  const char *path, struct client_request call);
-/* The same on behalf of the request's client, whose share of the agent it counts towards. `call`
- * must have no headers. */
-struct client_call *send_to_agent_for(const struct request *request, const struct node_record *node,
-                                      const char *path, struct client_request call);
-/* Sets request->wait.call to a request for `path`, with the method (default: GET), callbacks and
- * limits of `call`; their `data` is the request. False if the node is not known any more. Takes the
- * read lock. */
-bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
-                           struct client_request call);
 
 #endif

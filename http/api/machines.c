@@ -1,13 +1,12 @@
 /* machines.c — machines: list, read, remove. */
 #include "raft_fsm/store/machines.h"
-#include "http/api/blobs/server_removal.h"
 #include "http/api/handlers.h"
-#include "http/api/nodes.h"
-#include "http/list.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
-#include "http/waiting.h"
+#include "http/api/server_removal.h"
+#include "http/api/waiting.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/handling/list.h"
+#include "http/handling/request_write.h"
 #include "lib/base/message.h"
 
 void machines_list(struct request *request)
@@ -42,7 +41,7 @@ void machines_get(struct request *request)
 
 static void remove_done(struct request *request, struct apply_result *result)
 {
-    if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    if (request->dry_run) response_no_content(request);
     else if (!wait_begin(request, result, MHD_HTTP_OK, NULL))
         response_empty(request, MHD_HTTP_ACCEPTED);
 }

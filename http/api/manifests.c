@@ -1,13 +1,13 @@
 /* manifests.c — POST /v1/apply and PUT of a service: a release as one command, all or nothing. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/api/rollouts.h"
+#include "http/api/rollout_view.h"
+#include "http/api/waiting.h"
 #include "http/auth/auth.h"
-#include "http/render.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
-#include "http/waiting.h"
+#include "http/core/render.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
@@ -75,9 +75,7 @@ static void warn_of_uncompared(Brood__ApplyResponse *response, GHashTable *warni
 {
     EACH_REPEATED (Brood__PlanStep, step, response, plan) {
         const char *warning = g_hash_table_lookup(warnings, step->name);
-        if (warning == NULL) continue;
-        step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
-        step->warnings[step->n_warnings++] = g_strdup(warning);
+        if (warning != NULL) MESSAGE_APPEND(step, warnings, g_strdup(warning));
     }
 }
 

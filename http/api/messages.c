@@ -5,17 +5,17 @@
  * not ready, the agent refuses. call_retry.h decides whether and when it is sent again. */
 
 #include "http/api/messages.h"
-#include "http/agent_links.h"
+#include "http/agents/agent_links.h"
+#include "http/agents/call_retry.h"
 #include "http/api/handlers.h"
-#include "http/api/workers.h"
-#include "http/call_retry.h"
-#include "http/http_thread.h"
-#include "http/render.h"
-#include "http/request_input.h"
-#include "http/request_wait.h"
-#include "http/request_write.h"
-#include "http/response.h"
-#include "http/waiting.h"
+#include "http/api/waiting.h"
+#include "http/auth/auth.h"
+#include "http/core/render.h"
+#include "http/core/request_input.h"
+#include "http/core/request_wait.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "lib/httpd/problem.h"
 #include "lib/model/json/json.h"
@@ -604,13 +604,12 @@ static bool accept_message(struct delivery *delivery, struct fault *fault)
     return true;
 }
 
-static void begin(struct request *request, bool call, bool to_group,
-                  const struct message_target *target)
+static void begin(struct request *request, bool to_group, const struct message_target *target)
 {
     struct delivery *delivery = g_new(struct delivery, 1);
     *delivery = (struct delivery){.request = request,
                                   .target = *target,
-                                  .call = call,
+                                  .call = request->route->awaits_reply,
                                   .to_group = to_group,
                                   .start = OUTCOME(PENDING)};
     request_set_data(request, delivery, free_delivery);
@@ -632,35 +631,12 @@ static void begin(struct request *request, bool call, bool to_group,
     else attempt(request, WAKE_EVENT);
 }
 
-void messages_deliver(struct request *request, bool call, const struct message_target *target)
+void messages_deliver(struct request *request, const struct message_target *target)
 {
-    begin(request, call, false, target);
-}
-
-static void deliver_to_name(struct request *request, bool call)
-{
-    const char *name = request->arguments[0];
-    g_autofree char *service = key_name_service(name);
-    if (service != NULL) workers_deliver(request, call, service, key_name_key(name));
-    else begin(request, call, false, &(struct message_target){.name = name});
-}
-
-void names_send(struct request *request)
-{
-    deliver_to_name(request, false);
-}
-
-void names_call(struct request *request)
-{
-    deliver_to_name(request, true);
+    begin(request, false, target);
 }
 
 void groups_send(struct request *request)
 {
-    begin(request, false, true, &(struct message_target){.name = request->arguments[0]});
-}
-
-void groups_call(struct request *request)
-{
-    begin(request, true, true, &(struct message_target){.name = request->arguments[0]});
+    begin(request, true, &(struct message_target){.name = request->arguments[0]});
 }

@@ -1,11 +1,13 @@
-/* names.c — look a name up, check a fencing token, register an external name. */
+/* names.c — look a name up, check a fencing token, register an external name, call a name. */
 #include "http/api/handlers.h"
-#include "http/render.h"
-#include "http/request_input.h"
-#include "http/request_wait.h"
-#include "http/request_write.h"
-#include "http/response.h"
-#include "http/waiting.h"
+#include "http/api/messages.h"
+#include "http/api/waiting.h"
+#include "http/core/render.h"
+#include "http/core/request_input.h"
+#include "http/core/request_wait.h"
+#include "http/core/response.h"
+#include "http/handling/request_write.h"
+#include "http/handling/wait_parameters.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/keys.h"
@@ -67,7 +69,8 @@ static bool is_child(struct request *request)
 void names_get(struct request *request)
 {
     if (!wait_check(request)) return;
-    if (request_parameter(request, "wait") != NULL && is_child(request)) wait_for_name(request);
+    if (request_parameter(request, "wait") != NULL && is_child(request))
+        wait_for_name(request, &(struct wait_renewal){0});
     else respond_current(request, MHD_HTTP_OK);
 }
 
@@ -148,4 +151,12 @@ void names_delete(struct request *request)
     if (!request_condition(request, &command.condition)) return;
     command.name = (char *)request->arguments[0];
     request_write(request, COMMAND(DELETE_NAME, .delete_name = &command), response_deleted);
+}
+
+void names_send(struct request *request)
+{
+    const char *name = request->arguments[0];
+    g_autofree char *service = key_name_service(name);
+    if (service != NULL) workers_deliver(request, service, key_name_key(name));
+    else messages_deliver(request, &(struct message_target){.name = name});
 }

@@ -1,14 +1,14 @@
 /* nodes.c — nodes: list, read, label, cordon, drain, confirm dead, rebalance. */
-#include "http/api/nodes.h"
 #include "controlplane/decide/rebalance.h"
+#include "http/agents/agent_facts.h"
 #include "http/api/handlers.h"
-#include "http/http_thread.h"
-#include "http/list.h"
-#include "http/render.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
-#include "http/waiting.h"
+#include "http/api/waiting.h"
+#include "http/core/render.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/handling/list.h"
+#include "http/handling/request_write.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json_tree.h"
@@ -91,7 +91,7 @@ static void change_done(struct request *request, struct apply_result *result)
 {
     if (request->method == HTTP_DELETE) respond_removal(request);
     /* After a recovery, a witness that has no record in the state can be confirmed dead. */
-    else if (result->node == NULL) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (result->node == NULL) response_no_content(request);
     else if (!wait_begin(request, result, MHD_HTTP_OK, NULL)) nodes_get(request);
 }
 
@@ -205,14 +205,12 @@ void nodes_confirm_dead(struct request *request)
         request_decode(request, &brood__confirm_dead_request__descriptor);
 
     if (body == NULL) return;
-    bool is_valid = check_text(request, "/by", body->by);
-    if (is_valid) is_valid = check_text(request, "/reason", body->reason);
-    if (is_valid) is_valid = nodes_check_not_renewing(request);
-    if (is_valid) {
-        command.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
-        command.confirmed = body;
-        change(request, &command, change_done);
-    }
+    if (!check_text(request, "/by", body->by)) return;
+    if (!check_text(request, "/reason", body->reason)) return;
+    if (!nodes_check_not_renewing(request)) return;
+    command.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
+    command.confirmed = body;
+    change(request, &command, change_done);
 }
 
 /* ------------------------------------------------------------------ rebalancing */

@@ -6,15 +6,16 @@
 #include "controlplane/decide/key_steps.h"
 #include "controlplane/decide/problems.h"
 #include "controlplane/objects/object_store.h"
+#include "http/agents/agent_calls.h"
+#include "http/agents/agent_facts.h"
 #include "http/api/authority.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
-#include "http/api/log_source.h"
 #include "http/api/name_filter.h"
-#include "http/api/peer_limits.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/api/servers.h"
+#include "http/auth/foreign_agents.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
@@ -100,9 +101,7 @@ static void add_servers(struct problem_list *list, struct http_thread *thread,
     /* A server that has not joined yet has a record, but is no peer. */
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        const struct server_peer *peer = NULL;
-        for (size_t j = 0; j < count; j++)
-            if (peers[j].id == server->id) peer = &peers[j];
+        const struct server_peer *peer = servers_find_peer(peers, count, server->id);
         const char *overdue =
             convergence_of_server(server, peer != NULL && g_str_equal(peer->role, "voter"),
                                   peer != NULL ? clock_boot_ms() - peer->log.advanced_ms : 0,

@@ -1,11 +1,11 @@
 /* rollback.c — rolls back an application or a rollout. */
 #include "http/api/handlers.h"
-#include "http/api/rollouts.h"
-#include "http/render.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
-#include "http/waiting.h"
+#include "http/api/rollout_view.h"
+#include "http/api/waiting.h"
+#include "http/core/render.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/rollouts.h"
@@ -98,5 +98,5 @@ void rollback_rollout(struct request *request)
     Brood__RolloutRequest command = BROOD__ROLLOUT_REQUEST__INIT;
     command.rollout = request_rollout_number(request, id);
     if (command.rollout != 0) submit(request, &command, &brood__restart_request__descriptor);
-    else response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found", id);
+    else rollout_respond_not_found(request, id);
 }

@@ -4,17 +4,16 @@
 #include "controlplane/key_file.h"
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/handling/request_write.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/sealed_secrets.h"
-#include "raft_fsm/store/workloads.h"
 
 #define NAMES_SHOWN 10
 
@@ -107,12 +106,6 @@ void secrets_reseal(struct request *request)
 
 /* ------------------------------------------------------------------ rotation */
 
-static void rotate_done(struct request *request, struct apply_result *result)
-{
-    (void)result;
-    response_empty(request, MHD_HTTP_ACCEPTED);
-}
-
 void secrets_rotate_key(struct request *request)
 {
     bool with_authority = false;
@@ -121,7 +114,7 @@ void secrets_rotate_key(struct request *request)
     if (!authority_check_stored(request)) return;
     Brood__RotateKeys rotate = BROOD__ROTATE_KEYS__INIT;
     rotate.with_authority = with_authority;
-    request_write(request, COMMAND(ROTATE_KEYS, .rotate_keys = &rotate), rotate_done);
+    request_write(request, COMMAND(ROTATE_KEYS, .rotate_keys = &rotate), response_accepted);
 }
 
 void secrets_receive_key(struct request *request)

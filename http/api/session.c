@@ -2,8 +2,8 @@
  * token from each request. See docs/design/security.md#browser-sessions. */
 #include "http/api/handlers.h"
 #include "http/auth/sender.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
 #include "lib/base/random.h"
 #include "lib/model/auth/session_cookie.h"
 
@@ -48,6 +48,6 @@ void session_delete(struct request *request)
 {
     const char *key = request->caller.session_key;
     if (!request_check_empty(request)) return;
-    response_empty(request, MHD_HTTP_NO_CONTENT);
+    response_no_content(request);
     if (key != NULL) set_cookie(request, key, "", 0);
 }

@@ -1,12 +1,11 @@
 /* states.c — reads, replaces and deletes the stored state of a child or of a key. A state stays
  * text throughout, so that its numbers keep their precision. */
 #include "http/api/handlers.h"
-#include "http/api/keys.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/request_wait.h"
-#include "http/request_write.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/request_wait.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/handling/request_write.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "lib/model/stored_state.h"

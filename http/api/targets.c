@@ -1,10 +1,8 @@
 /* targets.c — ready children and agents as scrape targets, in the format of Prometheus' HTTP
  * service discovery. docs/guides/monitoring.md lists the labels. */
+#include "http/agents/agent_calls.h"
 #include "http/api/handlers.h"
-#include "http/api/log_source.h"
-#include "http/render.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/core/render.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

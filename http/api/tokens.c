@@ -2,11 +2,11 @@
  * lists the routes. */
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
-#include "http/http_thread.h"
-#include "http/list.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/handling/list.h"
+#include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "lib/base/random.h"
 #include "lib/model/auth/join_token.h"
@@ -114,7 +114,7 @@ static char *compose_join_token(struct request *request, Brood__Token__Kind kind
 static void created(struct request *request, struct apply_result *result)
 {
     if (request->dry_run) {
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+        response_no_content(request);
     } else if (result->token == NULL) {
         response_problem(request, FAULT_NOT_FOUND, "",
                          "the token was created, but has since been revoked");

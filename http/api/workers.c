@@ -1,22 +1,20 @@
 /* workers.c — /v1/services/{name}/workers/{key}: wake, call and delete a worker by its key. */
-#include "http/api/workers.h"
-#include "controlplane/decide/verdict/verdict.h"
-#include "http/agent_links.h"
+#include "http/agents/agent_links.h"
+#include "http/agents/call_retry.h"
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
-#include "http/call_retry.h"
-#include "http/forward.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/request_write.h"
-#include "http/response.h"
-#include "http/waiting.h"
+#include "http/api/waiting.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/forward/forward.h"
+#include "http/handling/request_write.h"
+#include "http/handling/wait_parameters.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/worker_queue.h"
-#include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
 
@@ -227,9 +225,9 @@ static void async_put_done(struct request *request, struct apply_result *result)
     if (!request->dry_run && !is_visitor && is_served(request, name)) {
         struct waking *waking = waking_new(request, request->arguments[0], request->arguments[1]);
         name_worker(request);
-        wait_for_worker(request,
-                        &(struct wait_renewal){renew, find_delay, waking, waking_free,
-                                               .action = result->changed ? "update" : "none"});
+        wait_for_name(request,
+                      &(struct wait_renewal){renew, find_delay, waking, waking_free,
+                                             .action = result->changed ? "update" : "none"});
         return;
     }
     name_worker(request);
@@ -260,7 +258,7 @@ static void put_done(struct request *request, struct apply_result *result)
                                    .has_parameters =
                                        has_new_parameters(request, result, waking->name)};
     name_worker(request);
-    wait_for_worker(request, &renewal);
+    wait_for_name(request, &renewal);
 }
 
 static void delete_done(struct request *request, struct apply_result *result)
@@ -365,7 +363,7 @@ static bool check_callee(const struct state *state, const char *service, const c
     return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' has no channel", service);
 }
 
-void workers_deliver(struct request *request, bool call, const char *service, const char *key)
+void workers_deliver(struct request *request, const char *service, const char *key)
 {
     struct fault fault;
     g_autofree char *name = key_name(service, key);
@@ -378,22 +376,15 @@ void workers_deliver(struct request *request, bool call, const char *service, co
         return;
     }
     struct waking *waking = waking_new(request, service, key);
-    messages_deliver(request, call,
-                     &(struct message_target){.name = waking->name,
-                                              .wake = wake,
-                                              .since = since,
-                                              .data = waking,
-                                              .free_data = waking_free});
+    messages_deliver(request, &(struct message_target){.name = waking->name,
+                                                       .wake = wake,
+                                                       .since = since,
+                                                       .data = waking,
+                                                       .free_data = waking_free});
 }
 
 void workers_send(struct request *request)
 {
     if (request_flag(request, "stale", &request->stale))
-        workers_deliver(request, false, request->arguments[0], request->arguments[1]);
-}
-
-void workers_call(struct request *request)
-{
-    if (request_flag(request, "stale", &request->stale))
-        workers_deliver(request, true, request->arguments[0], request->arguments[1]);
+        workers_deliver(request, request->arguments[0], request->arguments[1]);
 }

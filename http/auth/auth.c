@@ -1,12 +1,12 @@
 #include "http/auth/auth.h"
 
 #include "http/auth/audit.h"
+#include "http/auth/foreign_agents.h"
 #include "http/auth/sender.h"
-#include "http/forward.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/request_wait.h"
-#include "http/response.h"
+#include "http/core/request_wait.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/forward/forward.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
@@ -28,12 +28,9 @@ static const struct http_options *options_of(const struct request *request)
     return &request->thread->server->options;
 }
 
-static void wait_ms(struct request *request, uint64_t ms,
-                    void (*then)(struct request *request, enum wake_reason reason))
+static void wait_ms(struct request *request, uint64_t ms, request_step *then)
 {
-    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->wait.waiter.deadline_ms = http_thread_now_ms(request->thread) + ms;
-    request_wait(request, then);
+    request_wait_until(request, http_thread_now_ms(request->thread) + ms, then);
 }
 
 /* ------------------------------------------------------------------ the caller */
@@ -67,7 +64,7 @@ static bool is_from_this_machine(const struct request *request)
 
 static void read_address(struct request *request)
 {
-    const char *from = request->forwarded ? request_header(request, AUTH_FROM_HEADER) : NULL;
+    const char *from = request->forwarded ? request_header(request, FORWARD_FROM_HEADER) : NULL;
     if (from == NULL || *from == '\0' || from[strspn(from, "0123456789abcdef.:")] != '\0')
         from = connections_address(request->connection);
     g_strlcpy(request->caller.from, from, sizeof request->caller.from);
@@ -192,11 +189,6 @@ static void identify_as_child(struct request *request)
     identify_by_token(caller, record);
     name_caller(caller, caller->kind, "child:", record->token->name);
     caller->is_child = true;
-}
-
-static uint64_t certified_ms(const struct request *request)
-{
-    return (uint64_t)MAX(request->certificate.issued_s, 0) * 1000;
 }
 
 static bool check_credentials(const struct request *request, const struct state *state,
@@ -354,7 +346,7 @@ Brood__Caller auth_caller(struct request *request)
     message.request_id = request->id;
     if (caller->record != NULL) message.token = caller->record->token->id;
     if (caller->kind == BROOD__TOKEN__KIND__NODE) {
-        MESSAGE_SET(&message, certified_at, certified_ms(request));
+        MESSAGE_SET(&message, certified_at, (uint64_t)MAX(request->certificate.issued_s, 0) * 1000);
         message.key = request->certificate.key;
     }
     return message;
@@ -407,9 +399,8 @@ static void deny(struct request *request, const struct fault *fault)
     request->caller.denial = g_memdup2(fault, sizeof *fault);
 }
 
-static void respond_denied(struct request *request, enum wake_reason reason)
+static void respond_denied(struct request *request)
 {
-    (void)reason;
     g_autofree struct fault *fault = g_steal_pointer(&request->caller.denial);
     response_fault(request, fault);
 }
@@ -427,7 +418,7 @@ bool auth_refuse(struct request *request, const struct fault *fault)
     request->response.etag = 0;
     deny(request, fault);
     if (delay_ms > 0 && !request->thread->closing) wait_ms(request, delay_ms, respond_denied);
-    else respond_denied(request, WAKE_TIME);
+    else respond_denied(request);
     return false;
 }
 
@@ -438,10 +429,12 @@ bool auth_check_again(struct request *request)
     return auth_refuse(request, &fault);
 }
 
-void auth_watch(struct request *request, const struct state *state)
+/* Sets caller.denial if what the path names is out of the token's scope in this state, or a
+ * reader's token is revoked. So no handler shows what has been forbidden since the request came. */
+static void watch(struct request *request, const struct state *state)
 {
     struct fault fault;
-    if (!request->caller.admitted || request->route->right == RIGHT_PUBLIC) return;
+    if (request->route->right == RIGHT_PUBLIC) return;
     bool scoped = request->caller.rules != NULL && request->route->scope != SCOPE_NONE;
     if ((request->method == HTTP_GET && !check_credentials(request, state, &fault)) ||
         (scoped && !check_scope(request, state, &fault)))
@@ -470,7 +463,7 @@ void auth_review(struct http_thread *thread)
 
 /* ------------------------------------------------------------------ entering */
 
-static void resolve_token(struct request *request, enum wake_reason reason);
+static void resolve_token(struct request *request);
 
 static void refuse_unknown(struct request *request, bool bootstrapped)
 {
@@ -521,10 +514,9 @@ static void learn_token(struct request *request, bool leads, bool bootstrapped, 
     }
 }
 
-static void resolve_token(struct request *request, enum wake_reason reason)
+static void resolve_token(struct request *request)
 {
     struct caller *caller = &request->caller;
-    (void)reason;
     if (caller->hash[0] != '\0') {
         bool leads =
             http_thread_status(request->thread)->leads; /* first: then the state is complete */
@@ -543,6 +535,7 @@ static void resolve_token(struct request *request, enum wake_reason reason)
     }
     if (!auth_check_again(request)) return;
     caller->admitted = true;
+    caller->watch = watch;
     request_resume(request);
 }
 
@@ -554,7 +547,7 @@ static bool check_cluster(struct request *request)
     if (request->route->right != RIGHT_AGENT && !joins) return true;
     const struct agent_claim claim = {
         .node = joins ? NULL : request->arguments[0],
-        .cluster_id = request_header(request, FOREIGN_AGENTS_HEADER),
+        .cluster_id = request_header(request, CLIENT_CLUSTER_HEADER),
         .address = request->caller.from,
         .authenticated = options_of(request)->tls == NULL ||
                          (!joins && is_for_path(request, BROOD__TOKEN__KIND__NODE)),
@@ -577,10 +570,8 @@ static bool check_era(struct request *request)
     const char *header = request_header(request, CLIENT_ERA_HEADER);
     if (header == NULL) return true;
     guint64 era_id;
-    if (!g_ascii_string_to_unsigned(header, 10, 0, G_MAXUINT64, &era_id, NULL)) {
-        response_problem(request, FAULT_INVALID, "", CLIENT_ERA_HEADER " must be a number");
-        return false;
-    }
+    if (!g_ascii_string_to_unsigned(header, 10, 0, G_MAXUINT64, &era_id, NULL))
+        return response_problem(request, FAULT_INVALID, "", CLIENT_ERA_HEADER " must be a number");
     if (era_id <= request->thread->plane->era_id) return true;
     if (request->route->right == RIGHT_AGENT) {
         bool is_open = options_of(request)->tls == NULL;
@@ -588,10 +579,10 @@ static bool check_era(struct request *request)
             foreign_agents_record_later_era(request->thread->server->foreign_agents,
                                             request->arguments[0], clock_boot_ms());
     }
-    response_problem(request, FAULT_NO_LEADER, "",
-                     "this server belongs to an earlier era: the client has already used a later "
-                     "recovery of the cluster");
-    return false;
+    return response_problem(
+        request, FAULT_NO_LEADER, "",
+        "this server belongs to an earlier era: the client has already used a later "
+        "recovery of the cluster");
 }
 
 void auth_enter(struct request *request)
@@ -605,6 +596,6 @@ void auth_enter(struct request *request)
         request->route->right == RIGHT_PUBLIC || request->route->right == RIGHT_BOOTSTRAP;
     bool is_well_formed = true;
     if (!needs_no_token) is_well_formed = parse_authorization(request, &fault);
-    if (is_well_formed || options_of(request)->tls == NULL) resolve_token(request, WAKE_EVENT);
+    if (is_well_formed || options_of(request)->tls == NULL) resolve_token(request);
     else auth_refuse(request, &fault);
 }

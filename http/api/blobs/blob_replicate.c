@@ -1,14 +1,13 @@
 /* blob_replicate.c — the leader's part of a push: it has every server copy the file from the one
  * that received it, and only then enters the blob into the state. */
-#include "http/api/blobs/blob_transfer.h"
 #include "http/api/handlers.h"
-#include "http/forward.h"
-#include "http/http_thread.h"
-#include "http/reading.h"
-#include "http/request_input.h"
-#include "http/request_wait.h"
-#include "http/request_write.h"
-#include "http/response.h"
+#include "http/core/request_input.h"
+#include "http/core/request_wait.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
+#include "http/forward/forward.h"
+#include "http/handling/blob_transfer.h"
+#include "http/handling/request_write.h"
 #include "lib/client/call.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/blobs.h"
@@ -54,14 +53,6 @@ static struct replication *replication_begin(struct request *request)
     return replication;
 }
 
-static void respond_to_leader(struct request *request, struct operation *operation)
-{
-    const struct transfer *transfer = request->data;
-    (void)operation;
-    if (transfer->fault.code == FAULT_NONE) response_empty(request, MHD_HTTP_NO_CONTENT);
-    else response_fault(request, &transfer->fault);
-}
-
 void blobs_copy(struct request *request)
 {
     struct replication *replication = replication_begin(request);
@@ -72,7 +63,7 @@ void blobs_copy(struct request *request)
     if (!request_number(request, "from", 0, INT64_MAX, &replication->copy.from)) return;
     if (!request_number(request, "asked_index", 0, LIMIT_INDEX, &replication->copy.asked_index))
         return;
-    transfer_step(request, fetch_blob, respond_to_leader);
+    transfer_try(request, fetch_blob, response_no_content);
 }
 
 /* ------------------------------------------------------------------ on the leader */
@@ -145,11 +136,10 @@ static void on_peer_copy(struct call_response *response, void *data)
 }
 
 /* A copy can take minutes, so a timeout cannot detect a frozen server. Raft's heartbeats can. */
-static void watch_peers(struct request *request, enum wake_reason reason)
+static void watch_peers(struct request *request)
 {
     struct replication *replication = request->data;
-    (void)reason;
-    reading_pause(request, POLL_MS, watch_peers);
+    request_pause(request, POLL_MS, watch_peers);
     EACH_IN (struct peer, peer, replication->peers, replication->peer_count) {
         peer->silent_polls = server_status_reaches(request->thread->plane->status, peer->id)
                                  ? 0
@@ -191,7 +181,7 @@ static void request_copies(struct request *request)
     request_read_unlock(request);
     request->wait.cancel = cancel_calls;
     transfer_step(request, fetch_blob, on_own_copy);
-    watch_peers(request, WAKE_TIME);
+    watch_peers(request);
 }
 
 static uint64_t number_header(const struct request *request, const char *name, uint64_t max,

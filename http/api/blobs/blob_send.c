@@ -1,14 +1,12 @@
 /* blob_send.c — the bytes of a blob, from this server's disk to a node, another server or a backup.
  */
-#include "http/api/blobs/transfer_body.h"
 #include "http/api/handlers.h"
-#include "http/http_thread.h"
-#include "http/response.h"
+#include "http/core/response.h"
+#include "http/handling/transfer_body.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/parameters.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -72,7 +70,7 @@ static void send_blob(struct request *request, const char *sum)
     struct fault fault;
     if (transfer_begin(request, BLOB_SEND, sum, sizeof(struct stream), &fault) == NULL)
         response_fault(request, &fault);
-    else transfer_step(request, open_file, outbound_respond);
+    else transfer_try(request, open_file, outbound_respond);
 }
 
 void blobs_content(struct request *request)

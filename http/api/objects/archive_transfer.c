@@ -1,8 +1,9 @@
 #include "http/api/objects/archive_transfer.h"
-#include "http/api/log_source.h"
+#include "http/agents/agent_calls.h"
 #include "http/api/objects/object_transfer.h"
-#include "http/http_thread.h"
-#include "http/response.h"
+#include "http/auth/auth.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "lib/client/call.h"
 #include "lib/model/json/json_tree.h"
 #include "raft_fsm/store/child_files.h"
@@ -32,8 +33,9 @@ void *archive_transfer_begin(struct request *request, size_t size, void (*clear)
     return transfer;
 }
 
-void archive_transfer_clear(struct archive_transfer *transfer)
+void archive_transfer_clear(void *data)
 {
+    struct archive_transfer *transfer = data;
     version_archive_free(transfer->archive);
     inbound_clear(&transfer->inbound);
     g_free(transfer->source);
@@ -121,7 +123,7 @@ static struct client_call *ask_agent(struct request *request, const struct node_
 }
 
 void archive_transfer_save(struct request *request, const char *child, const char *field,
-                           const char *advice, archive_continuation *then)
+                           const char *advice, request_step *then)
 {
     struct archive_transfer *transfer = request->data;
     g_clear_pointer(&transfer->save.error, g_free);
@@ -175,7 +177,7 @@ static void select_version(struct request *request)
 }
 
 void archive_transfer_select(struct request *request, const char *child, uint64_t number,
-                             archive_continuation *then)
+                             request_step *then)
 {
     struct archive_transfer *transfer = request->data;
     transfer->source = g_strdup(child);

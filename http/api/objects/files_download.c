@@ -2,9 +2,10 @@
  * advance, so after a failure the connection is closed without the last chunk. */
 #include "http/api/handlers.h"
 #include "http/api/objects/archive_transfer.h"
-#include "http/http_thread.h"
-#include "http/request_input.h"
-#include "http/response.h"
+#include "http/auth/auth.h"
+#include "http/core/request_input.h"
+#include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include <string.h>
 
 struct download {
@@ -13,11 +14,6 @@ struct download {
     size_t size, sent; /* of the piece */
     bool is_last;
 };
-
-static void download_clear(void *data)
-{
-    archive_transfer_clear(data);
-}
 
 static void read_piece(void *data)
 {
@@ -74,22 +70,17 @@ static void read_first_piece(void *data)
     if (transfer->fault.code == FAULT_NONE) read_piece(data);
 }
 
-static void on_first_piece(struct request *request, struct operation *operation)
+static void on_first_piece(struct request *request)
 {
     const struct download *download = request->data;
-    const struct transfer *transfer = request->data;
-    (void)operation;
-    if (transfer->fault.code != FAULT_NONE) {
-        response_fault(request, &transfer->fault);
-    } else if (auth_check_again(request)) {
-        request->response.etag = download->transfer.version.number;
-        response_stream(request, "application/zstd", sizeof download->piece, read_content);
-    }
+    if (!auth_check_again(request)) return;
+    request->response.etag = download->transfer.version.number;
+    response_stream(request, "application/zstd", sizeof download->piece, read_content);
 }
 
 static void on_selected(struct request *request)
 {
-    transfer_step(request, read_first_piece, on_first_piece);
+    transfer_try(request, read_first_piece, on_first_piece);
 }
 
 void files_get(struct request *request)
@@ -97,7 +88,8 @@ void files_get(struct request *request)
     uint64_t number = 0;
     struct fault fault;
     if (!request_number(request, "version", 1, INT64_MAX, &number)) return;
-    if (archive_transfer_begin(request, sizeof(struct download), download_clear, &fault) == NULL)
+    if (archive_transfer_begin(request, sizeof(struct download), archive_transfer_clear, &fault) ==
+        NULL)
         response_fault(request, &fault);
     else archive_transfer_select(request, request->arguments[0], number, on_selected);
 }

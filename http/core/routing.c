@@ -1,0 +1,197 @@
+#include "http/core/routing.h"
+
+#include "lib/base/each.h"
+#include "lib/model/nearest.h"
+#include <glib.h>
+#include <string.h>
+
+static const char *const method_names[HTTP_METHODS + 1] = {
+    [HTTP_GET] = "GET",     [HTTP_PUT] = "PUT",       [HTTP_POST] = "POST",
+    [HTTP_PATCH] = "PATCH", [HTTP_DELETE] = "DELETE", [HTTP_METHODS] = "unknown",
+};
+
+enum http_method http_method_from_name(const char *name)
+{
+    if (strcmp(name, "HEAD") == 0) return HTTP_GET;
+    for (int method = 0; method < HTTP_METHODS; method++)
+        if (strcmp(name, method_names[method]) == 0) return (enum http_method)method;
+    return HTTP_METHODS;
+}
+
+const char *http_method_name(enum http_method method)
+{
+    return method_names[method];
+}
+
+const char *route_right_name(enum route_right right)
+{
+    static const char *const names[] = {
+        [RIGHT_READ] = "read",       [RIGHT_OPERATE] = "operate",
+        [RIGHT_DEPLOY] = "deploy",   [RIGHT_ADMIN] = "admin",
+        [RIGHT_PUBLIC] = "public",   [RIGHT_KNOWN] = "known",
+        [RIGHT_AGENT] = "agent",     [RIGHT_JOIN] = "join",
+        [RIGHT_SERVER] = "server",   [RIGHT_BOOTSTRAP] = "bootstrap",
+        [RIGHT_METRICS] = "metrics", [RIGHT_BACKUP] = "backup",
+        [RIGHT_CALL] = "call"};
+    return names[right];
+}
+
+const char *route_scope_name(enum route_scope scope)
+{
+    static const char *const names[] = {
+        [SCOPE_NONE] = "none",   [SCOPE_ALL] = "all",        [SCOPE_ANY] = "any",
+        [SCOPE_EACH] = "each",   [SCOPE_CHILD] = "child",    [SCOPE_APPLICATION] = "application",
+        [SCOPE_GROUP] = "group", [SCOPE_ROLLOUT] = "rollout"};
+    return names[scope];
+}
+
+static void allow_method(char allow[64], enum http_method method)
+{
+    if (strstr(allow, method_names[method]) != NULL) return; /* two patterns match */
+    if (allow[0] != '\0') g_strlcat(allow, ", ", 64);
+    g_strlcat(allow, method == HTTP_GET ? "GET, HEAD" : method_names[method], 64);
+}
+
+enum route_match routes_find(const struct route_list *routes, enum http_method method,
+                             const struct target *target, const struct route **route,
+                             const char *arguments[TARGET_ARGUMENTS], char allow[64])
+{
+    const char *found[TARGET_ARGUMENTS] = {NULL};
+
+    allow[0] = '\0';
+    EACH_IN (const struct route, row, routes->rows, routes->count) {
+        if (!target_matches(target, row->pattern, found)) continue;
+        if (row->method != method) {
+            if (strcmp(row->pattern, ROUTE_ASSET) == 0)
+                continue; /* it matches any name, so a match proves nothing */
+            allow_method(allow, row->method);
+            continue;
+        }
+        allow[0] = '\0';
+        memcpy(arguments, found, sizeof found);
+        *route = row;
+        return ROUTE_FOUND;
+    }
+    return allow[0] == '\0' ? ROUTE_UNKNOWN : ROUTE_WRONG_METHOD;
+}
+
+bool route_always_waits(const struct route *route)
+{
+    return g_strv_contains(route->parameters, "timeout_ms") &&
+           !g_strv_contains(route->parameters, "wait");
+}
+
+const char *const *routes_common_parameters(const struct route *route)
+{
+    static const char *const local[] = {"pretty", "stale", NULL};
+    static const char *const blocking[] = {"pretty",    "stale",   "redirect", "index",
+                                           "min_index", "wait_ms", NULL};
+    static const char *const read[] = {"pretty", "stale", "redirect", NULL};
+    static const char *const write[] = {"pretty", "dry_run", "redirect", NULL};
+    /* A stale state might still have a revoked token. */
+    static const char *const upgrade[] = {"pretty", "dry_run", NULL};
+    if (route->upgrades) return upgrade;
+    if (route->interest != NULL) return blocking;
+    if (route->where == HERE) return local;
+    return route->method == HTTP_GET ? read : write;
+}
+
+bool route_can_follow(const struct route *route)
+{
+    return g_strv_contains(route->parameters, "follow");
+}
+
+/* ------------------------------------------------------------------ when no route matches */
+
+#define ON_WORKLOADS "POST /v1/workloads with {\"verb\": VERB, \"names\": [NAME]}"
+#define SET_SECRETS "PATCH /v1/applications/NAME/secrets"
+
+/* Paths that users know from other APIs. */
+static const struct {
+    const char *pattern, *meant;
+} guesses[] = {
+    {"/health", "GET /healthz"},
+    {"/v1/health", "GET /v1/status"},
+    {"/v1/apps", "GET /v1/applications"},
+    {"/v1/pods", "GET /v1/children"},
+    {"/v1/jobs", "GET /v1/search?kind=job"},
+    {"/v1/jobs/{name}", "/v1/children/NAME"},
+    {"/v1/deployments", "GET /v1/rollouts"},
+    {"/v1/secrets", "GET /v1/applications/NAME, which lists the secrets"},
+    {"/v1/secrets/{secret}", SET_SECRETS},
+    {"/v1/{kind}/{name}/secrets", SET_SECRETS},
+    {"/v1/{kind}/{name}/logs", "GET /v1/logs?about=NAME"},
+    {"/v1/{kind}/{name}/events", "GET /v1/events?about=NAME"},
+    {"/v1/{kind}/{name}/status", "GET /v1/status?about=NAME"},
+    {"/v1/{kind}/{name}/releases", "GET /v1/applications/NAME/releases"},
+    {"/v1/{kind}/{name}/rollback", "POST /v1/applications/NAME/rollback"},
+    {"/v1/services/{name}/keys", "GET /v1/services/NAME/workers"},
+    {"/v1/services/{name}/start", ON_WORKLOADS},
+    {"/v1/services/{name}/stop", ON_WORKLOADS},
+    {"/v1/services/{name}/restart", ON_WORKLOADS},
+    {"/v1/services/{name}/reload", ON_WORKLOADS},
+    {"/v1/services/{name}/signal", ON_WORKLOADS},
+};
+
+/* Whether the target would match `pattern` if one misspelt word were corrected. */
+static bool is_misspelling_of(const struct target *target, const char *pattern)
+{
+    g_auto(GStrv) words = g_strsplit(pattern + 1, "/", -1);
+    if (g_strv_length(words) != target->segment_count) return false;
+    unsigned misspelt = 0;
+    for (size_t i = 0; i < target->segment_count; i++) {
+        if (words[i][0] == '{' || strcmp(words[i], target->segments[i]) == 0) continue;
+        struct nearest nearest = {.word = target->segments[i]};
+        nearest_consider(&nearest, words[i]);
+        if (nearest.known == NULL) return false;
+        misspelt++;
+    }
+    return misspelt == 1;
+}
+
+/* Returns the route that the target probably means, or NULL. */
+static const char *guess_route(const struct route_list *routes, const struct target *target)
+{
+    const char *arguments[TARGET_ARGUMENTS];
+    for (size_t i = 0; i < G_N_ELEMENTS(guesses); i++)
+        if (target_matches(target, guesses[i].pattern, arguments)) return guesses[i].meant;
+    for (size_t i = 0; i < routes->count; i++)
+        if (is_misspelling_of(target, routes->rows[i].pattern)) return routes->rows[i].pattern;
+    return NULL;
+}
+
+bool route_advice_not_found(const struct route_list *routes, const struct target *target,
+                            const char *raw, struct fault *fault)
+{
+    const char *meant = guess_route(routes, target);
+    if (meant != NULL)
+        return fault_set(fault, FAULT_NOT_FOUND, "", "route '%.100s' not found; use %s", raw,
+                         meant);
+    return fault_set(fault, FAULT_NOT_FOUND, "",
+                     "route '%.100s' not found; GET /v1 lists the main paths, and /openapi.json "
+                     "describes all of them",
+                     raw);
+}
+
+/* Whether the target is a list whose items are created by a PUT on their names. */
+static bool has_named_items(const struct route_list *routes, const struct target *target)
+{
+    if (target->segment_count == TARGET_SEGMENTS) return false;
+    struct target item = *target;
+    item.segments[item.segment_count++] = "name";
+    const struct route *route;
+    const char *arguments[TARGET_ARGUMENTS];
+    char allow[64];
+    return routes_find(routes, HTTP_PUT, &item, &route, arguments, allow) == ROUTE_FOUND;
+}
+
+bool route_advice_not_allowed(const struct route_list *routes, const struct target *target,
+                              const char *method, const char *allow, struct fault *fault)
+{
+    bool creates = strcmp(method, "POST") == 0 || strcmp(method, "PUT") == 0;
+    return fault_set(fault, FAULT_NOT_ALLOWED, "", "%s is not allowed here; use %s%s", method,
+                     allow,
+                     creates && has_named_items(routes, target)
+                         ? ". To create an item, add /NAME to the path, and use PUT"
+                         : "");
+}
