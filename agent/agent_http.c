@@ -12,7 +12,6 @@
 #include "lib/httpd/route_message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/replica.h"
-#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <string.h>
 #include <sys/resource.h>

@@ -3,7 +3,6 @@
 #include "agent/agent_internal.h"
 #include "agent/users/decide/user_report.h"
 #include "lib/base/clock.h"
-#include "lib/base/each.h"
 #include "lib/base/log/trace.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

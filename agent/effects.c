@@ -4,7 +4,6 @@
 #include "agent/life/decide/assignment_events.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
-#include "lib/base/error.h"
 #include <inttypes.h>
 
 #define FAILED_STARTS_MS 50 /* time limit for handling failed starts in one iteration */
@@ -28,44 +27,33 @@ static void carry_out_delay(struct agent *agent, const struct manager_effect *ef
 
 static void carry_out_stop(struct agent *agent, const struct manager_effect *effect)
 {
-    g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
     g_message("stop name=%s epoch=%" PRIu64 " signal=%d within_ms=%" PRId64, effect->name,
               effect->epoch, effect->signal, effect->kill_after_ms);
     if (starts_cancel(agent->starts, effect->name)) return;
-    if (!warden_link_stop(agent->warden.link, &identity, effect->signal, effect->kill_after_ms,
-                          &error))
-        g_warning("cannot stop the child name=%s error=%s", effect->name, error->message);
+    warden_link_stop(agent->warden.link, &identity, effect->signal, effect->kill_after_ms);
     leave_await(&agent->leave, effect);
 }
 
 static void carry_out_extend(struct agent *agent, const struct manager_effect *effect)
 {
-    g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
     g_message("stop timeout extended name=%s ms=%" PRId64, effect->name, effect->kill_after_ms);
-    if (!warden_link_extend(agent->warden.link, &identity, effect->kill_after_ms, &error))
-        g_warning("cannot extend the stop timeout name=%s error=%s", effect->name, error->message);
+    warden_link_extend(agent->warden.link, &identity, effect->kill_after_ms);
     leave_await(&agent->leave, effect);
 }
 
 static void carry_out_signal(struct agent *agent, const struct manager_effect *effect)
 {
-    g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
     g_message("signal name=%s signal=%d", effect->name, effect->signal);
-    if (!warden_link_signal(agent->warden.link, &identity, effect->signal, &error))
-        g_warning("cannot signal the child name=%s error=%s", effect->name, error->message);
+    warden_link_signal(agent->warden.link, &identity, effect->signal);
 }
 
 static void carry_out_runner_request(struct agent *agent, const struct manager_effect *effect)
 {
-    g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
-    if (!warden_link_runner_request(agent->warden.link, &identity, effect->request, effect->value,
-                                    &error))
-        g_warning("cannot send a request to the runner name=%s error=%s", effect->name,
-                  error->message);
+    warden_link_runner_request(agent->warden.link, &identity, effect->request, effect->value);
 }
 
 static void carry_out_record(struct agent *agent, const char *name, enum manager_event_kind cause)

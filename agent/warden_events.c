@@ -17,7 +17,6 @@
 static void on_hello(const struct warden_hello *message, void *data)
 {
     struct agent *agent = data;
-    g_autoptr(GError) error = NULL;
     const char *cgroup = agent->warden.cgroup = message->weak ? NULL : g_strdup(message->cgroup);
     port_filter_start(agent->port_filter, cgroup);
     usage_start(agent->usage, cgroup);
@@ -26,8 +25,7 @@ static void on_hello(const struct warden_hello *message, void *data)
     struct warden_lease *lease = &agent->inherited_lease;
     bool has_stored_lease = store_take_lease(agent->store, lease);
     if (!has_stored_lease || message->lease.end_ms != 0) *lease = message->lease;
-    else if (!warden_link_lease(agent->warden.link, lease, &error))
-        g_warning("cannot send the lease to the warden: %s", error->message);
+    else warden_link_lease(agent->warden.link, lease);
     /* Stale records may name children that run elsewhere by now: register before starting any. */
     message_autofree Brood__LeaseNote *note = lease_note_unpack(lease);
     if (note != NULL && note->records_stale) *lease = (struct warden_lease){0};
@@ -128,27 +126,20 @@ static void on_started(const struct warden_started *message, const int output[2]
 /* Lets the warden drop the ended entry. A new start of the name does that implicitly. */
 static void forget_end(struct agent *agent, const struct warden_identity *identity)
 {
-    g_autoptr(GError) error = NULL;
     const Brood__ChildStatus *status = manager_status(agent->manager, identity->name);
     bool started_again = status != NULL && (status->epoch != identity->epoch ||
                                             status->incarnation != identity->incarnation);
-    if (!started_again && !agent->warden.is_lost &&
-        !warden_link_forget(agent->warden.link, identity, &error))
-        g_warning("cannot acknowledge the exit to the warden name=%s error=%s", identity->name,
-                  error->message);
+    if (!started_again && !agent->warden.is_lost) warden_link_forget(agent->warden.link, identity);
     leave_review(&agent->leave);
 }
 
 void agent_on_cleaned(const struct manager_event *event, void *data)
 {
     struct agent *agent = data;
-    g_autoptr(GError) error = NULL;
     struct warden_identity process = {.epoch = event->epoch,
                                       .incarnation = event->incarnation | WARDEN_CLEANUP};
     g_strlcpy(process.name, event->name, sizeof process.name);
-    if (!warden_link_forget(agent->warden.link, &process, &error))
-        g_warning("cannot acknowledge the exit to the warden name=%s error=%s", event->name,
-                  error->message);
+    warden_link_forget(agent->warden.link, &process);
     /* If a start is waiting, the manager has already handled this exit or never knew of it. */
     if (!starts_resume(agent->starts, event->name)) agent_feed(event, agent);
     logs_notify(agent->logs, event->name);

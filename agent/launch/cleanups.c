@@ -175,11 +175,9 @@ static void attempt(struct cleanups *cleanups, struct cleanup *cleanup)
 
 static void kill_late(struct cleanups *cleanups, struct cleanup *cleanup)
 {
-    g_autoptr(GError) error = NULL;
     struct warden_identity process = process_of(cleanup);
     activate(cleanups, cleanup, CLEANUP_KILLED, NEVER);
-    if (!warden_link_stop(cleanups->warden->link, &process, 0, 0, &error))
-        g_warning("cannot stop the clean-up name=%s error=%s", process.name, error->message);
+    warden_link_stop(cleanups->warden->link, &process, 0, 0);
 }
 
 static void on_timer(void *data)

@@ -33,10 +33,8 @@ static void enter(struct leave *leave, enum leave_state next)
 
 static void finish(struct leave *leave, enum leave_state last)
 {
-    g_autoptr(GError) error = NULL;
     enter(leave, last);
-    if (!warden_link_shutdown(leave->options.warden->link, &error))
-        g_warning("cannot request the warden's shutdown: %s", error->message);
+    warden_link_shutdown(leave->options.warden->link);
     deadline_set(&leave->exit, clock_boot_ms() + FLUSH_MS);
 }
 
@@ -49,7 +47,7 @@ static bool await_saves(struct leave *leave)
     if (leave->state != LEAVE_SAVING) enter(leave, LEAVE_SAVING);
     if (clock_boot_ms() >= leave->since_ms + SAVES_MS + SAVES_FLUSH_MS) return false;
     if (leave->notice.due_ms == UINT64_MAX) {
-        warden_link_delay_leave(leave->options.warden->link, NOTICE_MS, NULL);
+        warden_link_delay_leave(leave->options.warden->link, NOTICE_MS);
         deadline_set(&leave->notice, clock_boot_ms() + NOTICE_MS);
     }
     return true;
@@ -66,7 +64,7 @@ void leave_review(struct leave *leave)
     if (leave->state < LEAVE_REQUESTED) return;
     /* Without a sign of progress, the warden would stop the waiting children itself. */
     if (manager_awaits_dependents(options->manager))
-        warden_link_delay_leave(options->warden->link, 0, NULL);
+        warden_link_delay_leave(options->warden->link, 0);
     if (!awaits_children(leave) || manager_any_alive(options->manager) ||
         cleanups_are_running(options->cleanups))
         return;
@@ -113,14 +111,12 @@ static int64_t duration_ms(const struct leave_options *options, const struct man
 
 void leave_await(struct leave *leave, const struct manager_effect *effect)
 {
-    g_autoptr(GError) error = NULL;
     if (!awaits_children(leave)) return;
     uint64_t end_ms = clock_boot_ms() + (uint64_t)duration_ms(&leave->options, effect) + SLACK_MS;
     if (end_ms > leave->stop_limit.due_ms) deadline_set(&leave->stop_limit, end_ms);
     /* The manager times a delay, so the warden must be told of it. */
-    if (effect->kind == EFFECT_DELAY &&
-        !warden_link_delay_leave(leave->options.warden->link, effect->delay_ms, &error))
-        g_warning("cannot delay the stop name=%s error=%s", effect->name, error->message);
+    if (effect->kind == EFFECT_DELAY)
+        warden_link_delay_leave(leave->options.warden->link, effect->delay_ms);
 }
 
 /* At least half of the time limit remains for the stops. */
@@ -148,7 +144,7 @@ static void await_surge(struct leave *leave)
         g_message("waiting for surge replicas on other nodes before stopping the children");
         enter(leave, LEAVE_AWAITING_SURGE);
     }
-    warden_link_delay_leave(leave->options.warden->link, 0, NULL);
+    warden_link_delay_leave(leave->options.warden->link, 0);
 }
 
 static void report(struct leave *leave)
@@ -157,8 +153,7 @@ static void report(struct leave *leave)
     enter(leave, LEAVE_REPORTING);
     g_message("all children have stopped; releasing the lease");
     bool has_states = states_are_busy(options->states);
-    bool waits =
-        has_states && warden_link_delay_leave(options->warden->link, REPORT_STATES_MS, NULL);
+    bool waits = has_states && warden_link_delay_leave(options->warden->link, REPORT_STATES_MS);
     session_leave(options->session, waits ? REPORT_STATES_MS : REPORT_MS);
 }
 

@@ -135,8 +135,7 @@ GHashTable *listeners_silence_ms(GHashTable *ignored)
 {
     GHashTable *silences = g_hash_table_new(NULL, NULL);
     g_autoptr(GArray) sockets = find_sockets(TCP_ESTABLISHED, 0);
-    for (guint i = 0; i < sockets->len; i++) {
-        const struct socket *socket = &g_array_index(sockets, struct socket, i);
+    EACH_ELEMENT (const struct socket, socket, sockets) {
         if (g_hash_table_contains(ignored, CONNECTION_KEY(socket->peer_port, socket->port)))
             continue;
         void *port = GUINT_TO_POINTER(socket->port);
@@ -160,8 +159,7 @@ static GArray *find_inodes(const struct sockaddr_storage *address)
         find_sockets(TCP_LISTEN, ntohs(is_ip4 ? four->sin_port : six->sin6_port));
     g_autoptr(GArray) exact = g_array_new(FALSE, FALSE, sizeof(unsigned long));
     g_autoptr(GArray) any = g_array_new(FALSE, FALSE, sizeof(unsigned long));
-    for (guint i = 0; i < sockets->len; i++) {
-        const struct socket *socket = &g_array_index(sockets, struct socket, i);
+    EACH_ELEMENT (const struct socket, socket, sockets) {
         if (IN6_ARE_ADDR_EQUAL(&socket->address, &own)) g_array_append_val(exact, socket->inode);
         if (IN6_IS_ADDR_UNSPECIFIED(&socket->address) ||
             (is_ip4 && IN6_ARE_ADDR_EQUAL(&socket->address, &any_ip4)))

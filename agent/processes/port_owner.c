@@ -2,7 +2,6 @@
 #include "agent/processes/port_listener.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/limits.h"
-#include <arpa/inet.h>
 #include <errno.h>
 #include <glib.h>
 #include <netinet/in.h>

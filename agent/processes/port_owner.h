@@ -19,7 +19,7 @@ struct port_owners *port_owners_new(void);
 void port_owners_free(struct port_owners *owners);
 /* Does a visible process hold the port? False for a connection that lingers after its process. */
 bool port_owners_know(struct port_owners *owners, unsigned number);
-/* "child 'web' (pid 4711, nginx)", "pid 4711 (nginx)" or "a process that cannot be seen from here";
+/* "child 'web' (pid 4711, nginx)", "pid 4711 (nginx)" or "a process that the agent cannot see";
  * for g_free. */
 char *port_owners_describe(struct port_owners *owners, unsigned number);
 /* Like port_owners_describe, for the socket with this inode. */

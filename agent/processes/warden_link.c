@@ -268,6 +268,14 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
     return true;
 }
 
+static bool send_or_log(struct warden_link *link, const void *message, size_t size, bool urgent)
+{
+    g_autoptr(GError) error = NULL;
+    if (send_message(link, message, size, urgent, &error)) return true;
+    g_warning("a request has not reached the warden: %s", error->message);
+    return false;
+}
+
 static void on_poll(uv_poll_t *poll, int status, int events)
 {
     struct warden_link *link = poll->data;
@@ -341,77 +349,75 @@ bool warden_link_start(struct warden_link *link, const struct launch_request *re
 }
 
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
-                        int signal, GError **error)
+                        int signal)
 {
     struct warden_signal message = {.header = warden_header(WARDEN_SIGNAL, sizeof message),
                                     .identity = *identity,
                                     .signal = signal};
-    return send_message(link, &message, sizeof message, false, error);
+    return send_or_log(link, &message, sizeof message, false);
 }
 
 bool warden_link_runner_request(struct warden_link *link, const struct warden_identity *identity,
-                                enum runner_request request, int32_t value, GError **error)
+                                enum runner_request request, int32_t value)
 {
     struct warden_runner_request message = {
         .header = warden_header(WARDEN_RUNNER_REQUEST, sizeof message),
         .identity = *identity,
         .request = request,
         .value = value};
-    return send_message(link, &message, sizeof message, false, error);
+    return send_or_log(link, &message, sizeof message, false);
 }
 
 bool warden_link_stop(struct warden_link *link, const struct warden_identity *identity, int signal,
-                      int64_t kill_after_ms, GError **error)
+                      int64_t kill_after_ms)
 {
     struct warden_stop message = {.header = warden_header(WARDEN_STOP, sizeof message),
                                   .identity = *identity,
                                   .signal = signal,
                                   .kill_after_ms = kill_after_ms};
-    return send_message(link, &message, sizeof message, false, error);
+    return send_or_log(link, &message, sizeof message, false);
 }
 
 bool warden_link_extend(struct warden_link *link, const struct warden_identity *identity,
-                        int64_t kill_after_ms, GError **error)
+                        int64_t kill_after_ms)
 {
     struct warden_stop message = {.header = warden_header(WARDEN_STOP, sizeof message),
                                   .identity = *identity,
                                   .extend = 1,
                                   .kill_after_ms = kill_after_ms};
-    return send_message(link, &message, sizeof message, false, error);
+    return send_or_log(link, &message, sizeof message, false);
 }
 
-bool warden_link_freeze(struct warden_link *link, enum warden_message_kind kind, const char *name,
-                        GError **error)
+bool warden_link_freeze(struct warden_link *link, enum warden_message_kind kind, const char *name)
 {
     struct warden_freeze message = {.header = warden_header(kind, sizeof message)};
     g_strlcpy(message.name, name, sizeof message.name);
-    return send_message(link, &message, sizeof message, false, error);
+    return send_or_log(link, &message, sizeof message, false);
 }
 
-bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease, GError **error)
+bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease)
 {
-    return send_message(link, lease, sizeof *lease, true, error);
+    return send_or_log(link, lease, sizeof *lease, true);
 }
 
-bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
-                        GError **error)
+bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity)
 {
     struct warden_forget message = {.header = warden_header(WARDEN_FORGET, sizeof message),
                                     .identity = *identity};
-    return send_message(link, &message, sizeof message, false, error);
+    return send_or_log(link, &message, sizeof message, false);
 }
 
-bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms, GError **error)
+bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms)
 {
     struct warden_delay_leave message = {
         .header = warden_header(WARDEN_DELAY_LEAVE, sizeof message), .delay_ms = delay_ms};
-    return send_message(link, &message, sizeof message, false, error);
+    return send_or_log(link, &message, sizeof message, false);
 }
 
-bool warden_link_shutdown(struct warden_link *link, GError **error)
+bool warden_link_shutdown(struct warden_link *link)
 {
     struct warden_header message = warden_header(WARDEN_SHUTDOWN, sizeof message);
-    return send_message(link, &message, sizeof message, false, error);
+    return send_or_log(link, &message, sizeof message, false);
 }
 
 bool warden_link_serving(struct warden_link *link, GError **error)
@@ -463,7 +469,10 @@ struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warde
     int type = 0;
     socklen_t size = sizeof type;
     if (getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &size) != 0 || type != SOCK_SEQPACKET) {
-        error_set(error, ERROR_FAILED, "file descriptor %d is not a warden socket", fd);
+        error_set(error, ERROR_FAILED,
+                  "file descriptor %d is not a warden socket: the agent must be started by "
+                  "brood-warden",
+                  fd);
         if (fd >= 0) close(fd);
         return NULL;
     }

@@ -34,9 +34,6 @@ struct warden_link_hooks {
     void (*lost)(void *data); /* the warden has died; nothing can be sent any more */
 };
 
-/* Errors: ERROR_DISCONNECTED if the warden has died; ERROR_TOO_LARGE for a message that is too
- * large, has too many arguments, variables or groups, or has a bad name. */
-
 /* What the agent knows of its warden. The top of agent/ keeps it, and the features borrow it. */
 struct warden_facts {
     struct warden_link *link; /* NULL until the agent is open, and once it is closing */
@@ -65,32 +62,32 @@ struct launch_request {
     uint64_t tag;          /* for a check command: the child's process tag, or 0 */
     pid_t isolated_runner; /* for `brood exec`: the runner of the child, if that is isolated */
 };
-/* While the socket is full, these messages are queued in order. A lease skips the queue, so that a
- * warden that is busy with starts does not fence. They return false with an error if the message is
- * too large or the warden has exited. */
+/* While the socket is full, this and the following messages are queued in order. A lease skips the
+ * queue, so that a warden that is busy with starts does not fence. Errors: ERROR_DISCONNECTED if
+ * the warden has died; ERROR_TOO_LARGE for too many bytes, arguments or variables. */
 bool warden_link_start(struct warden_link *link, const struct launch_request *request,
                        GError **error);
+/* Without an error to set, a message fails only if the warden has died. That is logged, and the
+ * hook `lost` follows, so most callers ignore the result. */
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
-                        int signal, GError **error);
+                        int signal);
 bool warden_link_runner_request(struct warden_link *link, const struct warden_identity *identity,
-                                enum runner_request request, int32_t value, GError **error);
+                                enum runner_request request, int32_t value);
 bool warden_link_stop(struct warden_link *link, const struct warden_identity *identity, int signal,
-                      int64_t kill_after_ms, GError **error);
+                      int64_t kill_after_ms);
 /* Postpones the kill of a stopping process until at least `kill_after_ms` from now. */
 bool warden_link_extend(struct warden_link *link, const struct warden_identity *identity,
-                        int64_t kill_after_ms, GError **error);
+                        int64_t kill_after_ms);
 /* Sends WARDEN_FREEZE or WARDEN_THAW. */
-bool warden_link_freeze(struct warden_link *link, enum warden_message_kind kind, const char *name,
-                        GError **error);
+bool warden_link_freeze(struct warden_link *link, enum warden_message_kind kind, const char *name);
 /* Gives a new warden the lease of the previous one, ahead of any start. */
-bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease, GError **error);
+bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease);
 /* Tells the warden that this child's exit has been handled (reported and accepted). Otherwise the
  * warden sends the exit to each new agent until the name is started again. */
-bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
-                        GError **error);
+bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity);
 /* During a leave: the last stop will be sent in `delay_ms`, and the warden must wait until then. */
-bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms, GError **error);
-bool warden_link_shutdown(struct warden_link *link, GError **error);
+bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms);
+bool warden_link_shutdown(struct warden_link *link);
 /* Tells the warden that the agent has started successfully. */
 bool warden_link_serving(struct warden_link *link, GError **error);
 /* Whether messages wait because the warden has a dozen or more still to read. */

@@ -56,7 +56,7 @@ void freezes_free(struct freezes *freezes)
 static void send_request(const struct freeze *freeze, enum warden_message_kind kind)
 {
     struct warden_link *link = freeze->freezes->warden->link;
-    if (link != NULL) warden_link_freeze(link, kind, freeze->name, NULL);
+    if (link != NULL) warden_link_freeze(link, kind, freeze->name);
 }
 
 static void begin_waiting(struct freezes *freezes)

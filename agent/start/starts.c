@@ -6,7 +6,6 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/model/spec/isolation.h"
-#include "lib/model/spec/spec.h"
 #include <inttypes.h>
 
 struct start {

@@ -521,52 +521,51 @@ bool warden_link_start(struct warden_link *link, const struct launch_request *re
 }
 
 bool warden_link_runner_request(struct warden_link *link, const struct warden_identity *identity,
-                                enum runner_request request, int32_t value, GError **error)
+                                enum runner_request request, int32_t value)
 {
-    (void)link, (void)request, (void)value, (void)error;
+    (void)link, (void)request, (void)value;
     g_error("'%s' has a runner, which is not simulated", identity->name);
 }
 
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
-                        int signal, GError **error)
+                        int signal)
 {
     struct warden_signal message = {.header = warden_header(WARDEN_SIGNAL, sizeof message),
                                     .identity = *identity,
                                     .signal = signal};
-    return send_message(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, NULL);
 }
 
 bool warden_link_stop(struct warden_link *link, const struct warden_identity *identity, int signal,
-                      int64_t kill_after_ms, GError **error)
+                      int64_t kill_after_ms)
 {
     struct warden_stop message = {.header = warden_header(WARDEN_STOP, sizeof message),
                                   .identity = *identity,
                                   .signal = signal,
                                   .kill_after_ms = kill_after_ms};
-    return send_message(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, NULL);
 }
 
 bool warden_link_extend(struct warden_link *link, const struct warden_identity *identity,
-                        int64_t kill_after_ms, GError **error)
+                        int64_t kill_after_ms)
 {
     struct warden_stop message = {.header = warden_header(WARDEN_STOP, sizeof message),
                                   .identity = *identity,
                                   .extend = 1,
                                   .kill_after_ms = kill_after_ms};
-    return send_message(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, NULL);
 }
 
-bool warden_link_freeze(struct warden_link *link, enum warden_message_kind kind, const char *name,
-                        GError **error)
+bool warden_link_freeze(struct warden_link *link, enum warden_message_kind kind, const char *name)
 {
     struct warden_freeze message = {.header = warden_header(kind, sizeof message)};
     g_strlcpy(message.name, name, sizeof message.name);
-    return send_message(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, NULL);
 }
 
-bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease, GError **error)
+bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease)
 {
-    return send_message(link, lease, sizeof *lease, error);
+    return send_message(link, lease, sizeof *lease, NULL);
 }
 
 static struct agent_node *node_of_socket(int socket)
@@ -604,12 +603,11 @@ void warden_send_hanging(int socket)
     world_in(60, &node->warden, kill_hanging, NULL, node);
 }
 
-bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
-                        GError **error)
+bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity)
 {
     struct warden_forget message = {.header = warden_header(WARDEN_FORGET, sizeof message),
                                     .identity = *identity};
-    return send_message(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, NULL);
 }
 
 bool warden_link_serving(struct warden_link *link, GError **error)
@@ -619,17 +617,17 @@ bool warden_link_serving(struct warden_link *link, GError **error)
     return true; /* nobody waits for it here */
 }
 
-bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms, GError **error)
+bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms)
 {
     struct warden_delay_leave message = {
         .header = warden_header(WARDEN_DELAY_LEAVE, sizeof message), .delay_ms = delay_ms};
-    return send_message(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, NULL);
 }
 
-bool warden_link_shutdown(struct warden_link *link, GError **error)
+bool warden_link_shutdown(struct warden_link *link)
 {
     struct warden_header message = warden_header(WARDEN_SHUTDOWN, sizeof message);
-    return send_message(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, NULL);
 }
 
 /* ---- agent/helpers/warden/kernel/node_memory.h */

@@ -228,8 +228,9 @@ START_TEST(each_message_reaches_its_hook)
         close(first[i]);
         close(second[i]);
     }
+    ck_assert(!warden_link_lease(test.link, &lease));
     GError *error = NULL;
-    ck_assert(!warden_link_lease(test.link, &lease, &error));
+    ck_assert(!warden_link_serving(test.link, &error));
     ck_assert(error_is(error, ERROR_DISCONNECTED));
     g_error_free(error);
 }
@@ -345,11 +346,11 @@ START_TEST(encoded_requests_pass_the_validation_of_the_warden)
     ck_assert_ptr_null(strings.arguments[2]);
     ck_assert_str_eq(strings.variables[0], "A=b");
     ck_assert_str_eq(strings.directory, "/srv");
-    ck_assert(warden_link_forget(test.link, &example.message.identity, NULL));
-    ck_assert(warden_link_stop(test.link, &example.message.identity, 15, -1, NULL));
-    ck_assert(warden_link_signal(test.link, &example.message.identity, 1, NULL));
-    ck_assert(warden_link_lease(test.link, &lease, NULL));
-    ck_assert(warden_link_shutdown(test.link, NULL));
+    ck_assert(warden_link_forget(test.link, &example.message.identity));
+    ck_assert(warden_link_stop(test.link, &example.message.identity, 15, -1));
+    ck_assert(warden_link_signal(test.link, &example.message.identity, 1));
+    ck_assert(warden_link_lease(test.link, &lease));
+    ck_assert(warden_link_shutdown(test.link));
     for (int i = 0; i < 5; i++) {
         size = recv(test.warden, bytes, sizeof bytes, 0);
         fault = request_check(bytes, (size_t)size, &strings);
@@ -402,15 +403,14 @@ static ssize_t hear(void *message, size_t size)
 START_TEST(requests_are_queued_in_order_while_the_socket_is_full)
 {
     for (int i = 1; i <= 5000; i++)
-        ck_assert(warden_link_signal(test.link, &example.message.identity, i, NULL));
+        ck_assert(warden_link_signal(test.link, &example.message.identity, i));
     struct warden_signal message;
     for (int i = 1; i <= 5000; i++) {
         ck_assert_int_eq(hear(&message, sizeof message), sizeof message);
         ck_assert_int_eq(message.signal, i);
     }
     turn();
-    ck_assert(
-        warden_link_signal(test.link, &example.message.identity, 5001, NULL)); /* at once again */
+    ck_assert(warden_link_signal(test.link, &example.message.identity, 5001)); /* at once again */
     ck_assert_int_eq(recv(test.warden, &message, sizeof message, MSG_DONTWAIT), sizeof message);
 }
 END_TEST
@@ -423,7 +423,7 @@ START_TEST(a_lease_does_not_wait_for_a_thousand_starts)
     unsigned before = 0, after = 0;
     for (int i = 0; i < 1000; i++)
         ck_assert(warden_link_start(test.link, &example, NULL));
-    ck_assert(warden_link_lease(test.link, &lease, NULL));
+    ck_assert(warden_link_lease(test.link, &lease));
     while (hear(bytes, sizeof bytes) > 0 && ((struct warden_header *)bytes)->kind != WARDEN_LEASE)
         before += 1;
     while (hear(bytes, sizeof bytes) > 0)
