@@ -43,8 +43,7 @@ bool apart_names(const char *entry, const struct child_record *child)
 
 static const void *next_only(struct record_walk *walk)
 {
-    const void *only = g_steal_pointer(&walk->ahead);
-    return only;
+    return g_steal_pointer(&walk->ahead);
 }
 
 struct record_walk walk_apart(const struct state *state, const char *entry)

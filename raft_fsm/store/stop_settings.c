@@ -50,7 +50,8 @@ Brood__ChildSpec *child_unpack_stop_spec(const struct child_record *child)
     const Brood__StopSettings *kept = child->assigned->stop_settings;
     if (kept == NULL) return spec;
     if (spec->stop_signal != brood__child_spec__stop_signal__default_value)
-        string_set(&spec->stop_signal, kept->stop_signal);
+        g_free(spec->stop_signal);
+    spec->stop_signal = g_strdup(kept->stop_signal);
     MESSAGE_SET(spec, shutdown_ms, kept->has_shutdown_ms ? (int64_t)kept->shutdown_ms : -1);
     MESSAGE_SET(spec, stop_delay_ms, kept->stop_delay_ms);
     MESSAGE_SET(spec, handoff_timeout_ms, kept->handoff_timeout_ms);

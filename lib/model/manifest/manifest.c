@@ -229,7 +229,8 @@ static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
                                     part->application);
     }
     if (spec->application != brood__child_spec__application__default_value)
-        string_set(&spec->application, part->application);
+        g_free(spec->application);
+    spec->application = g_strdup(part->application);
     return true;
 }
 
