@@ -2,6 +2,7 @@
 #include "agent/helpers/warden/fence.h"
 #include "agent/helpers/warden/link.h"
 #include "agent/helpers/warden/loop.h"
+#include "agent/helpers/warden/process.h"
 #include "agent/helpers/warden/request_check.h"
 #include "agent/helpers/warden/warden_log.h"
 #include "lib/base/exit_text.h"
@@ -20,7 +21,7 @@
 #define DELAY_MIN_MS 100
 #define DELAY_MAX_MS 2000
 #define LIVED_MS 10000 /* a run this long resets the back-off */
-#define EXIT_NO_WORKER 127
+#define EXIT_NOT_EXECUTED 127
 #define KEPT_FD (WARDEN_LEASE_FD + 1) /* in the forked process, until its exec */
 
 static struct {
@@ -48,13 +49,6 @@ static void open_lease_socket(int descriptor)
         log_warning("cannot listen for lease renewals");
 }
 
-static void close_lease_socket(void)
-{
-    if (lease_socket < 0) return;
-    close(lease_socket);
-    lease_socket = -1;
-}
-
 void agent_process_receive_lease(void)
 {
     struct warden_lease message;
@@ -62,7 +56,7 @@ void agent_process_receive_lease(void)
         ssize_t size = recv(lease_socket, &message, sizeof message, MSG_DONTWAIT | MSG_TRUNC);
         if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
         if (size <= 0) {
-            close_lease_socket();
+            process_close_one(&lease_socket);
             return;
         }
         const char *fault = (size_t)size > sizeof message
@@ -152,7 +146,7 @@ static _Noreturn void run(int socket, int lease)
     bool uses_candidate = agent.program == AGENT_PROGRAM_INSTALLED && agent.candidate != NULL;
     execvp(agent.arguments[0], uses_candidate ? agent.candidate : agent.arguments);
     log_error("cannot run the agent %s: %s", agent.arguments[0], log_why(errno));
-    _exit(EXIT_NO_WORKER);
+    _exit(EXIT_NOT_EXECUTED);
 }
 
 static _Noreturn void run_check(int output)
@@ -175,7 +169,7 @@ static _Noreturn void run_check(int output)
     snprintf(text, sizeof text, "cannot run %s: %s", arguments[0], log_why(errno));
     ssize_t ignored = write(STDERR_FILENO, text, strlen(text));
     (void)ignored;
-    _exit(EXIT_NO_WORKER);
+    _exit(EXIT_NOT_EXECUTED);
 }
 
 pid_t agent_process_start_check(int output)
@@ -245,7 +239,7 @@ bool agent_process_on_end(int code, int signal)
 {
     agent.pid = 0;
     agent_process_receive_lease(); /* apply its last renewal */
-    close_lease_socket();
+    process_close_one(&lease_socket);
     link_close();
     log_info("the agent has stopped: %s", exit_text(code, signal, NULL).text);
     if (clock_boot_ms() - agent.started_ms >= LIVED_MS) agent.delay_ms = DELAY_MIN_MS;
@@ -287,7 +281,7 @@ void agent_process_keep_program(void)
     if (agent.restarting) return;
     int program = proc_open(agent.pid, "exe", O_PATH);
     if (program < 0) return;
-    if (agent.kept >= 0) close(agent.kept);
+    process_close_one(&agent.kept);
     agent.kept = program;
 }
 

@@ -263,13 +263,8 @@ bool guardian_on_end(pid_t pid)
     if (pid != guardian.pid) return false;
     guardian.pid = 0;
     log_warning("the guardian has exited; restarting it");
-    uint64_t now_ms = clock_boot_ms();
-    if (now_ms - guardian.started_ms >= LIVED_MS) {
-        start();
-    } else {
-        guardian.restart_ms = guardian.started_ms + LIVED_MS;
-        loop_wake_at(guardian.restart_ms);
-    }
+    guardian.restart_ms = guardian.started_ms + LIVED_MS;
+    guardian_on_tick(clock_boot_ms());
     return true;
 }
 

@@ -23,12 +23,12 @@ static uint64_t read_ms; /* when the agent was last seen to read */
 static uint64_t ping_ms; /* when it is pinged next */
 static bool silent;      /* no agent is reading */
 static bool loses;       /* output was discarded during this silence */
-static pid_t drainer;    /* 0: not running */
+static pid_t emptier;    /* 0: not running */
 static bool has_emptied; /* until then the pages of `lost` are left untouched */
 
 /* What warden and emptier share. */
 struct shared {
-    _Atomic uint64_t silences; /* counts ended silences; a drainer exits when it changes */
+    _Atomic uint64_t silences; /* counts ended silences; an emptier exits when it changes */
     _Atomic uint64_t lost[LIMIT_NODE_CHILDREN + 1]; /* bytes, by slot */
 };
 static struct shared *shared;
@@ -113,13 +113,13 @@ static void start_emptier(void)
 {
     pid_t warden = getpid();
     uint64_t silence = atomic_load(&shared->silences);
-    if (drainer != 0 || !any_waits()) return;
+    if (emptier != 0 || !any_waits()) return;
     has_emptied = true;
     table_set_inherited(true);
     pid_t pid = fork();
     if (pid == 0) empty_pipes(warden, silence);
     table_set_inherited(false);
-    if (pid > 0) drainer = pid; /* else it is tried again soon */
+    if (pid > 0) emptier = pid; /* else it is tried again soon */
 }
 
 void output_count(struct process *process)
@@ -143,8 +143,8 @@ static void report_lost(void)
 
 bool output_on_end(pid_t pid)
 {
-    if (pid != drainer) return false;
-    drainer = 0;
+    if (pid != emptier) return false;
+    emptier = 0;
     report_lost();
     return true;
 }

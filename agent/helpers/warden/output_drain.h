@@ -15,7 +15,7 @@ bool output_open(void);
 void output_on_tick(uint64_t now_ms);
 /* Was the reaped `pid` the emptier? */
 bool output_on_end(pid_t pid);
-/* Updates `process->lost`. */
+/* Updates `process->end->lost`. */
 void output_count(struct process *process);
 /* Whether some of its output was not read yet. */
 bool output_waits(const struct process *process);

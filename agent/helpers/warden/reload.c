@@ -24,7 +24,8 @@
 #define KEPT "keeping the running agent"
 #define RESTORED "restarting the agent with its previous version"
 
-enum stage { IDLE, CHECKING, REPLACING, CLOSED };
+/* DRAINING lasts until the old agent has ended or been killed. */
+enum stage { IDLE, CHECKING, DRAINING, STARTING, CLOSED };
 
 static struct {
     enum stage stage;
@@ -34,7 +35,6 @@ static struct {
     int output;           /* likewise: the read end of its stdout and stderr */
     uint64_t start_ms;    /* how long a new agent may need until it has renewed the lease */
     uint64_t reserve_ms;  /* the old agent is killed when only this much time is left */
-    bool draining;        /* while REPLACING: the old agent has not ended or been killed yet */
     uint64_t began_ms, deadline_ms; /* of the stage */
 } reload = {.listener = -1, .client = -1};
 
@@ -42,8 +42,7 @@ static void respond(const char *text)
 {
     if (reload.client < 0) return;
     send(reload.client, text, strlen(text), MSG_DONTWAIT | MSG_NOSIGNAL);
-    close(reload.client);
-    reload.client = -1;
+    process_close_one(&reload.client);
 }
 
 /* Returns to IDLE. The next request begins at the next tick. */
@@ -98,7 +97,7 @@ static void abandon_check(void)
     close(reload.output);
 }
 
-static void begin_next(void)
+void reload_begin_next(void)
 {
     if (reload.stage != IDLE) return;
     if (reload.listener >= 0) reload.client = accept4(reload.listener, NULL, NULL, SOCK_CLOEXEC);
@@ -139,8 +138,7 @@ static void replace_agent(void)
     reload.reserve_ms = 2 * reload.start_ms;
     if (reload.reserve_ms > left_ms - left_ms / 4) reload.reserve_ms = left_ms - left_ms / 4;
     if (reload.reserve_ms < needed_ms) reload.reserve_ms = needed_ms;
-    reload.draining = true;
-    enter(REPLACING, DRAIN_MS);
+    enter(DRAINING, DRAIN_MS);
     agent_process_restart(AGENT_PROGRAM_INSTALLED, SIGUSR1);
     loop_wake_at(now_ms);
 }
@@ -159,8 +157,7 @@ static void await_old_agent(uint64_t now_ms)
         agent_process_signal(SIGKILL); /* the agent is built to survive a crash */
     if (limit_ms < reload.start_ms)
         limit_ms = reload.start_ms; /* do not kill one that is only slow */
-    reload.draining = false;
-    enter(REPLACING, limit_ms < RENEW_MAX_MS ? limit_ms : RENEW_MAX_MS);
+    enter(STARTING, limit_ms < RENEW_MAX_MS ? limit_ms : RENEW_MAX_MS);
 }
 
 bool reload_on_end(pid_t pid, int code, int signal)
@@ -190,13 +187,13 @@ bool reload_on_end(pid_t pid, int code, int signal)
 
 void reload_on_agent_end(int code, int signal)
 {
-    if (reload.stage != REPLACING) return;
+    if (!reload_is_replacing()) return;
     fail(RESTORED ": the new agent failed (%s)", exit_text(code, signal, NULL).text);
 }
 
 void reload_on_lease(void)
 {
-    if (reload.stage != REPLACING || !agent_process_has_renewed()) return;
+    if (!reload_is_replacing() || !agent_process_has_renewed()) return;
     agent_process_keep_program();
     agent_process_keep_arguments();
     log_info("reload: done");
@@ -206,8 +203,8 @@ void reload_on_lease(void)
 void reload_on_tick(uint64_t now_ms)
 {
     if (reload.stage == IDLE || reload.stage == CLOSED) {
-        begin_next();
-    } else if (reload.stage == REPLACING && reload.draining) {
+        reload_begin_next();
+    } else if (reload.stage == DRAINING) {
         await_old_agent(now_ms);
     } else if (now_ms < reload.deadline_ms) {
         loop_wake_at(reload.deadline_ms);
@@ -225,17 +222,12 @@ void reload_on_tick(uint64_t now_ms)
 void reload_request(void)
 {
     reload.signalled = true;
-    begin_next();
-}
-
-void reload_on_client(void)
-{
-    begin_next();
+    reload_begin_next();
 }
 
 bool reload_is_replacing(void)
 {
-    return reload.stage == REPLACING;
+    return reload.stage == DRAINING || reload.stage == STARTING;
 }
 
 /* Edge-triggered, because clients wait in the socket's queue while a reload is under way. */
@@ -251,8 +243,7 @@ void reload_open(void)
 void reload_close(void)
 {
     if (reload.stage == CHECKING) abandon_check();
-    if (reload.stage == CHECKING || reload.stage == REPLACING) fail("the node is shutting down");
+    if (reload.stage == CHECKING || reload_is_replacing()) fail("the node is shutting down");
     reload.stage = CLOSED;
-    if (reload.listener >= 0) close(reload.listener);
-    reload.listener = -1;
+    process_close_one(&reload.listener);
 }

@@ -2,7 +2,7 @@
  *
  * 1. That program runs with WARDEN_CHECK_OPTION while the agent goes on. If it fails or is too
  *    slow, the reload fails and nothing has changed.
- * 2. The agent is killed. When it has ended, the new one is started.
+ * 2. The agent is asked to exit, and killed if it is slow. Then the new one is started.
  * 3. The reload is done when the new agent has renewed the lease with a leader. If it ends first,
  *    or takes too long, the reload fails and the previous program is started again.
  *
@@ -22,8 +22,8 @@ void reload_close(void);
 
 /* A signal has requested one. */
 void reload_request(void);
-/* SOURCE_RELOAD: a client has connected. */
-void reload_on_client(void);
+/* Begins a reload if one is requested and none is under way. Call it for SOURCE_RELOAD. */
+void reload_begin_next(void);
 /* Whether step 2 or 3 is under way. */
 bool reload_is_replacing(void);
 

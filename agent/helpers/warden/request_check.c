@@ -22,14 +22,14 @@ bool request_name_is_good(const char name[static WARDEN_NAME_SIZE])
 {
     if (strnlen(name, WARDEN_NAME_SIZE) == WARDEN_NAME_SIZE) return false;
     size_t size = strcspn(name, "/");
-    bool is_worker = name[size] == '/';
-    if (size == 0 || size > (is_worker ? LIMIT_ON_DEMAND_NAME_SIZE : LIMIT_NAME_SIZE)) return false;
+    bool is_key = name[size] == '/';
+    if (size == 0 || size > (is_key ? LIMIT_ON_DEMAND_NAME_SIZE : LIMIT_NAME_SIZE)) return false;
     for (size_t i = 0; i < size; i++) {
         bool inside = i > 0 && i + 1 < size;
         if (is_alphanumeric(name[i])) continue;
         if (!inside || strchr("._-", name[i]) == NULL) return false;
     }
-    return !is_worker || key_is_good(name + size + 1);
+    return !is_key || key_is_good(name + size + 1);
 }
 
 /* Parses `count` strings from `*at`; false when they do not end before `end`. */

@@ -63,10 +63,7 @@ static struct process *admit(const struct warden_start *start)
         refuse(identity, WARDEN_STEP_LEASE, ETIME);
         return NULL;
     }
-    if (former != NULL) {
-        process_close(former);
-        table_remove(former);
-    }
+    if (former != NULL) process_forget(&former->identity);
     struct process *process = table_insert(identity, process_close);
     if (process == NULL) refuse(identity, WARDEN_STEP_TABLE, ENOSPC);
     return process;

@@ -8,7 +8,6 @@
 #include "agent/helpers/warden/warden_log.h"
 #include <errno.h>
 #include <signal.h>
-#include <unistd.h>
 
 /* A runner stops waiting for its stop hooks this long before the kill, or at half time if that is
  * later. */

@@ -8,12 +8,11 @@
  *
  * - It runs the agent, and restarts it when it dies (agent_process.c). They talk over a socket
  *   (protocol.h, dispatch.c, link.c).
- * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
- * child has ended when its cgroup is empty (process.c) and no process that left it lives
- * (escaped.c).
+ * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A child has
+ *   ended when its cgroup is empty (process.c) and no process that left it lives (escaped.c).
  * - It freezes a child while the agent reads its files (freezes.c).
- * - It holds the children's pipes and sockets, and passes copies to each new agent
- * (output_drain.c).
+ * - It holds the children's pipes and sockets, and passes copies to each new agent (link.c). While
+ *   no agent reads their output, it discards that (output_drain.c).
  * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
  * - Children die with it (guardian.c), and a new warden first kills any leftovers (cgroup.c).
  *
@@ -200,7 +199,6 @@ static void receive(unsigned limit)
 
 static void on_agent(uint32_t events)
 {
-    if (!link_is_open()) return;
     /* After a hang-up the flush unblocks the link, so the agent's last messages are read. */
     if (events & (EPOLLOUT | EPOLLHUP | EPOLLERR)) link_flush();
     receive(MESSAGES_PER_TURN);
@@ -219,7 +217,7 @@ static void on_end(const siginfo_t *ended)
         loop_wake_at(clock_boot_ms()); /* an orphan, which may have been a child's last process */
         return;
     }
-    if (link_is_open()) link_flush();
+    link_flush();
     receive(UINT32_MAX); /* WARDEN_SHUTDOWN may still be unread */
     if (!agent_process_on_end(code, signal)) reload_on_agent_end(code, signal);
     if (warden.leaving && !warden.agent_agreed) leave_without_agent();
@@ -335,7 +333,7 @@ static void on_event(const struct epoll_event *event)
         on_leave_limit(now_ms);
         extend_stop_timeout(now_ms);
         tend_watchdog(now_ms);
-        if (link_is_open() && link_is_blocked()) link_flush();
+        if (link_is_blocked()) link_flush();
         break;
     }
     case SOURCE_AGENT: on_agent(event->events); break;
@@ -343,7 +341,7 @@ static void on_event(const struct epoll_event *event)
         agent_process_receive_lease();
         reload_on_lease();
         break;
-    case SOURCE_RELOAD: reload_on_client(); break;
+    case SOURCE_RELOAD: reload_begin_next(); break;
     case SOURCE_CHANNEL: channel_socket_on_client(); break;
     case SOURCE_OUTCOME:
         if (process != NULL) start_on_outcome(process, false);

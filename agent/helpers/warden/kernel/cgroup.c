@@ -156,7 +156,7 @@ bool cgroup_clear(const char *path, int interrupt, cgroup_wait_hook *on_wait)
     if (watch < 0) return true;
     /* Repeat if a process has entered the cgroup meanwhile. */
     bool interrupted = false, removed = false, populated = true;
-    while (!interrupted && !removed && populated) {
+    while (!removed && populated) {
         interrupted = !kill_and_wait(path, watch, interrupt, on_wait);
         if (interrupted) break;
         removed = kernel_tree_remove(AT_FDCWD, path);

@@ -4,13 +4,13 @@
 #include "agent/helpers/warden/kernel/node_memory.h"
 #include "agent/helpers/warden/warden_log.h"
 #include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/kernel_text.h"
 #include "lib/model/file_name.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -33,6 +33,12 @@ static bool write_number(int at, const char *path, uint64_t number)
     return kernel_file_write(at, path, text);
 }
 
+static void remove_cgroup1(const char *path)
+{
+    if (!kernel_tree_remove(AT_FDCWD, path))
+        log_warning("cannot remove %s: %s", path, log_why(errno));
+}
+
 /* ---- what there is */
 
 static void open_cgroup1(enum warden_resource resource, const char *id)
@@ -40,8 +46,7 @@ static void open_cgroup1(enum warden_resource resource, const char *id)
     char proof[PLACE_SIZE];
     char *base = bases[resource];
     if (!cgroup_find_base(warden_resource_name(resource), id, base, BASE_SIZE)) return;
-    if (!kernel_tree_remove(AT_FDCWD, base))
-        log_warning("cannot remove %s: %s", base, log_why(errno));
+    remove_cgroup1(base);
     if (mkdir(base, 0755) != 0 && errno != EEXIST) {
         log_info("cgroup %s limits are not available: cannot create %s: %s",
                  warden_resource_name(resource), base, log_why(errno));
@@ -61,9 +66,7 @@ static void clear_former(const char *controller)
 {
     char former[BASE_SIZE];
     files_load_path(controller, former, sizeof former);
-    if (former[0] == '\0') return;
-    if (!kernel_tree_remove(AT_FDCWD, former))
-        log_warning("cannot remove %s: %s", former, log_why(errno));
+    if (former[0] != '\0') remove_cgroup1(former);
 }
 
 /* The children then run out of memory within their own cgroup. Otherwise the whole machine would
@@ -100,10 +103,7 @@ void limits_open(const char *id)
 void limits_close(void)
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
-        if (bases[i][0] != '\0') {
-            if (!kernel_tree_remove(AT_FDCWD, bases[i]))
-                log_warning("cannot remove %s: %s", bases[i], log_why(errno));
-        }
+        if (bases[i][0] != '\0') remove_cgroup1(bases[i]);
         bases[i][0] = '\0';
         files_store_path(warden_resource_name(i), "");
     }
@@ -210,23 +210,18 @@ void limits_remove(struct process *process)
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
         if (process->limits[i] != WARDEN_CGROUP1) continue;
         place_of(place, (enum warden_resource)i, &process->identity, "");
-        if (!kernel_tree_remove(AT_FDCWD, place))
-            log_warning("cannot remove %s: %s", place, log_why(errno));
+        remove_cgroup1(place);
     }
 }
 
 /* ---- out of memory */
 
 /* The number after `word` at the start of a line, or 0. */
-static unsigned long number_of(const char *text, const char *word)
+static uint64_t number_of(const char *text, const char *word)
 {
-    size_t size = strlen(word);
-    for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
-        line += *line == '\n';
-        if (strncmp(line, word, size) == 0 && line[size] == ' ')
-            return strtoul(line + size, NULL, 10);
-    }
-    return 0;
+    uint64_t number = 0;
+    kernel_text_value(text, word, &number);
+    return number;
 }
 
 static bool read_cgroup1(const struct process *process, const char *file, char *text, size_t size)

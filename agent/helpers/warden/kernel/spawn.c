@@ -1,6 +1,7 @@
 #include "agent/helpers/warden/kernel/spawn.h"
 #include "agent/helpers/warden/kernel/process_tag.h"
 #include "lib/base/clock.h"
+#include "lib/base/proc/kernel_files.h"
 #include "lib/model/limits.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -41,10 +42,7 @@ void spawn_enter_cgroup_late(void)
 /* Only in a new process, before anything else. */
 static void enter_cgroup(int cgroup)
 {
-    int procs = openat(cgroup, "cgroup.procs", O_WRONLY | O_CLOEXEC);
-    if (procs < 0) _exit(EXIT_NOT_STARTED);
-    if (write(procs, "0", 1) != 1) _exit(EXIT_NOT_STARTED);
-    close(procs);
+    if (!kernel_file_write(cgroup, "cgroup.procs", "0")) _exit(EXIT_NOT_STARTED);
 }
 
 pid_t spawn_clone(int cgroup, bool *shared)
@@ -75,12 +73,7 @@ static void drop_priorities(void)
 {
     const struct sched_param ordinary = {.sched_priority = 0};
     cpu_set_t all[8]; /* as many as a kernel can have */
-    int score = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
-    if (score >= 0) {
-        ssize_t ignored = write(score, "0", 1);
-        (void)ignored;
-        close(score);
-    }
+    kernel_file_write(AT_FDCWD, "/proc/self/oom_score_adj", "0");
     sched_setscheduler(0, SCHED_OTHER, &ordinary);
     setpriority(PRIO_PROCESS, 0, 0);
     syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, 0); /* that follows from the nice value */
