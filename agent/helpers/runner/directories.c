@@ -29,7 +29,7 @@
 #define UID_COUNT ((off_t)1 << 32)
 #define LOCK_FILE "/run/brood-directories.lock"
 
-/* Returns the path up to the first segment that is specific to this worker, for g_free. Returns
+/* Returns the path up to the first segment that is specific to this key, for g_free. Returns
  * NULL if all keys share the directory, or if it cannot hold files of an earlier key. */
 static char *path_of_key(const struct exec_context *context, const Brood__Directory *directory)
 {
@@ -38,7 +38,7 @@ static char *path_of_key(const struct exec_context *context, const Brood__Direct
     if (geteuid() != 0 && directory->type != BROOD__DIRECTORY__TYPE__STATE)
         return NULL; /* it is inside BROOD_DATA_DIR */
     if (directory->type == BROOD__DIRECTORY__TYPE__RUNTIME && !directory->preserve) return NULL;
-    /* This is the end of the worker's file name, which begins with a mark in capital letters. */
+    /* This is the end of the key's file name, which begins with a mark in capital letters. */
     const char *replica = g_hash_table_lookup(context->variables, "BROOD_REPLICA");
     const char *found = replica != NULL ? strstr(directory->path, replica) : NULL;
     if (found == NULL) return NULL;
@@ -450,8 +450,7 @@ void directories_remove(const struct exec_context *context)
     /* Unlock first. Otherwise two runners that exit together would each leave the removal to the
      * other. */
     if (locks >= 0) fcntl(locks, F_OFD_SETLK, &(struct flock){.l_type = F_UNLCK});
-    for (size_t i = 0; i < context->spec->n_directories; i++) {
-        const Brood__Directory *directory = context->spec->directories[i];
+    EACH_REPEATED (const Brood__Directory, directory, context->spec, directories) {
         if (directory->type != BROOD__DIRECTORY__TYPE__RUNTIME || directory->preserve) continue;
         if (locks >= 0 &&
             !lock_path(locks, F_OFD_SETLK, F_WRLCK, directory->path, strlen(directory->path)))

@@ -28,9 +28,8 @@ static const struct {
 static char *top_of(const struct exec_context *context, Brood__Directory__Type type)
 {
     if (geteuid() == 0) return g_strdup("/");
-    const char *own = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"); /* …/data/NAME */
-    return type == BROOD__DIRECTORY__TYPE__STATE ? g_canonicalize_filename("../..", own)
-                                                 : g_strdup(own);
+    if (type == BROOD__DIRECTORY__TYPE__STATE) return exec_context_agent_directory(context);
+    return g_strdup(g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"));
 }
 
 /* For g_free. */

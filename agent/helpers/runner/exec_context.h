@@ -61,7 +61,7 @@ void directories_locate(struct exec_context *context);
 char *directory_path(const struct exec_context *context, const Brood__Directory *directory);
 
 /* directories.c */
-/* For a worker: sets aside the directories that a deleted key of the same name has left, and brings
+/* For a key: sets aside the directories that a deleted key of the same name has left, and brings
  * back its own. Call it before the directories are examined or made. */
 bool directories_claim_for_key(const struct exec_context *context, struct start_failure *failure);
 bool directories_make(struct exec_context *context, struct start_failure *failure);

@@ -3,6 +3,7 @@
 #include "agent/helpers/runner/exec_context.h"
 #include "agent/helpers/warden/kernel/spawn.h"
 #include "agent/launch/decide/environment.h"
+#include "lib/base/each.h"
 #include "lib/base/files/interpreter.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/proc.h"
@@ -39,9 +40,9 @@ static bool read_env_files(struct exec_context *context, bool verbose,
                            struct start_failure *failure)
 {
     g_autoptr(GHashTable) found = variables_new();
-    for (size_t i = 0; i < context->spec->n_env_files; i++) {
-        bool optional = context->spec->env_files[i][0] == '-';
-        const char *path = context->spec->env_files[i] + optional;
+    EACH_REPEATED (const char, file, context->spec, env_files) {
+        bool optional = file[0] == '-';
+        const char *path = file + optional;
         g_autofree char *text = exec_context_read_file(path, LIMIT_ENV_FILE_BYTES);
         if (text != NULL) variables_parse(found, text);
         else if (!optional && !context->is_cleaning_up)
@@ -53,15 +54,11 @@ static bool read_env_files(struct exec_context *context, bool verbose,
     return true;
 }
 
-static void add_pair(void *name, void *value, void *pairs)
-{
-    g_ptr_array_add(pairs, g_strconcat(name, "=", value, NULL));
-}
-
 static char **list_variables(GHashTable *variables)
 {
     GPtrArray *pairs = g_ptr_array_new();
-    g_hash_table_foreach(variables, add_pair, pairs);
+    EACH_HASH_KEY (const char, name, variables)
+        g_ptr_array_add(pairs, g_strconcat(name, "=", g_hash_table_lookup(variables, name), NULL));
     g_ptr_array_add(pairs, NULL);
     return (char **)g_ptr_array_free(pairs, FALSE);
 }
@@ -126,9 +123,9 @@ static bool set_attributes(const Brood__Process *process, bool verbose,
         if (!is_set && verbose)
             exec_context_log("cannot set oom_score_adjust to %s: %s", score, g_strerror(errno));
     }
-    for (size_t i = 0; i < process->n_rlimits; i++)
-        if (!set_rlimit(process->rlimits[i], verbose))
-            return exec_context_fail(failure, "cannot set rlimits.%s", process->rlimits[i]->key);
+    EACH_REPEATED (const Brood__StringEntry, entry, process, rlimits)
+        if (!set_rlimit(entry, verbose))
+            return exec_context_fail(failure, "cannot set rlimits.%s", entry->key);
     if (process->nice == 0) return true;
     if (setpriority(PRIO_PROCESS, 0, process->nice) == 0) return true;
     return exec_context_fail(failure, "cannot set nice to %d", process->nice);
@@ -159,8 +156,8 @@ static bool find_user(const Brood__RunnerRequest *request, struct warden_start *
     start->gid = request->has_uid ? request->gid : getegid();
     for (size_t i = 0; i < MIN(request->n_groups, WARDEN_GROUPS_MAX); i++)
         start->groups[start->group_count++] = request->groups[i];
-    for (size_t i = 0; i < process->n_supplementary_groups; i++)
-        if (!add_group(start, process->supplementary_groups[i], failure)) return false;
+    EACH_REPEATED (const char, group, process, supplementary_groups)
+        if (!add_group(start, group, failure)) return false;
     return true;
 }
 
@@ -179,11 +176,9 @@ static bool raise_ambient(int number)
 static bool set_privileges(const struct exec_context *context, struct start_failure *failure)
 {
     const Brood__ChildSpec *spec = context->spec;
-    for (size_t i = 0; i < spec_process(spec)->n_ambient_capabilities; i++) {
-        const char *name = spec->process->ambient_capabilities[i];
+    EACH_REPEATED (const char, name, spec_process(spec), ambient_capabilities)
         if (!raise_ambient(capability_from_name(name)))
             return exec_context_fail(failure, "cannot grant capability %s", name);
-    }
     if (!spec_sandbox(spec)->no_new_privileges && !spec_is_isolated(spec)) return true;
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
         return exec_context_fail(failure, "cannot set no_new_privileges");

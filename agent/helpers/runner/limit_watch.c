@@ -6,6 +6,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/kernel_text.h"
 #include "lib/base/proc/own_cgroup.h"
 #include "lib/base/size_text.h"
 #include "lib/model/file_name.h"
@@ -63,12 +64,11 @@ struct limit_watch {
 /* The number after `key` in a file of a cgroup, or 0. */
 static uint64_t read_number(int cgroup, const char *file, const char *key)
 {
-    char text[1024] = "\n";
+    char text[1024];
+    uint64_t number = 0;
     g_autofree char *path = g_build_filename(cgroup == AT_FDCWD ? OWN_CGROUP : ".", file, NULL);
-    g_autofree char *start = g_strdup_printf("\n%s ", key);
-    if (!kernel_file_read(cgroup, path, text + 1, sizeof text - 1)) return 0;
-    const char *found = strstr(text, start);
-    return found != NULL ? g_ascii_strtoull(found + strlen(start), NULL, 10) : 0;
+    if (kernel_file_read(cgroup, path, text, sizeof text)) kernel_text_value(text, key, &number);
+    return number;
 }
 
 /* Returns the child's own cgroup in a hierarchy of version 1, or -1. */

@@ -2,6 +2,7 @@
 #include "agent/helpers/runner/descendants.h"
 #include "agent/helpers/runner/state_marks.h"
 #include "lib/base/clock.h"
+#include "lib/base/files/descriptor_passing.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
@@ -185,21 +186,9 @@ bool runner_send(const struct runner *runner, const Brood__RunnerReport *message
 bool runner_send_with_descriptor(const struct runner *runner, const Brood__RunnerReport *message,
                                  int descriptor)
 {
-    union {
-        struct cmsghdr header;
-        char space[CMSG_SPACE(sizeof descriptor)];
-    } control = {.space = {0}};
-    control.header = (struct cmsghdr){
-        .cmsg_len = CMSG_LEN(sizeof descriptor), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
-    memcpy(CMSG_DATA(&control.header), &descriptor, sizeof descriptor);
     size_t size;
     g_autofree uint8_t *bytes = message_pack(&message->base, &size);
-    struct iovec part = {.iov_base = bytes, .iov_len = size};
-    struct msghdr datagram = {.msg_iov = &part,
-                              .msg_iovlen = 1,
-                              .msg_control = &control,
-                              .msg_controllen = sizeof control};
-    return sendmsg(runner->socket, &datagram, MSG_DONTWAIT) >= 0;
+    return descriptor_send(runner->socket, bytes, size, descriptor);
 }
 
 void runner_report(struct runner *runner)

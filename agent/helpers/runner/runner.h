@@ -28,7 +28,6 @@ struct runner {
     bool has_children;
     bool has_equal_processes; /* a forking command has left several processes, and no pid file names
                                  one */
-    bool ended_well;          /* the program was stopped, or has exited with 0 */
     struct error_line words;  /* of the newest hook */
 
     /* The warden's requests: see enum runner_request. */

@@ -15,6 +15,7 @@
 #include "agent/launch/decide/runner_program.h"
 #include "agent/life/decide/exit_reason.h"
 #include "lib/base/clock.h"
+#include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/own_cgroup.h"
@@ -64,10 +65,9 @@ static bool find_daemon(struct runner *runner)
     const char *path = runner->context.spec->process->pid_file;
     g_autoptr(GArray) pids = descendants_of(getpid());
     pid_t named = path != NULL ? read_pid_file(path) : 0;
-    for (guint i = 0; i < pids->len; i++) {
-        pid_t pid = g_array_index(pids, pid_t, i);
-        if (path != NULL ? pid == named : pid != runner->hook.pid) return runner_adopt(runner, pid);
-    }
+    EACH_ELEMENT (const pid_t, pid, pids)
+        if (path != NULL ? *pid == named : *pid != runner->hook.pid)
+            return runner_adopt(runner, *pid);
     return false;
 }
 
@@ -447,10 +447,8 @@ static void signal_once(struct stop *stop, pid_t pid, int number)
 static void signal_all(struct stop *stop, const GArray *among, int number)
 {
     g_autoptr(GArray) pids = descendants_of(getpid());
-    for (guint i = 0; i < pids->len; i++) {
-        pid_t pid = g_array_index(pids, pid_t, i);
-        if (descendants_have(among, pid)) signal_once(stop, pid, number);
-    }
+    EACH_ELEMENT (const pid_t, pid, pids)
+        if (descendants_have(among, *pid)) signal_once(stop, *pid, number);
 }
 
 static void stop_main(struct runner *runner, struct stop *stop)
@@ -503,8 +501,9 @@ static void stop_processes(struct runner *runner, bool started)
     runner_kill_all(runner);
 }
 
-/* With the variables that systemd gives to ExecStopPost=. */
-static void clean_up(struct runner *runner)
+/* With the variables that systemd gives to ExecStopPost=. `ended_well`: the program was stopped, or
+ * has exited with 0. */
+static void clean_up(struct runner *runner, bool ended_well)
 {
     struct start_failure failure;
     struct child_exit exit = exit_of(&runner->main);
@@ -524,7 +523,7 @@ static void clean_up(struct runner *runner)
     }
     runner_kill_all(runner);
     if (runner->network != NULL) private_network_finish(runner->network);
-    state_marks_refresh(&runner->context, &runner->report, runner->ended_well);
+    state_marks_refresh(&runner->context, &runner->report, ended_well);
     if (sandbox_leave(&runner->context, &failure)) directories_remove(&runner->context);
     sandbox_remove(&runner->context);
     remove_cleanup_file(runner);
@@ -565,7 +564,7 @@ static _Noreturn void clean_up_late(struct runner *runner)
     bool is_prepared = open_cleanup_file(runner, &failure);
     if (is_prepared) is_prepared = make_context(runner, &failure);
     if (!is_prepared) runner->report.hook_error = g_strdup(failure.reason);
-    clean_up(runner);
+    clean_up(runner, false);
     if (runner->report.hook_error != NULL) exit_with_error(EXIT_FAILURE, runner->report.hook_error);
     _exit(EXIT_SUCCESS);
 }
@@ -577,8 +576,7 @@ static _Noreturn void become_check(struct exec_context *context, pid_t parent)
 {
     struct start_failure failure;
     Brood__Hook check = BROOD__HOOK__INIT;
-    check.command = context->spec->command;
-    check.n_command = context->spec->n_command;
+    MESSAGE_BORROW(&check, command, context->spec);
     if (sandbox_join(context, context->request->check_of, &failure))
         failure = exec_context_execute(context, &check, parent, 0);
     exit_with_error(RUNNER_EXIT_NOT_EXECUTED, failure.reason);
@@ -632,7 +630,6 @@ int main(void)
     if (started) serve(&runner);
     bool is_stopped = !is_wanted(&runner);
     stop_processes(&runner, started);
-    runner.ended_well = is_stopped || runner.main.status == 0;
-    clean_up(&runner);
+    clean_up(&runner, is_stopped || runner.main.status == 0);
     exit_as(runner.main.status);
 }

@@ -112,8 +112,8 @@ static void place_clear(void *data)
 static int compare_places(const void *a, const void *b)
 {
     const struct place *one = a, *other = b;
-    int request = strcmp(one->path, other->path);
-    return request != 0 ? request : (int)one->access - (int)other->access;
+    int order = strcmp(one->path, other->path);
+    return order != 0 ? order : (int)one->access - (int)other->access;
 }
 
 /* The child's user may insert a symbolic link into a path after realpath has resolved it. Following

@@ -28,11 +28,9 @@ static uint32_t hash_of_state(const Brood__Directory *directory)
 static size_t list_places(const Brood__ChildSpec *spec, struct place *places)
 {
     size_t count = 0;
-    for (size_t i = 0; i < spec->n_directories; i++) {
-        const Brood__Directory *directory = spec->directories[i];
+    EACH_REPEATED (const Brood__Directory, directory, spec, directories)
         if (directory->type == BROOD__DIRECTORY__TYPE__STATE)
             places[count++] = (struct place){directory, hash_of_state(directory)};
-    }
     if (count > 0 || spec_is_bound(spec))
         places[count++] = (struct place){NULL, data_marks_hash_of_data_dir()};
     return count;
@@ -145,7 +143,7 @@ char *state_marks_find_missing(const struct exec_context *context)
 {
     struct place places[DATA_MARKS_MAX];
     size_t count = list_places(context->spec, places);
-    for (const struct place *place = places; place < places + count; place++) {
+    EACH_IN (const struct place, place, places, count) {
         const Brood__DataMark *mark = required_mark(context, place);
         g_autofree char *what = mark != NULL ? find_difference(context, place, mark) : NULL;
         if (what == NULL) continue;
@@ -202,7 +200,7 @@ bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *r
     struct place places[DATA_MARKS_MAX];
     size_t count = list_places(context->spec, places);
     report->marks = g_new(Brood__DataMark *, DATA_MARKS_MAX);
-    for (const struct place *place = places; place < places + count; place++) {
+    EACH_IN (const struct place, place, places, count) {
         const Brood__DataMark *required = required_mark(context, place);
         /* Never replace such a mark: its disk may have gone since the check. */
         if (required != NULL) {
@@ -221,7 +219,7 @@ bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *r
         report->marks[report->n_marks++] = mark;
         place_close(context, opened);
     }
-    for (const struct place *place = places; place < places + count; place++)
+    EACH_IN (const struct place, place, places, count)
         record_storage(context, place, report);
     keep_former_marks(context->request, report);
     state_marks_refresh(context, report, false);
@@ -233,7 +231,7 @@ void state_marks_refresh(const struct exec_context *context, Brood__RunnerReport
 {
     struct place places[DATA_MARKS_MAX];
     size_t count = list_places(context->spec, places);
-    for (const struct place *place = places; place < places + count; place++) {
+    EACH_IN (const struct place, place, places, count) {
         Brood__DataMark *mark = data_marks_find(report->marks, report->n_marks, place->hash);
         if (mark == NULL || (mark->filled && !may_be_emptied)) continue;
         int opened = place_open(context, place);

@@ -1,4 +1,5 @@
 #include "agent/helpers/unpack/confine.h"
+#include "lib/base/proc/helper_user.h"
 #include <err.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +20,6 @@
 #define LANDLOCK_ACCESS_FS_REFER (1ULL << 13)
 #endif
 
-#define NOBODY 65534
 #define MEMORY_BYTES ((rlim_t)1 << 30) /* xz -9 needs 65 MiB, zstd --long 128 */
 
 /* A container may deny a step even to root, or have no other user mapped. */
@@ -50,11 +50,11 @@ static void leave_root_with_directory(void)
     where_allowed(unshare(CLONE_NEWNET | CLONE_NEWIPC), "unshare");
     where_allowed(chroot("."), "chroot");
     where_allowed(setgroups(0, NULL), "setgroups");
-    int given = chown(".", NOBODY, NOBODY);
+    int given = chown(".", NOBODY_UID, NOBODY_UID);
     where_allowed(given, "chown");
     if (given != 0) return;
-    if (setgid(NOBODY) != 0) err(1, "cannot switch to the group of user nobody");
-    if (setuid(NOBODY) != 0) err(1, "cannot switch to user nobody");
+    if (setgid(NOBODY_UID) != 0) err(1, "cannot switch to the group of user nobody");
+    if (setuid(NOBODY_UID) != 0) err(1, "cannot switch to user nobody");
 }
 
 /* The new root directory is one in which nothing can be created. */
@@ -62,8 +62,8 @@ static void leave_root_with_nothing(void)
 {
     if (chdir("/proc/self/fdinfo") == 0) where_allowed(chroot("."), "chroot");
     where_allowed(setgroups(0, NULL), "setgroups");
-    where_allowed(setgid(NOBODY), "setgid");
-    where_allowed(setuid(NOBODY), "setuid");
+    where_allowed(setgid(NOBODY_UID), "setgid");
+    where_allowed(setuid(NOBODY_UID), "setuid");
 }
 
 static void drop_capabilities(void)

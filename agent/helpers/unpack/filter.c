@@ -4,6 +4,7 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
 #include "lib/model/limits.h"
 #include "lib/pack/entry_rules.h"
 #include "lib/pack/unpacker.h"
@@ -43,12 +44,8 @@ static ssize_t read_descriptor(void *data, void *bytes, size_t size, GError **er
 
 static bool write_output(G_GNUC_UNUSED void *data, const void *bytes, size_t size, GError **error)
 {
-    for (size_t done = 0; done < size;) {
-        ssize_t count = write(STDOUT_FILENO, (const uint8_t *)bytes + done, size - done);
-        if (count < 0) return fail_errno(error, "write to", "stdout");
-        done += (size_t)count;
-    }
-    return true;
+    if (new_file_write_all(STDOUT_FILENO, bytes, size)) return true;
+    return fail_errno(error, "write to", "stdout");
 }
 
 struct decompression {
