@@ -2,12 +2,12 @@
 #include "agent/isolation/decide/gateway_program.h"
 #include "agent/isolation/own_addresses.h"
 #include "lib/base/address.h"
+#include "lib/base/compare.h"
 #include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
 #include "lib/base/threads/resolver.h"
 #include "lib/model/limits.h"
-#include <fcntl.h>
 #include <linux/capability.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -28,8 +28,7 @@ const char *node_isolation_obstacle(void)
 
 static void add_address(Brood__AgentRegistration *registration, const char *address)
 {
-    EACH_REPEATED (const char, listed, registration, ip_addresses)
-        if (g_str_equal(listed, address)) return;
+    if (strings_contain(registration->ip_addresses, registration->n_ip_addresses, address)) return;
     if (registration->n_ip_addresses < LIMIT_NODE_ADDRESSES)
         MESSAGE_APPEND(registration, ip_addresses, g_strdup(address));
 }

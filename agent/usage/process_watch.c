@@ -107,8 +107,8 @@ static void on_examined(void *data, bool abandoned)
     struct process_watch *watch = round->watch;
     watch->is_examining = false;
     watch->own = round->own;
-    for (guint i = 0; i < targets->len; i++)
-        record(watch, &findings[i]);
+    EACH_IN (const struct finding, finding, findings, targets->len)
+        record(watch, finding);
     publish(watch);
 }
 

@@ -121,8 +121,8 @@ static uint64_t sum_memory(const GArray *pids, bool (*read_one)(pid_t pid, uint6
 {
     uint64_t sum = 0, bytes;
     bool is_known = false;
-    for (guint i = 0; i < pids->len; i++) {
-        if (!read_one(g_array_index(pids, pid_t, i), &bytes)) continue;
+    EACH_ELEMENT (const pid_t, pid, pids) {
+        if (!read_one(*pid, &bytes)) continue;
         sum += bytes;
         is_known = true;
     }
@@ -155,10 +155,9 @@ static void read_io(struct meter *meter, const GArray *pids, struct usage_sample
 {
     g_autoptr(GArray) reads = new_counts(), writes = new_counts();
     char text[TEXT_SIZE];
-    for (guint i = 0; i < pids->len; i++) {
-        pid_t pid = g_array_index(pids, pid_t, i);
-        struct process_count input = {.pid = pid}, output = {.pid = pid};
-        if (!proc_read(pid, "io", text, sizeof text) ||
+    EACH_ELEMENT (const pid_t, pid, pids) {
+        struct process_count input = {.pid = *pid}, output = {.pid = *pid};
+        if (!proc_read(*pid, "io", text, sizeof text) ||
             !kernel_text_value(text, "read_bytes:", &input.reaped) ||
             !kernel_text_value(text, "write_bytes:", &output.reaped))
             continue;

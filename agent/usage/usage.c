@@ -2,6 +2,7 @@
 #include "agent/usage/decide/usage_metrics.h"
 #include "agent/usage/sampler.h"
 #include "lib/base/clock.h"
+#include "lib/base/compare.h"
 #include "lib/base/threads/job_pool.h"
 #include "lib/model/spec/spec.h"
 #include <string.h>
@@ -64,10 +65,9 @@ static void add_target(const struct manager_child_view *view, struct job *job)
         .cgroup = job->cgroup,
         .ends_with_lease = spec_ends_with_lease(child.spec),
         .has_cpu_limit = child.spec->limits != NULL && child.spec->limits->has_cpu_millis,
+        .is_cpu_cgroup1 = strings_contain(view->status->limits_in_force,
+                                          view->status->n_limits_in_force, "cpu:cgroup1"),
     };
-    for (size_t i = 0; i < view->status->n_limits_in_force; i++)
-        if (strcmp(view->status->limits_in_force[i], "cpu:cgroup1") == 0)
-            target.is_cpu_cgroup1 = true;
     g_array_append_val(job->targets, target);
 }
 

@@ -7,7 +7,6 @@
 #include "lib/base/message.h"
 #include "lib/base/threads/waits.h"
 #include "lib/model/spec/isolation.h"
-#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <grp.h>
 #include <pwd.h>

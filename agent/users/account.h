@@ -10,7 +10,6 @@
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
-#include <uv.h>
 
 struct account {
     char *name, *home, *shell; /* `home` is NULL for a dynamic user */

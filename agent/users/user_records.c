@@ -26,9 +26,8 @@ static void write_record(uint32_t id, const char *name, const char *kind, const 
     if (!is_written) g_warning("cannot write the user record '%s': %s", path, g_strerror(errno));
 }
 
-static void remove_record(uint32_t id, const char *kind)
+static void remove_record(uint32_t id, const char *name, const char *kind)
 {
-    g_autofree char *name = dynamic_user_name(id);
     g_autofree char *path = g_strdup_printf(DIRECTORY "/%s.%s", name, kind);
     g_autofree char *link = g_strdup_printf(DIRECTORY "/%u.%s", id, kind);
     unlink(link);
@@ -56,8 +55,8 @@ static void sweep(void)
         if (stat(path, &status) != 0 || status.st_mtime > time(NULL) - USER_RECORD_KEPT_MS / 1000)
             continue;
         if (g_hash_table_contains(active, GUINT_TO_POINTER(id))) continue;
-        remove_record(id, "user");
-        remove_record(id, "group");
+        remove_record(id, name, "user");
+        remove_record(id, name, "group");
     }
 }
 

@@ -9,9 +9,8 @@
 void process_sums_assign(const GArray *processes, GHashTable *children)
 {
     g_autoptr(GHashTable) by_pid = g_hash_table_new(NULL, NULL);
-    EACH_ELEMENT (struct process_stat, process, processes) {
+    EACH_ELEMENT (struct process_stat, process, processes)
         g_hash_table_insert(by_pid, GINT_TO_POINTER(process->pid), process);
-    }
     EACH_ELEMENT (const struct process_stat, process, processes) {
         const struct process_stat *ancestor = process;
         GArray *members = NULL;
@@ -45,11 +44,9 @@ uint64_t process_counter_update(struct process_counter *counter, GArray *counts)
 {
     static const struct process_count nothing;
     uint64_t reaped = 0, ended = 0;
-    for (guint i = 0; counter->previous != NULL && i < counter->previous->len; i++) {
-        const struct process_count *count =
-            &g_array_index(counter->previous, struct process_count, i);
-        ended += count->own + count->reaped;
-    }
+    if (counter->previous != NULL)
+        EACH_ELEMENT (const struct process_count, count, counter->previous)
+            ended += count->own + count->reaped;
     g_array_sort(counts, compare_pids);
     EACH_ELEMENT (const struct process_count, count, counts) {
         const struct process_count *before = find_previous(counter->previous, count);

@@ -275,13 +275,10 @@ Brood__Usage *usage_table_report(const struct usage_table *table, const char *no
     Brood__NodeUsage *own = report_node(table, node, now_ms);
     if (with_history)
         own->history = report_history(table, find_series(table, NULL), &own->n_history);
-    report->n_nodes = 1;
-    report->nodes = g_memdup2(&own, sizeof own);
-    report->n_children = children->len;
-    report->children = g_new(Brood__ChildUsage *, children->len);
-    for (guint i = 0; i < children->len; i++) {
-        const struct usage_child *child = &g_array_index(children, struct usage_child, i);
-        Brood__ChildUsage *usage = report->children[i] = report_child(table, node, child, now_ms);
+    MESSAGE_APPEND(report, nodes, own);
+    EACH_ELEMENT (const struct usage_child, child, children) {
+        Brood__ChildUsage *usage = report_child(table, node, child, now_ms);
+        MESSAGE_APPEND(report, children, usage);
         if (with_history)
             usage->history =
                 report_history(table, find_series(table, &child->subject), &usage->n_history);
