@@ -125,8 +125,7 @@ static void keep_set_aside(struct copy *copy, struct copy_job *job)
     copy_set_record(aside, g_steal_pointer(&job->aside_record));
     aside->removal = COPY_KEEP;
     sweep_add(aside);
-    g_free(copy->set_aside);
-    copy->set_aside = g_strdup(job->aside_name);
+    string_set(&copy->set_aside, job->aside_name);
     const Brood__FilesAssignment *files = job->assignment->files;
     copy->hides_aside = files != NULL && files->files_id != aside->record->copy->files_id;
 }
@@ -201,8 +200,7 @@ static void fail_prepare(struct copy *copy, const GError *error)
         copy, copy_count_failure(&start->failures, error_is(error, ERROR_AGAIN), clock_boot_ms()));
     bool is_new = g_strcmp0(text, start->error) != 0;
     if (is_new) g_warning("cannot prepare saved files name=%s error=%s", copy->name, text);
-    g_free(start->error);
-    start->error = g_strdup(text);
+    string_set(&start->error, text);
     bool has_news = start->failures.is_reported && (is_new || !was_reported);
     save_waiters_finish(g_steal_pointer(&copy->waiters), text);
     announce(copy, has_news);
@@ -272,17 +270,14 @@ static bool set_error(struct copy *copy, const char *text)
     if (g_strcmp0(described->error, text) == 0) return false;
     g_warning("cannot save files name=%s error=%s", copy->name, text);
     bool is_first = described->error == NULL;
-    g_free(described->error);
-    described->error = g_strdup(text);
+    string_set(&described->error, text);
     /* A text with a size in it may change at each attempt, and each report is a write. */
     return is_first || copy->failures.count % 16 == 0 || copy_is_over(copy);
 }
 
 static bool must_flush(const struct copy *copy)
 {
-    return copy_is_unsaved(copy) && copy_is_over(copy) &&
-           copy->record->state == COPY_STATE(IN_USE) &&
-           copy_is_trusted(copy->record, copy->saves->node->boot_id);
+    return copy_is_in_use(copy) && copy_is_over(copy);
 }
 
 static void begin_flush(struct copy *copy)

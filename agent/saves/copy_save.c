@@ -5,7 +5,6 @@
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
-#include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -63,10 +62,7 @@ static void record_saved(struct copy_job *job, const Brood__FilesVersion *versio
 {
     bool has_changed = version != NULL || job->is_final || job->record->copy->error != NULL;
     copy_record_saved(job->record, version, job->is_final);
-    if (job->is_final) {
-        g_free(job->record->boot_id);
-        job->record->boot_id = g_strdup(job->node->boot_id);
-    }
+    if (job->is_final) string_set(&job->record->boot_id, job->node->boot_id);
     if (job->is_final || !job->is_urgent) copy_job_store_index(job);
     if (has_changed) store_record(job, false);
     job->outcome = OUTCOME_DONE;

@@ -5,6 +5,7 @@
 #include "agent/local_data/data_directory.h"
 #include "agent/saves/copy_job.h"
 #include "agent/saves/file_restore.h"
+#include "agent/saves/file_spool.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
@@ -101,10 +102,8 @@ static Brood__CopyRecord *aside_record_new(const struct copy_job *job)
     if (job->record != NULL) {
         record = message_copy(&job->record->base);
     } else {
-        record = message_new(&brood__copy_record__descriptor);
+        record = copy_record_new(job->name);
         record->boot_id = g_strdup(job->node->boot_id);
-        record->copy = message_new(&brood__files_copy__descriptor);
-        record->copy->name = g_strdup(job->name);
         record->copy->files_id = job->assignment->files->files_id;
     }
     record->state = COPY_STATE(IN_USE);
@@ -201,13 +200,8 @@ static Brood__FilesCopy assigned_copy(const struct copy_job *job)
 /* Returns an unnamed file with the object, or -1. */
 static int download(struct copy_job *job, uint64_t object_id, GError **error)
 {
-    g_autofree char *path = g_build_filename(job->node->scratch, "XXXXXX", NULL);
-    int file = g_mkstemp_full(path, O_RDWR | O_CLOEXEC, 0600);
-    if (file < 0) {
-        fail_errno(error, "create a file in", job->node->scratch);
-        return -1;
-    }
-    unlink(path);
+    int file = scratch_file_open_on_disk(job->node->scratch, error);
+    if (file < 0) return -1;
     const Brood__FilesCopy copy = assigned_copy(job);
     const struct save_request request = copy_job_request(job, &copy);
     struct stat status;
@@ -430,8 +424,7 @@ static bool settle(struct copy_job *job, GError **error)
     enum copy_plan plan = plan_and_verify(job, &start);
     if (plan == COPY_REPLACE || plan == COPY_WAIT) return dispose(job, error);
     Brood__CopyRecord *record = message_copy(&job->record->base);
-    g_free(record->boot_id);
-    record->boot_id = g_strdup(job->node->boot_id);
+    string_set(&record->boot_id, job->node->boot_id);
     if (plan == COPY_VERIFY) copy_record_saved(record, newest, true);
     else if (!copy_versions_equal(record->copy->version, newest)) copy_record_doubt(record, newest);
     return copy_job_replace_record(job, record, error);

@@ -27,12 +27,6 @@ static void swept_free(void *data)
     g_free(swept);
 }
 
-static uint64_t version_number(const struct copy *copy)
-{
-    const Brood__FilesVersion *version = copy->record->copy->version;
-    return version != NULL ? version->number : 0;
-}
-
 static bool is_assigned(const struct copy *copy)
 {
     return manager_has_child(copy->saves->options.manager, copy->name);
@@ -88,7 +82,7 @@ static void follow_verdict(struct saves *saves, const struct swept *swept,
     if (response->unsaved && is_saved && copy->record->copy->epoch == swept->epoch)
         copy->needs_doubt = true;
     if (is_assigned(copy) || copy->record->copy->epoch != swept->epoch ||
-        version_number(copy) != swept->number) {
+        copy_version_number(copy->record->copy->version) != swept->number) {
         sweep_add(copy);
         return;
     }
@@ -169,7 +163,8 @@ static void fill_batch(struct saves *saves, Brood__Sweep *sweep, GPtrArray *sent
         bytes += brood__files_copy__get_packed_size(&described);
         MESSAGE_APPEND(sweep, copies, message_copy(&described.base));
         struct swept *swept = g_new(struct swept, 1);
-        *swept = (struct swept){g_strdup(copy->name), described.epoch, version_number(copy)};
+        *swept = (struct swept){g_strdup(copy->name), described.epoch,
+                                copy_version_number(described.version)};
         g_ptr_array_add(sent, swept);
     }
 }
@@ -275,7 +270,8 @@ void saves_on_registered(struct saves *saves, bool wants_files)
     uint64_t era_id = session_era_id(saves->options.session);
     if (era_id != saves->era_id || wants_files) {
         EACH_HASH_VALUE (struct copy, copy, saves->copies) {
-            if (!copy_is_unsaved(copy) || version_number(copy) == 0) continue;
+            if (!copy_is_unsaved(copy) || copy_version_number(copy->record->copy->version) == 0)
+                continue;
             copy->needs_doubt = true;
             copy_wake(copy);
         }

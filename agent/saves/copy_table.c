@@ -43,7 +43,7 @@ bool copy_is_unsaved(const struct copy *copy)
     return record->state == COPY_STATE(IN_USE) || record->state == COPY_STATE(FLUSHED);
 }
 
-static bool is_in_use(const struct copy *copy)
+bool copy_is_in_use(const struct copy *copy)
 {
     return copy_is_unsaved(copy) && copy->record->state == COPY_STATE(IN_USE) &&
            copy_is_trusted(copy->record, copy->saves->node->boot_id);
@@ -59,10 +59,10 @@ void copy_uncache(struct copy *copy)
 void copy_set_record(struct copy *copy, Brood__CopyRecord *record)
 {
     struct saves *saves = copy->saves;
-    if (is_in_use(copy)) saves->in_use--;
+    if (copy_is_in_use(copy)) saves->in_use--;
     message_free(copy->record);
     copy->record = record;
-    if (is_in_use(copy)) saves->in_use++;
+    if (copy_is_in_use(copy)) saves->in_use++;
     copy_uncache(copy);
     if (record == NULL || record->state != COPY_STATE(SAVED)) return;
     copy->cache_link.data = copy;
@@ -79,7 +79,7 @@ bool copy_is_over(const struct copy *copy)
 bool copy_awaits_final_save(const struct copy *copy)
 {
     if (!copy_is_unsaved(copy) || copy->record->state != COPY_STATE(IN_USE)) return false;
-    return is_in_use(copy) || !copy->is_fenced;
+    return copy_is_in_use(copy) || !copy->is_fenced;
 }
 
 int copy_compare_due(const void *a, const void *b)

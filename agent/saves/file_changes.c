@@ -1,7 +1,6 @@
 #include "agent/saves/file_changes.h"
 #include "agent/saves/file_index_internal.h"
 #include "agent/saves/file_walk.h"
-#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include <errno.h>
 #include <unistd.h>

@@ -14,15 +14,11 @@
 #define DIFFERENCE_COST_BYTES 4096
 #define BASE_COST_BYTES (UINT64_C(1) << 20)
 
-void indexed_file_clear(struct indexed_file *file)
+static void indexed_file_clear(void *data)
 {
+    struct indexed_file *file = data;
     entry_clear(&file->entry);
     g_clear_pointer(&file->blocks, g_free);
-}
-
-static void clear_element(void *file)
-{
-    indexed_file_clear(file);
 }
 
 struct file_index *file_index_new(void)
@@ -31,7 +27,7 @@ struct file_index *file_index_new(void)
     index->seed = (uint64_t)g_random_int() << 32 | g_random_int();
     index->spent_bytes = SPENT_ALL;
     index->files = g_array_new(false, false, sizeof(struct indexed_file));
-    g_array_set_clear_func(index->files, clear_element);
+    g_array_set_clear_func(index->files, indexed_file_clear);
     return index;
 }
 

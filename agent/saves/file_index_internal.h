@@ -35,7 +35,6 @@ struct file_index {
 /* As `spent_bytes`, it means that the base cannot have a difference. */
 #define SPENT_ALL UINT64_MAX
 
-void indexed_file_clear(struct indexed_file *file);
 /* Describes a block of at most ENTRY_BLOCK_BYTES, without BLOCK_IS_NEW. */
 uint64_t file_index_hash(const struct file_index *index, const uint8_t *bytes, size_t size);
 

@@ -20,7 +20,7 @@ bool disk_check_reserve(int file, uint64_t size, GError **error)
     return error_set(error, ERROR_NO_SPACE, "the node's disk has too little free space");
 }
 
-static int open_on_disk(const char *scratch, GError **error)
+int scratch_file_open_on_disk(const char *scratch, GError **error)
 {
     int file = open(scratch, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (file < 0 && errno == EOPNOTSUPP) {
@@ -34,7 +34,7 @@ static int open_on_disk(const char *scratch, GError **error)
 
 int scratch_file_open(const char *scratch, uint64_t size, GError **error)
 {
-    if (size > SPOOL_MEMORY_BYTES) return open_on_disk(scratch, error);
+    if (size > SPOOL_MEMORY_BYTES) return scratch_file_open_on_disk(scratch, error);
     int file = memory_file_open("brood-save", "", 0);
     if (file < 0) fail_errno(error, "create a file in", "memory");
     return file;
@@ -71,7 +71,7 @@ bool file_spool_append(struct file_spool *spool, const char *scratch, const void
     }
     if (spool->memory != NULL) {
         g_autoptr(GByteArray) memory = g_steal_pointer(&spool->memory);
-        spool->file = open_on_disk(scratch, error);
+        spool->file = scratch_file_open_on_disk(scratch, error);
         if (spool->file < 0) return false;
         if (!write_file(spool, scratch, memory->data, memory->len, error)) return false;
     }

@@ -1,5 +1,6 @@
 #include "agent/saves/file_walk.h"
 #include "lib/base/clock.h"
+#include "lib/base/compare.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
@@ -184,11 +185,6 @@ bool found_read(const struct found *found, int file, uint64_t offset, uint8_t *b
 
 /* ---------------------------------------------------------------- entries */
 
-static int compare_names(const void *first, const void *second)
-{
-    return strcmp(*(const char *const *)first, *(const char *const *)second);
-}
-
 /* Unlike readdir, getdents64 needs no further system calls to begin. */
 static bool list_names(struct walker *walker, int directory, GPtrArray *names, GError **error)
 {
@@ -206,7 +202,7 @@ static bool list_names(struct walker *walker, int directory, GPtrArray *names, G
             g_ptr_array_add(names, g_strdup(name));
         }
     }
-    g_ptr_array_sort(names, compare_names);
+    g_ptr_array_sort(names, compare_strings);
     return true;
 }
 

@@ -1,6 +1,7 @@
 #include "agent/saves/freeze.h"
 #include "agent/helpers/warden/kernel/process_tag.h"
 #include "agent/processes/process_owner.h"
+#include "lib/base/each.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -112,7 +113,7 @@ static void finish(struct freeze *freeze, const char *error)
     child_checks_set_frozen(freezes->checks, freeze->name, false);
     g_hash_table_steal(freezes->active, freeze->name);
     begin_waiting(freezes);
-    if (freeze->done != NULL) freeze->done(error, freeze->data);
+    freeze->done(error, freeze->data);
     freeze_free(freeze);
 }
 
@@ -175,8 +176,8 @@ void child_processes_free(struct child_processes *processes)
 static void add_pid(pid_t pid, void *data)
 {
     GArray *pids = data;
-    for (guint i = 0; i < pids->len; i++)
-        if (g_array_index(pids, pid_t, i) == pid) return;
+    EACH_ELEMENT (const pid_t, known, pids)
+        if (*known == pid) return;
     g_array_append_val(pids, pid);
 }
 
@@ -236,14 +237,12 @@ static void read_mappings(pid_t thread, void *data)
 
 bool child_processes_list_mapped(const struct child_processes *processes, GArray *inodes)
 {
-    if (processes == NULL) return true;
     g_autoptr(GArray) pids = find_pids(&processes->owner);
     struct mapping_search search = {.inodes = inodes};
-    for (guint i = 0; i < pids->len; i++) {
-        pid_t pid = g_array_index(pids, pid_t, i);
+    EACH_ELEMENT (const pid_t, pid, pids) {
         search.has_read = false;
-        read_mappings(pid, &search);
-        if (!search.has_read) proc_each_thread(pid, read_mappings, &search);
+        read_mappings(*pid, &search);
+        if (!search.has_read) proc_each_thread(*pid, read_mappings, &search);
     }
     return !search.is_hidden;
 }

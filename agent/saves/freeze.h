@@ -26,7 +26,7 @@ typedef void freeze_done(const char *error, void *data);
  * one, or the node has WARDEN_FREEZES_MAX. Health checks do not count the frozen time. */
 struct freeze *freeze_begin(struct freezes *freezes, const char *name, freeze_done *frozen,
                             void *data);
-/* Thaws the processes, and frees the handle. Call it only after `frozen`. `thawed` (or NULL) is
+/* Thaws the processes, and frees the handle. Call it only after `frozen`. `thawed` is
  * called once, from the loop. An error means that a process may have run meanwhile, so that what
  * was read must be discarded. A start, a stop, a signal and an exit all cause that, so the caller
  * should try again at once, a few times. So does a freeze of more than LIMIT_FREEZE_MS. */
@@ -39,7 +39,7 @@ struct child_processes *child_processes_new(const struct warden_facts *warden,
                                             const struct manager *manager, const char *name);
 /* Any thread. Accepts NULL. */
 void child_processes_free(struct child_processes *processes);
-/* Appends to `inodes` (uint64_t) the inode number of each file that the processes (or NULL) have
+/* Appends to `inodes` (uint64_t) the inode number of each file that the processes have
  * mapped shared and writable. There is no device, because btrfs and overlayfs report another one
  * for a mapping than for its file. Returns false if a process hides its mappings, so that any file
  * may be mapped. Any thread; blocks. */

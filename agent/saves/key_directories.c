@@ -1,6 +1,5 @@
 /* key_directories.c — lists the keys that have directories on the node. See copy_job.h. */
 #include "agent/saves/copy_job.h"
-#include "lib/base/each.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/tenancy.h"
 #include "lib/base/message.h"
@@ -10,12 +9,12 @@
 #include <string.h>
 
 /* Adds the key if the directory is its own, and has files. */
-static void add_key(GPtrArray *found, const char *worker, uint64_t key_index, const char *path)
+static void add_key(GPtrArray *found, const char *name, uint64_t key_index, const char *path)
 {
     if (key_index == 0 || tenancy_current(path) != key_index) return;
     if (!directory_has_files(AT_FDCWD, path)) return;
     Brood__FilesCopy *copy = message_new(&brood__files_copy__descriptor);
-    copy->name = g_strdup(worker);
+    copy->name = g_strdup(name);
     copy->files_id = key_index;
     MESSAGE_SET(copy, key_index, key_index);
     MESSAGE_SET(copy, is_local, true);
@@ -42,10 +41,10 @@ static void add_declared_directories(GPtrArray *found, const char *data_dir)
         uint64_t key_index;
         g_autofree char *stem = g_strndup(entry, strcspn(entry, "+"));
         g_autofree char *name = files_name_of_entry(stem);
-        g_autofree char *worker = name != NULL ? key_files_parse(name, &key_index) : NULL;
+        g_autofree char *owner = name != NULL ? key_files_parse(name, &key_index) : NULL;
         g_autofree char *link = g_build_filename(inventory, entry, NULL);
         g_autofree char *declared = g_file_read_link(link, NULL);
-        if (worker != NULL && declared != NULL) add_key(found, worker, key_index, declared);
+        if (owner != NULL && declared != NULL) add_key(found, owner, key_index, declared);
     }
 }
 

@@ -1,4 +1,5 @@
 #include "agent/saves/save_client.h"
+#include "agent/saves/decide/copy_rules.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
@@ -98,8 +99,7 @@ static char *known_leader(struct save_client *client)
 static void remember_leader(struct save_client *client, const char *server)
 {
     LOCK_SCOPE(&client->mutex);
-    g_free(client->leader);
-    client->leader = g_strdup(server);
+    string_set(&client->leader, server);
 }
 
 /* ---------------------------------------------------------------- one attempt */
@@ -214,7 +214,7 @@ static CURLcode perform(struct exchange *exchange, const char *server)
 {
     g_autofree char *url = g_strconcat(server, exchange->path, NULL);
     g_autofree char *address = easy_named_address(url);
-    struct tls_credentials *tls = tls_watch_current(exchange->client->tls);
+    g_autoptr(tls_credentials) tls = tls_watch_current(exchange->client->tls);
     struct curl_slist *headers = headers_new(exchange), *resolved = NULL;
     CURL *kept = take_idle_handle(exchange->client);
     CURL *easy = exchange->easy = kept != NULL ? kept : curl_easy_init();
@@ -233,7 +233,6 @@ static CURLcode perform(struct exchange *exchange, const char *server)
     keep_handle(exchange->client, easy);
     curl_slist_free_all(headers);
     curl_slist_free_all(resolved);
-    tls_credentials_unref(tls);
     return code;
 }
 
@@ -365,9 +364,8 @@ Brood__SaveResponse *save_client_upload(struct save_client *client,
                                         const struct capture_object *object, bool is_final,
                                         GError **error)
 {
-    const Brood__FilesVersion *version = request->copy->version;
-    return send_save(client, request, object, version != NULL ? version->number : 0, is_final,
-                     error);
+    uint64_t after = copy_version_number(request->copy->version);
+    return send_save(client, request, object, after, is_final, error);
 }
 
 Brood__SaveResponse *save_client_ask(struct save_client *client, const struct save_request *request,

@@ -1,6 +1,7 @@
 #include "agent/local_data/data_directory.h"
 #include "agent/saves/saves_internal.h"
 #include "lib/base/clock.h"
+#include "lib/base/compare.h"
 #include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/model/manifest/key_files.h"
@@ -265,8 +266,7 @@ static int compare_use(const void *a, const void *b, void *data)
 {
     const struct copy *one = a, *other = b;
     (void)data;
-    if (one->record->used_at == other->record->used_at) return 0;
-    return one->record->used_at < other->record->used_at ? -1 : 1;
+    return compare_unsigned(one->record->used_at, other->record->used_at);
 }
 
 static struct copy_node *node_new(const struct saves_options *options)

@@ -141,6 +141,8 @@ int copy_compare_due(const void *one, const void *other);
 void saves_set_timer(struct saves *saves);
 /* Whether it may have changes that the agent should save. */
 bool copy_is_unsaved(const struct copy *copy);
+/* Whether it is unsaved, not flushed, and trusted. */
+bool copy_is_in_use(const struct copy *copy);
 /* Whether the epoch that has last used it cannot have another process. */
 bool copy_is_over(const struct copy *copy);
 /* Whether the end of that epoch must wait for it. */

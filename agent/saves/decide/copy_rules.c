@@ -13,7 +13,7 @@
 #define WANTED_BYTES (UINT64_C(1) << 30)
 #define WANTED_INODES 20000
 
-static uint64_t number_of(const Brood__FilesVersion *version)
+uint64_t copy_version_number(const Brood__FilesVersion *version)
 {
     return version != NULL ? version->number : 0;
 }
@@ -35,7 +35,7 @@ bool copy_has_token(const Brood__CopyRecord *record, const Brood__FilesAssignmen
 bool copy_must_replace(const Brood__CopyRecord *record, const Brood__FilesVersion *newest)
 {
     return newest != NULL && newest->lost && !record->is_local &&
-           newest->number >= number_of(record->copy->version);
+           newest->number >= copy_version_number(record->copy->version);
 }
 
 bool copy_is_ahead(const Brood__CopyRecord *record, const Brood__FilesVersion *newest)
@@ -112,7 +112,7 @@ bool copy_must_ask(const struct copy_start *start)
            copy_plan_start(start) == COPY_REPLACE;
 }
 
-static Brood__CopyRecord *record_new(const char *name)
+Brood__CopyRecord *copy_record_new(const char *name)
 {
     Brood__CopyRecord *record = message_new(&brood__copy_record__descriptor);
     record->copy = message_new(&brood__files_copy__descriptor);
@@ -126,7 +126,7 @@ Brood__CopyRecord *copy_record_start(const struct copy_start *start, const char 
     g_assert(plan != COPY_WAIT);
     const Brood__FilesAssignment *files = start->files;
     Brood__CopyRecord *record =
-        plan == COPY_USE ? message_copy(&start->record->base) : record_new(name);
+        plan == COPY_USE ? message_copy(&start->record->base) : copy_record_new(name);
     /* Within an epoch, the assignment's version is older than the record's. */
     bool knows_newest = start->has_asked || record->copy->epoch != start->epoch;
     if (plan != COPY_USE) set_version(record, files->version);
@@ -139,8 +139,7 @@ Brood__CopyRecord *copy_record_start(const struct copy_start *start, const char 
     record->has_is_local = record->is_local = start->is_local;
     if (start->is_local) g_clear_pointer(&record->copy->error, g_free);
     if (copy_must_replace(record, files->version)) copy_record_doubt(record, files->version);
-    g_free(record->boot_id);
-    record->boot_id = g_strdup(start->boot_id);
+    string_set(&record->boot_id, start->boot_id);
     return record;
 }
 
@@ -189,7 +188,8 @@ enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const cha
     if (record != NULL && record->state == COPY_STATE(RESTORING)) return COPY_DELETE;
     if (record == NULL || record->is_local || record->copy->unsaved) return COPY_SET_ASIDE;
     /* Objects are not compared, because a rollback makes earlier ones the newest version. */
-    if (record->copy->files_id == files_id && number_of(record->copy->version) > number_of(newest))
+    if (record->copy->files_id == files_id &&
+        copy_version_number(record->copy->version) > copy_version_number(newest))
         return COPY_SET_ASIDE;
     /* A loss of power may have kept a later process's writes, but not the record of its start. */
     bool is_saved = record->state == COPY_STATE(SAVED) && copy_is_trusted(record, boot_id);

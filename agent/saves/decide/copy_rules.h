@@ -13,6 +13,8 @@
 
 #define COPY_STATE(name) BROOD__COPY_RECORD__STATE__##name
 
+/* Returns 0 for NULL. */
+uint64_t copy_version_number(const Brood__FilesVersion *version);
 /* Whether both, which may be NULL, have the same number and objects. */
 bool copy_versions_equal(const Brood__FilesVersion *one, const Brood__FilesVersion *other);
 /* Whether the record, which may be NULL, was made under the token of `files`. */
@@ -52,6 +54,8 @@ enum copy_plan copy_plan_start(const struct copy_start *start);
 /* Whether that plan must not rely on the assignment's version, because the node may have saved a
  * later one. The caller then asks the leader first. */
 bool copy_must_ask(const struct copy_start *start);
+/* A record with only the name, for message_free. */
+Brood__CopyRecord *copy_record_new(const char *name);
 /* The record for the start, for message_free. `plan` is the one that was carried out; a failed
  * verification counts as COPY_REPLACE. */
 Brood__CopyRecord *copy_record_start(const struct copy_start *start, const char *name,
