@@ -2,6 +2,7 @@
 #include "agent/exposure/listener_store.h"
 #include "lib/base/each.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/small_file.h"
 #include "lib/base/handles.h"
 #include "lib/base/message.h"
@@ -247,13 +248,10 @@ static void recall_token(struct api_files *files, const struct manager *manager,
 static void recall_tokens(struct api_files *files, const struct manager *manager)
 {
     g_autoptr(GDir) directory = g_dir_open(files->directory, 0, NULL);
-    if (directory == NULL) return;
     /* A file that is replaced during the listing could be listed again. */
     g_autoptr(GPtrArray) found = g_ptr_array_new_with_free_func(g_free);
-    for (const char *file = g_dir_read_name(directory); file != NULL;
-         file = g_dir_read_name(directory)) {
+    EACH_FILE_NAME (file, directory)
         if (strchr(file, '@') != NULL) g_ptr_array_add(found, g_strdup(file));
-    }
     EACH_POINTER (const char, file, found)
         recall_token(files, manager, file);
 }

@@ -42,7 +42,6 @@ struct cleanups {
     GHashTable *all;    /* name → struct cleanup, owned */
     GHashTable *active; /* set of those that are WAITING, RUNNING or KILLED */
     struct deadline timer;
-    uint64_t due_ms;
 };
 
 static void cleanup_free(void *data)
@@ -100,8 +99,7 @@ static struct manager_event event_of(const struct cleanup *cleanup, enum manager
 
 static void wake_at(struct cleanups *cleanups, uint64_t due_ms)
 {
-    cleanups->due_ms = MIN(cleanups->due_ms, due_ms);
-    deadline_set(&cleanups->timer, cleanups->due_ms);
+    if (due_ms < cleanups->timer.due_ms) deadline_set(&cleanups->timer, due_ms);
 }
 
 static void activate(struct cleanups *cleanups, struct cleanup *cleanup, enum cleanup_state state,
@@ -186,7 +184,6 @@ static void on_timer(void *data)
 {
     struct cleanups *cleanups = data;
     g_autoptr(GList) active = g_hash_table_get_keys(cleanups->active);
-    cleanups->due_ms = NEVER;
     EACH_LINKED (struct cleanup, cleanup, active) {
         if (cleanup->due_ms > clock_boot_ms() || cleanups->warden == NULL)
             wake_at(cleanups, cleanup->due_ms);
@@ -319,7 +316,7 @@ struct cleanups *cleanups_open(uv_loop_t *loop, struct store *store, struct logs
                                const struct cleanups_hooks *hooks)
 {
     struct cleanups *cleanups = g_new(struct cleanups, 1);
-    *cleanups = (struct cleanups){.store = store, .logs = logs, .hooks = *hooks, .due_ms = NEVER};
+    *cleanups = (struct cleanups){.store = store, .logs = logs, .hooks = *hooks};
     cleanups->all = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, cleanup_free);
     cleanups->active = g_hash_table_new(NULL, NULL);
     deadline_open(&cleanups->timer, loop, on_timer, cleanups);

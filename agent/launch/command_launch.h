@@ -27,10 +27,10 @@ struct command_launch *command_launch_begin(uv_loop_t *loop, struct launch *laun
                                             const struct command_request *request,
                                             command_launch_callback *found, void *data);
 /* Returns NULL while the request is being prepared, or if that failed. */
-const struct launch_request *command_launch_get(const struct command_launch *request);
+const struct launch_request *command_launch_get(const struct command_launch *command);
 /* The program of a prepared command, even if the request starts a runner. Borrowed. */
-const char *command_launch_program(const struct command_launch *request);
+const char *command_launch_program(const struct command_launch *command);
 /* `found` is not called any more. Accepts NULL. */
-void command_launch_free(struct command_launch *request);
+void command_launch_free(struct command_launch *command);
 
 #endif

@@ -3,7 +3,6 @@
 #include "agent/launch/decide/environment.h"
 #include "agent/launch/notify_path.h"
 #include "agent/launch/worker_libraries.h"
-#include "agent/life/decide/manager.h"
 #include "agent/local_data/data_directory.h"
 #include "agent/processes/port_owner.h"
 #include "agent/users/account.h"
@@ -128,20 +127,20 @@ static void take_port(struct launch *launch, const char *name, const char *label
 
 void launch_recall_ports(struct launch *launch, const Brood__ChildStatus *status)
 {
-    for (size_t i = 0; i < status->n_ports; i++)
-        take_port(launch, status->name, status->ports[i]->key, status->ports[i]->value);
+    EACH_REPEATED (const Brood__PortEntry, port, status, ports)
+        take_port(launch, status->name, port->key, port->value);
 }
 
 static uint32_t port_in_status(const Brood__ChildStatus *status, const char *label)
 {
-    for (size_t i = 0; i < status->n_ports; i++)
-        if (strcmp(status->ports[i]->key, label) == 0) return status->ports[i]->value;
+    EACH_REPEATED (const Brood__PortEntry, port, status, ports)
+        if (strcmp(port->key, label) == 0) return port->value;
     return 0;
 }
 
 void launch_free_ports(Brood__PortEntry **ports, size_t count)
 {
-    for (size_t i = 0; ports != NULL && i < count; i++)
+    for (size_t i = 0; i < count; i++)
         message_free(ports[i]);
     g_free(ports);
 }
@@ -154,11 +153,9 @@ static char *describe_taken(struct launch *launch, const char *label, unsigned n
 
 char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status)
 {
-    for (size_t i = 0; i < status->n_ports; i++) {
-        unsigned number = status->ports[i]->value;
-        if (!port_is_bindable(number) && port_owners_know(launch->owners, number))
-            return describe_taken(launch, status->ports[i]->key, number);
-    }
+    EACH_REPEATED (const Brood__PortEntry, port, status, ports)
+        if (!port_is_bindable(port->value) && port_owners_know(launch->owners, port->value))
+            return describe_taken(launch, port->key, port->value);
     return NULL;
 }
 
@@ -187,7 +184,7 @@ static uint32_t choose_number(struct launch *launch, const Brood__ChildSpec *spe
 }
 
 Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__ChildSpec *spec,
-                                       const Brood__ChildStatus *status, size_t *count,
+                                       const Brood__ChildStatus *status,
                                        struct start_failure *failure)
 {
     Brood__PortEntry **ports = g_new0(Brood__PortEntry *, spec->n_ports + 1);
@@ -202,7 +199,6 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
         ports[i]->key = g_strdup(spec->ports[i]->key);
         ports[i]->value = number;
     }
-    *count = spec->n_ports;
     return ports;
 }
 

@@ -35,9 +35,9 @@ bool launch_keeps_own_user(const struct launch *launch, const Brood__ChildSpec *
 
 /* Allocates the ports of a spec. A fixed port is used as given. A dynamic port keeps its number
  * from `status` if possible, and otherwise gets the number that has been free longest.
- * Returns a NULL-terminated array for launch_free_ports, or NULL with `failure`. */
+ * Returns `spec->n_ports` entries for launch_free_ports, or NULL with `failure`. */
 Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__ChildSpec *spec,
-                                       const Brood__ChildStatus *status, size_t *count,
+                                       const Brood__ChildStatus *status,
                                        struct start_failure *failure);
 void launch_free_ports(Brood__PortEntry **ports, size_t count);
 /* After a child's end: describes which of its ports another program holds. For g_free; NULL if

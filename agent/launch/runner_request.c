@@ -139,8 +139,8 @@ Brood__OwedCleanup *runner_request_owed_cleanup(const struct launch_request *req
     if (!spec_needs_cleanup(spec)) return NULL;
     struct launch_request redacted = *request;
     redacted.variables = g_strdupv(request->variables);
-    for (size_t i = 0; i < spec->n_secrets; i++)
-        redacted.variables = g_environ_unsetenv(redacted.variables, spec->secrets[i]->key);
+    EACH_REPEATED (const Brood__SecretEntry, secret, spec, secrets)
+        redacted.variables = g_environ_unsetenv(redacted.variables, secret->key);
     Brood__OwedCleanup *owed = message_new(&brood__owed_cleanup__descriptor);
     owed->epoch = request->message.identity.epoch;
     owed->incarnation = request->message.identity.incarnation;
@@ -154,10 +154,9 @@ void runner_request_of_cleanup(struct launch_request *request, const Brood__Owed
 {
     message_autofree Brood__RunnerRequest *inner = message_copy(&owed->request->base);
     Brood__ChildSpec *spec = inner->spec;
-    inner->variables = g_renew(char *, inner->variables, inner->n_variables + spec->n_secrets);
-    for (size_t i = 0; i < spec->n_secrets; i++) {
-        g_autofree char *value = secret_text(spec->secrets[i]->value);
-        inner->variables[inner->n_variables++] = g_strjoin("=", spec->secrets[i]->key, value, NULL);
+    EACH_REPEATED (const Brood__SecretEntry, secret, spec, secrets) {
+        g_autofree char *value = secret_text(secret->value);
+        MESSAGE_APPEND(inner, variables, g_strjoin("=", secret->key, value, NULL));
     }
     MESSAGE_SET(inner, cleanup_only, true);
     MESSAGE_SET(spec, channel, false);

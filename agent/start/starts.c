@@ -123,12 +123,11 @@ static bool prepare_start(const struct starts_options *options, const char *name
     if (status->runner != NULL &&
         start_failure_of_node(assignment->spec, options->warden->cgroup == NULL, failure))
         return false;
-    size_t port_count = 0;
     Brood__PortEntry **ports =
-        launch_choose_ports(options->launch, assignment->spec, status, &port_count, failure);
+        launch_choose_ports(options->launch, assignment->spec, status, failure);
     if (ports == NULL) return false;
-    manager_set_ports(options->manager, name, ports, port_count);
-    launch_free_ports(ports, port_count);
+    manager_set_ports(options->manager, name, ports, assignment->spec->n_ports);
+    launch_free_ports(ports, assignment->spec->n_ports);
     return true;
 }
 

@@ -148,13 +148,13 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     if (facts->notify_socket != NULL) add(variables, "NOTIFY_SOCKET=%s", facts->notify_socket);
     if (facts->watchdog_usec > 0)
         add(variables, "WATCHDOG_USEC=%" G_GUINT64_FORMAT, facts->watchdog_usec);
-    for (size_t i = 0; i < spec->n_env; i++) {
-        if (facts->notify_socket != NULL && is_of_notify(spec->env[i]->key)) continue;
-        add_own(variables, given, spec->env[i]);
+    EACH_REPEATED (const Brood__StringEntry, own, spec, env) {
+        if (facts->notify_socket != NULL && is_of_notify(own->key)) continue;
+        add_own(variables, given, own);
     }
-    for (size_t i = 0; i < spec->n_secrets; i++) {
-        g_autofree char *value = secret_text(spec->secrets[i]->value);
-        const Brood__StringEntry secret = {.key = spec->secrets[i]->key, .value = value};
+    EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
+        g_autofree char *value = secret_text(entry->value);
+        const Brood__StringEntry secret = {.key = entry->key, .value = value};
         if (facts->notify_socket != NULL && is_of_notify(secret.key)) continue;
         add_own(variables, 0, &secret); /* 0: no substitution */
     }

@@ -1,7 +1,7 @@
 #include "agent/launch/decide/port_pool.h"
+#include "lib/base/compare.h"
 #include "lib/base/hash.h"
 #include <glib.h>
-#include <string.h>
 
 /* The ports form a ring, linked by their offsets in the range. */
 struct slot {
@@ -44,12 +44,6 @@ static void move_to_end(struct port_pool *pool, unsigned offset)
     insert_before(pool, offset, pool->count);
 }
 
-static int compare_owners(const void *a, const void *b, void *data)
-{
-    (void)data;
-    return strcmp(a, b);
-}
-
 /* The order is shuffled: two agents that counted upwards would keep colliding once they had met. */
 struct port_pool *port_pool_new(struct port_range range, uint32_t seed)
 {
@@ -57,7 +51,7 @@ struct port_pool *port_pool_new(struct port_range range, uint32_t seed)
     struct port_pool *pool = g_new(struct port_pool, 1);
     pool->range = range;
     pool->count = 1u + range.last - range.first;
-    pool->owners = g_tree_new_full(compare_owners, NULL, g_free, NULL);
+    pool->owners = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     pool->slots = g_new0(struct slot, pool->count + 1);
     uint16_t head = (uint16_t)pool->count;
     pool->slots[head] = (struct slot){.previous = head, .next = head};

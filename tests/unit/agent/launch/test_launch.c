@@ -36,13 +36,10 @@ static void tear_down(void)
 static unsigned choose(const char *words)
 {
     Brood__Assignment *assignment = assignment_of(words, 1);
-    size_t count = 0;
-    Brood__PortEntry **ports =
-        launch_choose_ports(launch, assignment->spec, &status, &count, &failure);
+    Brood__PortEntry **ports = launch_choose_ports(launch, assignment->spec, &status, &failure);
     ck_assert_ptr_nonnull(ports);
-    ck_assert_uint_eq(count, 1);
     unsigned number = ports[0]->value;
-    launch_free_ports(ports, count);
+    launch_free_ports(ports, assignment->spec->n_ports);
     brood__assignment__free_unpacked(assignment, NULL);
     return number;
 }
@@ -132,18 +129,16 @@ START_TEST(a_port_conflict_names_the_owner_of_the_port)
     ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&address, &size), 0);
     Brood__Assignment *assignment = assignment_of("web port=http", 1);
     assignment->spec->ports[0]->value = ntohs(address.sin_port);
-    size_t count = 0;
-    ck_assert_ptr_null(launch_choose_ports(launch, assignment->spec, &status, &count, &failure));
+    ck_assert_ptr_null(launch_choose_ports(launch, assignment->spec, &status, &failure));
     ck_assert_int_eq(failure.class, BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN);
     ck_assert(failure.retry); /* it may be given back */
     g_autofree char *beginning =
         g_strdup_printf("port %u ('http') is in use by ", ntohs(address.sin_port));
     ck_assert(g_str_has_prefix(failure.reason, beginning));
     close(fd);
-    Brood__PortEntry **ports =
-        launch_choose_ports(launch, assignment->spec, &status, &count, &failure);
+    Brood__PortEntry **ports = launch_choose_ports(launch, assignment->spec, &status, &failure);
     ck_assert_ptr_nonnull(ports);
-    launch_free_ports(ports, count);
+    launch_free_ports(ports, assignment->spec->n_ports);
     brood__assignment__free_unpacked(assignment, NULL);
 }
 END_TEST
