@@ -1,6 +1,7 @@
 #include "agent/logs/log_file.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/directory_files.h"
+#include "lib/base/files/new_file.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -151,19 +152,6 @@ static void rotate(struct log_file *file, unsigned keep)
     }
 }
 
-static bool write_all(struct log_file *file, const char *text, size_t size)
-{
-    while (size > 0) {
-        ssize_t written = write(file->fd, text, size);
-        if (written < 0 && errno == EINTR) continue;
-        if (written <= 0) return false;
-        text += written;
-        size -= (size_t)written;
-        file->size += (uint64_t)written;
-    }
-    return true;
-}
-
 /* How much of `text` fills the file, rounded up to the end of a line. */
 static size_t part_of(const struct log_file *file, uint64_t max_bytes, const char *text,
                       size_t size)
@@ -193,7 +181,8 @@ size_t log_file_write(struct log_file *file, uint64_t max_bytes, unsigned keep, 
     while (done < size) {
         if (!prepare_write(file, max_bytes, keep)) break;
         size_t part = part_of(file, max_bytes, text + done, size - done);
-        if (!write_all(file, text + done, part)) break;
+        if (!new_file_write_all(file->fd, text + done, part)) break;
+        file->size += part;
         done += part;
     }
     if (done < size) {

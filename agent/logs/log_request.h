@@ -41,8 +41,7 @@ void log_request_tick(struct log_request *request);
 /* The client has closed its side: ends the request if it only waits for more output. */
 void log_request_disconnected(struct log_request *request);
 /* Ends the request with what has been read. A live reader's response is aborted, as it is
- * incomplete.
- */
+ * incomplete. */
 void log_request_end(struct log_request *request);
 /* Call when the connection has closed. Frees the request now, or when its pool thread finishes.
  */

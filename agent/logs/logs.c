@@ -387,11 +387,11 @@ void logs_detach_all(struct logs *logs)
 {
     if (logs == NULL) return;
     g_autoptr(GList) streams = g_hash_table_get_keys(logs->streams);
-    for (GList *link = streams; link != NULL; link = link->next)
-        stream_read_rest(link->data);
+    EACH_LINKED (struct stream, stream, streams)
+        stream_read_rest(stream);
     g_autoptr(GList) left = g_hash_table_get_keys(logs->streams);
-    for (GList *link = left; link != NULL; link = link->next)
-        stream_close(link->data);
+    EACH_LINKED (struct stream, stream, left)
+        stream_close(stream);
 }
 
 void logs_close(struct logs *logs)

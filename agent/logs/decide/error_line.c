@@ -34,7 +34,7 @@ static const char *const errors[] = {
 static bool begins_with(const char *line, const char *const *beginnings, size_t count)
 {
     for (size_t i = 0; i < count; i++)
-        if (strncmp(line, beginnings[i], strlen(beginnings[i])) == 0) return true;
+        if (g_str_has_prefix(line, beginnings[i])) return true;
     return false;
 }
 
@@ -81,7 +81,7 @@ static void record_cause(struct error_line *words, const char *cause)
 
 static bool is_error(const struct error_line *words, const char *line)
 {
-    bool next = strncmp(line, "Next ", 5) == 0 && strncmp(words->error, "PHP ", 4) == 0;
+    bool next = g_str_has_prefix(line, "Next ") && g_str_has_prefix(words->error, "PHP ");
     return next || is_of_ruby(line) || strstr(line, "FATAL: ") != NULL || /* PostgreSQL */
            begins_with(line, errors, G_N_ELEMENTS(errors));
 }
@@ -90,7 +90,7 @@ static bool is_error(const struct error_line *words, const char *line)
 static void parse_indented(struct error_line *words, const char *line)
 {
     const char *text = line + strspn(line, " \t");
-    bool is_frame = strncmp(text, "at ", 3) == 0 || strncmp(text, "from ", 5) == 0;
+    bool is_frame = g_str_has_prefix(text, "at ") || g_str_has_prefix(text, "from ");
     bool of_group = text[0] == '|' && text[1] == ' ' && text[2] != ' '; /* Python's */
     if (words->next == WORDS_CAUSE) record_cause(words, text);
     else if (of_group && words->next == WORDS_ERROR) record_error(words, text + 2);
@@ -108,13 +108,13 @@ static bool parse_line(struct error_line *words, const char *line)
         words->next = WORDS_ERROR;
     } else if (line[0] == ' ' || line[0] == '\t') {
         parse_indented(words, line);
-    } else if (strncmp(line, "goroutine ", 10) == 0) {
+    } else if (g_str_has_prefix(line, "goroutine ")) {
         words->next = WORDS_GOROUTINE;
     } else if (strcmp(line, "Caused by:") == 0) {
         words->next = WORDS_CAUSE;
-    } else if (strncmp(line, "Caused by: ", 11) == 0) {
+    } else if (g_str_has_prefix(line, "Caused by: ")) {
         record_cause(words, line + 11);
-    } else if (strncmp(line, "thread '", 8) == 0 && line[strlen(line) - 1] == ':') {
+    } else if (g_str_has_prefix(line, "thread '") && line[strlen(line) - 1] == ':') {
         words->next = WORDS_ERROR;
     } else if (is_surrounding(line)) {
         return false;

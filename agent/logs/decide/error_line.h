@@ -8,7 +8,7 @@
 
 #define ERROR_LINE_BYTES 256 /* longer lines are cut */
 
-/* The expected kind of the next line, evaluating by the previous lines. */
+/* The expected kind of the next line, judging by the previous lines. */
 enum words_next {
     WORDS_ANY,
     WORDS_ERROR,     /* the fatal error */
