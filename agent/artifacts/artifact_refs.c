@@ -103,8 +103,7 @@ static void on_prefetched(const GError *error, void *data)
     bool changed = !need->tried || g_strcmp0(error_text, need->error_text) != 0;
     need->wait = NULL;
     need->tried = true;
-    g_free(need->error_text);
-    need->error_text = g_strdup(error_text);
+    string_set(&need->error_text, error_text);
     need->retry_ms = CLAMP(2 * need->retry_ms, RETRY_FIRST_MS, RETRY_LAST_MS);
     if (error != NULL) set_due(need, clock_boot_ms() + need->retry_ms);
     if (changed) need->refs->hooks.prefetched(need->name, need->refs->hooks.data);
@@ -160,8 +159,8 @@ static void record_folders(struct need *need, const Brood__Assignment *assignmen
         g_hash_table_add(need->folders, artifacts_folder(spec->artifacts, spec->n_artifacts));
     if (assignment->n_fetch > 0)
         g_hash_table_add(need->folders, artifacts_folder(assignment->fetch, assignment->n_fetch));
-    for (size_t i = 0; i < assignment->n_keep; i++)
-        g_hash_table_add(need->folders, g_strdup(assignment->keep[i]));
+    EACH_REPEATED (const char, folder, assignment, keep)
+        g_hash_table_add(need->folders, g_strdup(folder));
     if (g_hash_table_size(need->folders) < before) artifact_cache_trim(need->refs->cache);
 }
 

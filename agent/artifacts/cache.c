@@ -205,8 +205,8 @@ void artifact_wait_cancel(struct artifact_wait *wait)
     struct job *job = wait->job;
     g_queue_remove(&job->waits, wait);
     wait_free(wait);
-    for (const GList *at = job->waits.head; at != NULL; at = at->next)
-        if (job_serves(job, at->data)) return;
+    EACH_LINKED (const struct artifact_wait, other, job->waits.head)
+        if (job_serves(job, other)) return;
     job->cancelled = true;
 }
 
@@ -251,13 +251,13 @@ static void remove_oldest(struct artifact_cache *cache)
     g_autoptr(GList) entries = g_list_sort(g_hash_table_get_values(cache->entries), compare_ages);
     uint64_t bytes = 0, bytes_max = cache->disk_full ? 0 : cache->options.bytes_max;
     cache->disk_full = false;
-    for (const GList *at = entries; at != NULL; at = at->next)
-        bytes += ((const struct entry *)at->data)->bytes;
+    EACH_LINKED (const struct entry, entry, entries)
+        bytes += entry->bytes;
     if (bytes <= bytes_max) return;
     g_autoptr(GHashTable) needed = g_hash_table_new(g_str_hash, g_str_equal);
     cache->options.list_needed(needed, cache->options.data);
-    for (const GList *at = entries; at != NULL && bytes > bytes_max; at = at->next) {
-        const struct entry *entry = at->data;
+    EACH_LINKED (const struct entry, entry, entries) {
+        if (bytes <= bytes_max) break;
         if (g_hash_table_contains(needed, entry->folder)) continue;
         bytes -= entry->bytes;
         if (!g_hash_table_contains(cache->jobs, entry->folder))

@@ -19,8 +19,7 @@ struct artifact_cache_options {
 struct artifact_cache;
 struct artifact_cache *artifact_cache_open(uv_loop_t *loop,
                                            const struct artifact_cache_options *options);
-/* Cancels all waits without calling their callbacks, and waits for the pool threads. The cache is
- * freed in the next loop iteration. */
+/* Cancels all waits without calling their callbacks, and waits for the pool threads. */
 void artifact_cache_close(struct artifact_cache *cache);
 
 /* Whether the directory existed at the last check and is not being removed. Schedules another

@@ -10,10 +10,8 @@
 #include "lib/base/files/folder.h"
 #include "lib/base/files/tenancy.h"
 #include "lib/base/message.h"
-#include "lib/model/file_name.h"
 #include "lib/model/manifest/key_files.h"
 #include "lib/model/schema/agent.pb-c.h"
-#include "lib/model/spec/spec.h"
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -75,8 +73,8 @@ static void scan_key_directories(struct job *job, uint64_t until_ms)
 {
     g_autofree char *inventory = g_build_filename(job->top, KEY_DIRECTORIES, NULL);
     g_autoptr(GDir) entries = g_dir_open(inventory, 0, NULL);
-    if (entries == NULL) return;
-    for (const char *entry; (entry = g_dir_read_name(entries)) != NULL; job->scanned++) {
+    EACH_FILE_NAME (entry, entries) {
+        job->scanned++;
         uint64_t key_index;
         g_autofree char *stem = g_strndup(entry, strcspn(entry, "+"));
         g_autofree char *name = files_name_of_entry(stem);
@@ -90,8 +88,7 @@ static void scan_key_directories(struct job *job, uint64_t until_ms)
             MESSAGE_APPEND(item, state_directories, g_strdup(path));
         } else if (path == NULL && job->done == NULL) {
             /* A worker's data directory exists throughout its start, which must keep its stamp. */
-            g_autofree char *data =
-                g_build_filename(job->top, "data", file_name_of(owner).text, NULL);
+            g_autofree char *data = data_directory_path(job->top, owner);
             if (access(data, F_OK) == 0) continue;
             tenancy_forget(declared);
             unlink(link);

@@ -15,7 +15,7 @@ char *data_directory_path(const char *data_dir, const char *name);
 /* The file that records a change of the directory's owner. For g_free. */
 char *data_directory_owner_mark(const char *path);
 /* Sets aside the files of a deleted key, and brings back those of this one. `key_index` is 0 unless
- * the child is a worker. */
+ * the child is a key. */
 bool data_directory_claim_for_key(const char *path, uint64_t key_index,
                                   struct start_failure *failure);
 /* Whether it has files that another workload has left, for a child of the user `uid`. */

@@ -1,9 +1,9 @@
 #include "agent/local_data/data_watch.h"
+#include "agent/local_data/data_directory.h"
 #include "lib/base/each.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/directory_mark.h"
 #include "lib/base/handles.h"
-#include "lib/model/file_name.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
 #include <fcntl.h>
@@ -13,7 +13,7 @@
 #define SWEEP_CHILDREN 64 /* so that an idle agent stays idle, however many children it has */
 
 struct data_watch {
-    char *directory; /* the parent of all data directories */
+    char *data_dir; /* the agent's */
     struct manager *manager;
     void (*found)(const char *name, void *data);
     void *data;
@@ -29,7 +29,7 @@ struct data_watch {
 
 static bool read_directory(const struct data_watch *watch, const char *name)
 {
-    g_autofree char *path = g_build_filename(watch->directory, file_name_of(name).text, NULL);
+    g_autofree char *path = data_directory_path(watch->data_dir, name);
     return directory_has_files(AT_FDCWD, path);
 }
 
@@ -39,7 +39,7 @@ static void watch_free(void *data)
     g_hash_table_unref(watch->with_files);
     g_queue_clear(&watch->marked_turns);
     g_hash_table_unref(watch->marked);
-    g_free(watch->directory);
+    g_free(watch->data_dir);
     g_free(watch->after);
     g_free(watch);
 }
@@ -139,7 +139,7 @@ struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir, struct
                                    void (*found)(const char *name, void *data), void *data)
 {
     struct data_watch *watch = g_new0(struct data_watch, 1);
-    watch->directory = g_build_filename(data_dir, "data", NULL);
+    watch->data_dir = g_strdup(data_dir);
     watch->manager = manager;
     watch->found = found;
     watch->data = data;
@@ -171,7 +171,7 @@ bool data_watch_refresh_mark(struct data_watch *watch, const char *name, bool ma
     const Brood__DataMark *mark =
         data_marks_find(status->marks, status->n_marks, data_marks_hash_of_data_dir());
     if (mark == NULL || (mark->filled && !may_be_emptied)) return false;
-    g_autofree char *path = g_build_filename(watch->directory, file_name_of(name).text, NULL);
+    g_autofree char *path = data_directory_path(watch->data_dir, name);
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
     bool filled = mark->filled;

@@ -1,4 +1,5 @@
 #include "agent/records/agent_identity.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
@@ -117,8 +118,8 @@ static bool write_instances(struct identity *identity, const char *directory, GE
 {
     g_autofree char *path = g_build_filename(directory, "instances", NULL);
     g_autoptr(GString) text = g_string_new(identity->instance);
-    for (guint i = 0; i < identity->former->len; i++)
-        g_string_append_printf(text, "\n%s", (char *)g_ptr_array_index(identity->former, i));
+    EACH_POINTER (const char, former, identity->former)
+        g_string_append_printf(text, "\n%s", former);
     g_string_append_c(text, '\n');
     if (!identity->same_boot || identity->former->len == 0)
         return new_file_replace(path, text->str, text->len, error);

@@ -14,8 +14,6 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/file_name.h"
 #include <errno.h>
-#include <fcntl.h>
-#include <glib/gstdio.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/stat.h>

@@ -1,4 +1,5 @@
 #include "agent/records/decide/end_mark.h"
+#include "lib/base/message.h"
 #include <glib.h>
 
 #define ENDED (1u << 24)
@@ -16,16 +17,14 @@ uint32_t end_mark_of(const Brood__ChildStatus *status)
 void end_mark_apply(Brood__ChildStatus *status, uint32_t mark)
 {
     if ((mark & ENDED) == 0) return;
-    status->has_ended = status->ended = TRUE;
-    status->has_state = TRUE;
-    status->state = (Brood__ChildState)(mark & BYTE);
+    MESSAGE_SET(status, ended, TRUE);
+    MESSAGE_SET(status, state, (Brood__ChildState)(mark & BYTE));
     status->failure = (Brood__ChildStatus__Failure)(mark >> FAILURE_SHIFT & BYTE);
     status->has_failure = status->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
     status->has_limit_reached = status->limit_reached = (mark & LIMIT_REACHED) != 0;
     status->ready = status->has_pid = status->has_restart_at = status->unkillable = FALSE;
     status->pid = 0;
     status->restart_at = 0;
-    g_free(status->reason);
-    status->reason =
-        g_strdup("exited while the node's disk was full, so the details were not recorded");
+    string_set(&status->reason,
+               "exited while the node's disk was full, so the details were not recorded");
 }
