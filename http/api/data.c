@@ -9,7 +9,6 @@
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
-#include "lib/model/json/json_tree.h"
 #include "lib/model/manifest/key_files.h"
 #include "lib/model/manifest/replica.h"
 #include "raft_fsm/store/data_claims.h"

@@ -10,7 +10,6 @@
 #include "lib/client/call.h"
 #include "lib/httpd/connections.h"
 #include "lib/httpd/exec_stream.h"
-#include "lib/model/json/json_tree.h"
 
 #include <string.h>
 

@@ -13,7 +13,6 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_rollout.h"
-#include "raft_fsm/store/rollouts.h"
 
 #include <string.h>
 

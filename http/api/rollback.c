@@ -8,7 +8,6 @@
 #include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/access.h"
-#include "raft_fsm/store/rollouts.h"
 
 #define ONLY_MAX 100 /* as in RollbackRequest */
 

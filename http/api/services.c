@@ -11,10 +11,8 @@
 #include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications.h"
-#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/workloads.h"
 #include "raft_fsm/views/application_views.h"
 

@@ -8,7 +8,6 @@
 #include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"
 

@@ -15,7 +15,6 @@
 #include "http/handling/wait_parameters.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"
 #include "raft_fsm/child/worker_demand.h"

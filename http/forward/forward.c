@@ -8,7 +8,6 @@
 #include "lib/base/decimal.h"
 #include "lib/base/origin.h"
 #include "lib/base/threads/resolver.h"
-#include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 
 #include <string.h>

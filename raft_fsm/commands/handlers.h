@@ -9,7 +9,6 @@
 #include "raft_fsm/commands/command_table.h"
 #include "raft_fsm/commands/result.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workloads.h"
 
 /* Declares the handlers of each row, which take their member of Command: check_put_child and
  * apply_put_child take a Brood__PutChild. A command without a dry run defines no check. */

@@ -5,7 +5,6 @@
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include "lib/client/call.h"
-#include "lib/model/json/json_tree.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include <inttypes.h>

@@ -6,7 +6,6 @@
 #ifndef BROOD_MODEL_AUTH_SECRETS_H
 #define BROOD_MODEL_AUTH_SECRETS_H
 
-#include "lib/model/fault.h"
 #include "lib/model/schema/storage.pb-c.h"
 #include <stdbool.h>
 

@@ -17,7 +17,6 @@
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/pattern.h"
-#include "lib/model/spec/spec_checks.h"
 #include "lib/model/spec/spec_helpers.h"
 #include <glib.h>
 
