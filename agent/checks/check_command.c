@@ -4,7 +4,6 @@
 #include "lib/base/deadline.h"
 #include "lib/base/exit_text.h"
 #include "lib/model/spec/signals.h"
-#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib.h>

@@ -5,7 +5,6 @@
 #include "agent/checks/probe.h"
 #include "agent/helpers/warden/kernel/process_tag.h"
 #include "agent/launch/command_launch.h"
-#include "agent/life/decide/manager_child.h"
 #include "agent/logs/decide/secret_mask.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
@@ -341,10 +340,10 @@ static struct process_owner process_owner_of(const struct subject *subject,
 
 static uint32_t port_of(const struct manager_watched *watched, const char *port)
 {
-    for (size_t i = 0; port != NULL && i < watched->status->n_ports; i++)
-        if (strcmp(watched->status->ports[i]->key, port) == 0)
-            return watched->status->ports[i]->value;
-    return port != NULL ? address_read_port(port) : 0;
+    if (port == NULL) return 0;
+    EACH_REPEATED (const Brood__PortEntry, entry, watched->status, ports)
+        if (strcmp(entry->key, port) == 0) return entry->value;
+    return address_read_port(port);
 }
 
 /* A private network has the node's address only if the child publishes a port. */
@@ -362,8 +361,7 @@ static enum probe_scope scope_of(const struct child_checks *checks,
 {
     const Brood__ChildSpec *spec = watched->assignment->spec;
     enum probe_scope scope = PROBE_UNDECLARED;
-    for (size_t i = 0; i < watched->status->n_ports; i++) {
-        const Brood__PortEntry *port = watched->status->ports[i];
+    EACH_REPEATED (const Brood__PortEntry, port, watched->status, ports) {
         if (port->value != number) continue;
         if (!spec_port_is_local(spec, port->key)) return PROBE_PUBLISHED;
         if (expose_has_port(spec, port->key) && !spec_has_private_network(spec) &&
@@ -415,6 +413,23 @@ static void begin_command(struct subject *subject, const struct manager_watched 
     }
 }
 
+/* `options` has only what is to be requested. This adds where, and from whom. */
+static void begin_port_probe(struct subject *subject, const struct manager_watched *watched,
+                             const char *port, struct probe_options options)
+{
+    const struct child_checks *checks = subject->checks;
+    const Brood__ChildSpec *spec = watched->assignment->spec;
+    options.address = address_of(checks, spec);
+    options.port = port_of(watched, port);
+    options.scope = scope_of(checks, watched, options.port);
+    options.runner = spec_has_private_network(spec) ? watched->status->pid : 0;
+    /* A container daemon listens on behalf of its client. */
+    if (!subject->owns_port && !spec->may_run_twice) options.child = &subject->process_owner;
+    options.owners = checks->owners;
+    options.limit_ms = subject->policy.probe_limit_ms;
+    subject->probe = probe_begin(checks->loop, &options, on_probe_done, subject);
+}
+
 static void begin_probe(struct subject *subject)
 {
     struct child_checks *checks = subject->checks;
@@ -433,24 +448,14 @@ static void begin_probe(struct subject *subject)
         return;
     }
     const char *path = readiness ? ready->path : health->path;
-    /* A container daemon listens on behalf of its client. */
-    bool checks_owner = !subject->owns_port && !watched.assignment->spec->may_run_twice;
-    uint32_t port = port_of(&watched, readiness ? ready->port : health->port);
     struct probe_options options = {
-        .address = address_of(checks, watched.assignment->spec),
-        .port = port,
-        .scope = scope_of(checks, &watched, port),
-        .runner = spec_has_private_network(watched.assignment->spec) ? watched.status->pid : 0,
         .skips_diagnosis = check_is_early(&subject->policy, clock_boot_ms()),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
         .headers = readiness ? ready->headers : health->headers,
         .header_count = readiness ? ready->n_headers : health->n_headers,
         .status = readiness ? ready->status : health->status,
-        .child = checks_owner ? &subject->process_owner : NULL,
-        .owners = checks->owners,
-        .limit_ms = subject->policy.probe_limit_ms,
     };
-    subject->probe = probe_begin(checks->loop, &options, on_probe_done, subject);
+    begin_port_probe(subject, &watched, readiness ? ready->port : health->port, options);
 }
 
 void child_checks_ask_busy(struct child_checks *checks, const char *name)
@@ -458,8 +463,7 @@ void child_checks_ask_busy(struct child_checks *checks, const char *name)
     struct manager_watched watched = checks->hooks.watched(name, checks->hooks.data);
     struct subject *owner = g_hash_table_lookup(checks->subjects, name);
     if (owner == NULL || watched.watch == WATCH_NOTHING) return; /* the process has ended */
-    const Brood__ChildSpec *spec = watched.assignment->spec;
-    const Brood__BusyCheck *busy = spec->on_demand->busy;
+    const Brood__BusyCheck *busy = watched.assignment->spec->on_demand->busy;
     g_clear_pointer(&owner->busy, subject_free);
     struct subject *subject = g_new(struct subject, 1);
     *subject = (struct subject){.checks = checks,
@@ -469,22 +473,9 @@ void child_checks_ask_busy(struct child_checks *checks, const char *name)
                                 .is_busy_check = true};
     subject->process_owner = process_owner_of(subject, &watched);
     owner->busy = subject;
-    if (busy->port == NULL) {
-        begin_command(subject, &watched, busy->command, busy->n_command);
-        return;
-    }
-    uint32_t port = port_of(&watched, busy->port);
-    struct probe_options options = {
-        .address = address_of(checks, watched.assignment->spec),
-        .port = port,
-        .scope = scope_of(checks, &watched, port),
-        .runner = spec_has_private_network(watched.assignment->spec) ? watched.status->pid : 0,
-        .path = busy->path,
-        .child = spec->may_run_twice ? NULL : &subject->process_owner,
-        .owners = checks->owners,
-        .limit_ms = subject->policy.probe_limit_ms,
-    };
-    subject->probe = probe_begin(checks->loop, &options, on_probe_done, subject);
+    if (busy->port == NULL) begin_command(subject, &watched, busy->command, busy->n_command);
+    else
+        begin_port_probe(subject, &watched, busy->port, (struct probe_options){.path = busy->path});
 }
 
 /* ---------------------------------------------------------------- adding and removing processes */
@@ -566,9 +557,9 @@ void child_checks_attach(struct child_checks *checks, const struct warden_identi
         return;
     }
     struct process_owner process_owner = process_owner_of(subject, &watched);
-    subject->notify = notify_open(checks->loop, socket, &process_owner, on_notification, subject);
-    if (subject->notify != NULL && status_has_runner_process(watched.status))
-        notify_expect_runner(subject->notify, on_report);
+    subject->notify =
+        notify_open(checks->loop, socket, &process_owner, on_notification,
+                    status_has_runner_process(watched.status) ? on_report : NULL, subject);
 }
 
 void child_checks_drain(struct child_checks *checks, const struct warden_identity *identity)

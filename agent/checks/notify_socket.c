@@ -16,8 +16,8 @@ struct notify {
     struct exec_wait *exec_wait; /* or NULL; the socket is not watched meanwhile */
     struct process_owner process_owner;
     bool closing, has_warned;
-    void (*on_notification)(const struct notify_message *message, void *data);
-    void (*on_report)(const Brood__RunnerReport *report, void *data); /* NULL: no runner */
+    notify_on_message *on_notification;
+    notify_on_report *on_report; /* NULL: no runner */
     void *data;
 };
 
@@ -107,7 +107,7 @@ static bool receive_last_report(struct notify *notify, const Brood__RunnerReport
     }
     if ((outcome.revents & POLLIN) != 0) return true;
     /* From now on the process is the program, which must not pass for a runner. */
-    void (*on_report)(const Brood__RunnerReport *report, void *data) = notify->on_report;
+    notify_on_report *on_report = notify->on_report;
     notify->on_report = NULL;
     on_report(report, notify->data);
     return true;
@@ -149,12 +149,6 @@ static bool receive_one(struct notify *notify)
     return !notify->closing;
 }
 
-void notify_expect_runner(struct notify *notify,
-                          void (*on_report)(const Brood__RunnerReport *report, void *data))
-{
-    notify->on_report = on_report;
-}
-
 void notify_drain(struct notify *notify)
 {
     end_exec_wait(notify);
@@ -181,14 +175,15 @@ static void on_closed(uv_handle_t *handle)
     g_free(notify);
 }
 
-struct notify *
-notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
-            void (*on_notification)(const struct notify_message *message, void *data), void *data)
+struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
+                           notify_on_message *on_notification, notify_on_report *on_report,
+                           void *data)
 {
     struct notify *notify = g_new0(struct notify, 1);
     notify->socket = socket;
     notify->process_owner = *process_owner;
     notify->on_notification = on_notification;
+    notify->on_report = on_report;
     notify->data = data;
     notify->poll.data = notify;
     int status = uv_poll_init(loop, &notify->poll, socket);

@@ -9,16 +9,16 @@
 #include "lib/model/schema/status.pb-c.h"
 #include <uv.h>
 
+typedef void notify_on_message(const struct notify_message *message, void *data);
+typedef void notify_on_report(const Brood__RunnerReport *report, void *data); /* borrows `report` */
+
 struct notify;
 /* Takes ownership of `socket`, also on failure (NULL). Copies `process_owner` but borrows its
- * strings. `on_notification` may call notify_close. */
-struct notify *
-notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
-            void (*on_notification)(const struct notify_message *message, void *data), void *data);
-/* Declares that the owner's main process is a runner. Its datagrams are then passed to `on_report`,
- * which borrows the report for the call, until it has executed the program in its place. */
-void notify_expect_runner(struct notify *notify,
-                          void (*on_report)(const Brood__RunnerReport *report, void *data));
+ * strings. `on_notification` may call notify_close. `on_report` is NULL unless the main process is
+ * a runner, whose datagrams it receives until that has executed the program in its place. */
+struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
+                           notify_on_message *on_notification, notify_on_report *on_report,
+                           void *data);
 /* Handles the messages that are already in the socket. */
 void notify_drain(struct notify *notify);
 /* Freed by the loop's next turn. Accepts NULL. */

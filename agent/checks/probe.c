@@ -72,13 +72,8 @@ void probe_cancel(struct probe *probe)
     close_handles(probe);
 }
 
-G_GNUC_PRINTF(3, 4)
-static void report(struct probe *probe, enum probe_result result, const char *format, ...)
+static void report(struct probe *probe, enum probe_result result, const char *how)
 {
-    va_list arguments;
-    va_start(arguments, format);
-    g_autofree char *how = g_strdup_vprintf(format, arguments);
-    va_end(arguments);
     g_autofree char *why = NULL;
     if (probe->path != NULL) why = g_strdup_printf("GET :%u%s: %s", probe->port, probe->path, how);
     else why = g_strdup_printf("port %u: %s", probe->port, how);
@@ -88,10 +83,16 @@ static void report(struct probe *probe, enum probe_result result, const char *fo
 
 static void on_limit(uv_timer_t *timer);
 
-static void fail(struct probe *probe, const char *how)
+/* Closes the connection, and reports the result unless one has been reported. */
+G_GNUC_PRINTF(3, 4)
+static void finish(struct probe *probe, enum probe_result result, const char *format, ...)
 {
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *how = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
     close_handles(probe);
-    if (!probe->reported) report(probe, PROBE_FAILED, "%s", how);
+    if (!probe->reported) report(probe, result, how);
 }
 
 static bool has_good_status(const struct probe *probe)
@@ -117,7 +118,7 @@ static void report_status(struct probe *probe)
         g_string_append_printf(text, ": %s", words);
     }
     uv_timer_start(&probe->limit, on_limit, REST_MS, 0);
-    report(probe, has_good_status(probe) ? PROBE_PASSED : PROBE_FAILED, "%s", text->str);
+    report(probe, has_good_status(probe) ? PROBE_PASSED : PROBE_FAILED, text->str);
 }
 
 static void on_limit(uv_timer_t *timer)
@@ -132,12 +133,10 @@ static void on_limit(uv_timer_t *timer)
         probe->in_grace = true;
         uv_timer_start(timer, on_limit, more_ms, 0);
     } else if (probe->connected) {
-        close_handles(probe);
-        report(probe, PROBE_TIMED_OUT, "no response within %" G_GUINT64_FORMAT " ms",
+        finish(probe, PROBE_TIMED_OUT, "no response within %" G_GUINT64_FORMAT " ms",
                probe->limit_ms);
     } else {
-        close_handles(probe);
-        report(probe, PROBE_TIMED_OUT, "no connection to %s within %" G_GUINT64_FORMAT " ms",
+        finish(probe, PROBE_TIMED_OUT, "no connection to %s within %" G_GUINT64_FORMAT " ms",
                probe->hosts[0], probe->limit_ms);
     }
 }
@@ -156,7 +155,7 @@ static void read_response(struct probe *probe, const char *bytes, size_t size)
     if (probe->status == 0) {
         if (!http_response_has_status(&probe->response, &probe->status)) return;
         if (probe->status == 0) {
-            fail(probe, "invalid HTTP response");
+            finish(probe, PROBE_FAILED, "invalid HTTP response");
             return;
         }
         uv_timer_start(&probe->limit, on_limit, WORDS_MS, 0);
@@ -171,8 +170,8 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
     if (probe->over || size == 0) return;
     if (size < 0) {
         if (!probe->reported && probe->status != 0) report_status(probe);
-        fail(probe,
-             size == UV_EOF ? "connection closed without a response" : uv_strerror((int)size));
+        finish(probe, PROBE_FAILED, "%s",
+               size == UV_EOF ? "connection closed without a response" : uv_strerror((int)size));
         return;
     }
     probe->size += (size_t)size;
@@ -183,7 +182,8 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
 static void on_written(uv_write_t *write, int status)
 {
     struct probe *probe = write->data;
-    if (status < 0 && status != UV_ECANCELED) fail(probe, uv_strerror(status));
+    if (status < 0 && status != UV_ECANCELED)
+        finish(probe, PROBE_FAILED, "%s", uv_strerror(status));
 }
 
 static void attempt(struct probe *probe);
@@ -205,7 +205,7 @@ static void send_request(struct probe *probe)
     uv_stream_t *stream = (uv_stream_t *)&probe->tcp;
     int failed = uv_write(&probe->write, stream, &request, 1, on_written);
     if (failed == 0) failed = uv_read_start(stream, on_allocate, on_read);
-    if (failed != 0) fail(probe, uv_strerror(failed));
+    if (failed != 0) finish(probe, PROBE_FAILED, "%s", uv_strerror(failed));
 }
 
 /* Only the error of the first address is reported: that is where the child should listen. */
@@ -246,30 +246,21 @@ static void on_connected(uv_connect_t *connect, int failed)
     if (probe->over || failed == UV_ECANCELED) return;
     if (failed != 0 || hides_ip4_failure(probe) || is_foreign(probe)) {
         fail_attempt(probe, failed);
-        return;
-    }
-    if (probe->is_published && probe->attempt > 0) {
-        close_handles(probe);
-        report(probe, PROBE_NOT_RUN,
+    } else if (probe->is_published && probe->attempt > 0) {
+        finish(probe, PROBE_NOT_RUN,
                "the child answers on loopback (%s), but not at its published address %s; "
                "listen on ${BROOD_ADDRESS}, or add the port to 'local_ports'",
                probe->hosts[probe->attempt], probe->address);
-        return;
-    }
-    if (probe->scope == PROBE_ONLY_LOCAL && listener_is_remote(probe->port)) {
-        close_handles(probe);
-        report(probe, PROBE_NOT_RUN,
+    } else if (probe->scope == PROBE_ONLY_LOCAL && listener_is_remote(probe->port)) {
+        finish(probe, PROBE_NOT_RUN,
                "the exposed port is open to the network, and this agent cannot close it; listen "
                "only on 127.0.0.1, or set 'expose.publish'");
-        return;
-    }
-    probe->connected = true;
-    if (probe->path != NULL) {
+    } else if (probe->path != NULL) {
+        probe->connected = true;
         send_request(probe);
-        return;
+    } else {
+        finish(probe, PROBE_PASSED, "well");
     }
-    close_handles(probe);
-    report(probe, PROBE_PASSED, "well");
 }
 
 /* Sets `address` for the current attempt. Returns false if no address is left to try. */
@@ -286,18 +277,15 @@ static bool address_of(const struct probe *probe, struct sockaddr_storage *addre
 
 static void report_no_connection(struct probe *probe)
 {
-    close_handles(probe);
-    if (probe->foreign == 0 && probe->explains_refusal && listener_is_remote(probe->port)) {
-        report(probe, PROBE_NOT_RUN,
+    if (probe->foreign != 0) {
+        g_autofree char *who = port_owners_describe_socket(probe->owners, probe->foreign);
+        finish(probe, PROBE_NOT_RUN, "the port is in use by %s, not by this child", who);
+    } else if (probe->explains_refusal && listener_is_remote(probe->port)) {
+        finish(probe, PROBE_NOT_RUN,
                "the port is local, but the child listens at another address; use 127.0.0.1");
-        return;
+    } else {
+        finish(probe, PROBE_NOT_RUN, "%s", uv_strerror(probe->refusal));
     }
-    if (probe->foreign == 0) {
-        report(probe, PROBE_NOT_RUN, "%s", uv_strerror(probe->refusal));
-        return;
-    }
-    g_autofree char *who = port_owners_describe_socket(probe->owners, probe->foreign);
-    report(probe, PROBE_NOT_RUN, "the port is in use by %s, not by this child", who);
 }
 
 /* Gives the probe a socket in the child's network. Returns 0 or an error of libuv. */

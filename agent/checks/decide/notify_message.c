@@ -35,9 +35,9 @@ static void parse_line(struct notify_message *message, const char *line, size_t 
     if (strcmp(text, "STOPPING=1") == 0) message->stopping = true;
     if (strcmp(text, "WATCHDOG=1") == 0) message->alive = true;
     if (strcmp(text, "WATCHDOG=trigger") == 0) message->trigger = true;
-    if (strncmp(text, status, sizeof status - 1) == 0)
+    if (g_str_has_prefix(text, status))
         parse_text(message, text + sizeof status - 1, strlen(text) - (sizeof status - 1));
-    if (strncmp(text, extend, sizeof extend - 1) == 0) {
+    if (g_str_has_prefix(text, extend)) {
         uint64_t usec = g_ascii_strtoull(text + sizeof extend - 1, NULL, 10);
         message->extend_ms = MIN(usec / 1000, EXTEND_MAX_MS);
     }
