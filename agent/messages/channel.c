@@ -1,5 +1,6 @@
 #include "agent/messages/channel.h"
 #include "lib/base/clock.h"
+#include "lib/base/compare.h"
 #include "lib/base/deadline.h"
 #include "lib/base/each.h"
 #include "lib/base/handles.h"
@@ -106,9 +107,9 @@ static void outgoing_drop(struct connection *connection, struct outgoing *outgoi
     g_free(outgoing);
 }
 
-/* Unlinks the call. A line that is partly written is still written to its end. So is an idempotent
- * call, because a repeat waits for its reply. */
-static void call_remove(struct channel_call *call)
+/* A line that is partly written is still written to its end. So is an idempotent call, because a
+ * repeat waits for its reply. */
+void channel_cancel(struct channel_call *call)
 {
     struct connection *connection = call->connection;
     connection->active_ms = clock_boot_ms();
@@ -119,6 +120,7 @@ static void call_remove(struct channel_call *call)
         if (call->outgoing->written == 0 && !channel_id_is_idempotent(call->id))
             outgoing_drop(connection, call->outgoing);
     }
+    g_free(call);
 }
 
 static enum channel_gate gate_of(const struct connection *connection)
@@ -136,20 +138,13 @@ static void call_finish(struct channel_call *call, enum channel_outcome outcome,
     if (call->has_caller && is_unanswered) call->connection->cut_off++;
     channel_done done = call->done;
     void *data = call->data;
-    call_remove(call);
-    g_free(call);
+    channel_cancel(call);
     if (done != NULL) done(outcome, line, data);
 }
 
 uint64_t channel_call_id(const struct channel_call *call)
 {
     return call->id;
-}
-
-void channel_cancel(struct channel_call *call)
-{
-    call_remove(call);
-    g_free(call);
 }
 
 /* ---------------------------------------------------------------- the timer */
@@ -170,7 +165,7 @@ static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
 {
     const struct channel_call *first = a, *second = b;
     (void)data;
-    return first->due_ms < second->due_ms ? -1 : first->due_ms > second->due_ms;
+    return compare_unsigned(first->due_ms, second->due_ms);
 }
 
 static void watch(struct connection *connection);
@@ -690,15 +685,11 @@ bool channel_has_own_calls(struct channels *channels, const char *name)
     return connection != NULL && connection->own_calls > 0;
 }
 
-static gboolean has_own_calls(void *name, void *connection, void *data)
-{
-    (void)name, (void)data;
-    return ((const struct connection *)connection)->own_calls > 0;
-}
-
 bool channels_have_own_calls(const struct channels *channels)
 {
-    return g_hash_table_find(channels->connections, has_own_calls, NULL) != NULL;
+    EACH_HASH_VALUE (const struct connection, connection, channels->connections)
+        if (connection->own_calls > 0) return true;
+    return false;
 }
 
 bool channels_are_busy(const struct channels *channels)
@@ -904,8 +895,8 @@ void channels_close(struct channels *channels)
 {
     if (channels == NULL) return;
     g_autoptr(GList) connections = g_hash_table_get_values(channels->connections);
-    for (GList *link = connections; link != NULL; link = link->next)
-        connection_close(link->data);
+    EACH_LINKED (struct connection, connection, connections)
+        connection_close(connection);
     deadline_set(&channels->timer, UINT64_MAX);
     HANDLES_CLOSE(channels_free, channels, &channels->flush, &channels->timer.timer);
 }

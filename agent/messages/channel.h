@@ -17,9 +17,8 @@
 #define CHANNEL_QUEUES_BYTES (32u * 1024 * 1024) /* queued for all children */
 #define CHANNEL_CALLS_MAX 256                    /* in progress for one child */
 #define CHANNEL_READ_BYTES (4u * 1024 * 1024)    /* from one child in CHANNEL_READ_MS */
-#define CHANNEL_OBJECT_COST_BYTES                                                                  \
-    128 /* what each line, or each object of a group, adds to that                                 \
-         */
+/* What each line, or each object of a group, adds to that. */
+#define CHANNEL_OBJECT_COST_BYTES 128
 #define CHANNEL_READ_MS 100
 
 struct channels;

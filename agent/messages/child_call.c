@@ -126,8 +126,5 @@ char *child_call_describe_failure(const struct child_call_result *result)
         g_autofree char *error = g_strndup(result->error.text, result->error.size);
         cJSON_AddRawToObject(failure, "error", error);
     }
-    char *printed = cJSON_PrintUnformatted(failure);
-    char *text = g_strdup(printed);
-    cJSON_free(printed);
-    return text;
+    return cJSON_PrintUnformatted(failure);
 }

@@ -52,16 +52,15 @@ static void handoff_request_free(void *data)
     g_free(request);
 }
 
-static struct handoff_request *
-handoff_request_new(struct handoffs *handoffs, const struct manager_effect *effect, uint64_t index)
+static struct handoff_request *handoff_request_new(struct handoffs *handoffs,
+                                                   const struct manager_effect *effect)
 {
-    struct handoff_request *request = g_new0(struct handoff_request, 1);
+    struct handoff_request *request = g_new(struct handoff_request, 1);
     *request = (struct handoff_request){.handoffs = handoffs,
                                         .name = g_strdup(effect->name),
                                         .epoch = effect->epoch,
                                         .incarnation = effect->incarnation,
-                                        .index = index,
-
+                                        .is_unsent = true,
                                         .began_ms = clock_boot_ms(),
                                         .due_ms = UINT64_MAX};
     g_ptr_array_add(handoffs->requests, request);
@@ -71,8 +70,8 @@ handoff_request_new(struct handoffs *handoffs, const struct manager_effect *effe
 static void wake_again(struct handoffs *handoffs)
 {
     uint64_t due_ms = UINT64_MAX;
-    for (guint i = 0; i < handoffs->requests->len; i++)
-        due_ms = MIN(due_ms, ((struct handoff_request *)handoffs->requests->pdata[i])->due_ms);
+    EACH_POINTER (const struct handoff_request, request, handoffs->requests)
+        due_ms = MIN(due_ms, request->due_ms);
     /* libuv would run a timer that is due at once again, without polling in between. */
     if (handoffs->is_advancing) due_ms = MAX(due_ms, clock_boot_ms() + 1);
     deadline_set(&handoffs->timer, due_ms);
@@ -88,6 +87,7 @@ static void poll_again(struct handoff_request *request, uint64_t now_ms)
 static void begun(struct handoff_request *request, struct channel_call *call,
                   enum channel_outcome refusal)
 {
+    request->is_unsent = false;
     request->call = call;
     request->begun = call != NULL ? CHANNEL_DONE : refusal;
     if (call == NULL) request->due_ms = clock_boot_ms();
@@ -226,7 +226,6 @@ static void send_request(struct handoff_request *request)
                                       .is_handoff = !request->conflicts,
                                       .done = on_response,
                                       .data = request};
-    request->is_unsent = false;
     g_message("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, message.type, message.name,
               message.epoch, message.timeout_ms);
     struct channel_call *call =
@@ -237,8 +236,7 @@ static void send_request(struct handoff_request *request)
 void handoffs_request_state(struct handoffs *handoffs, const struct manager_effect *effect)
 {
     const Brood__Assignment *assignment = manager_assignment(handoffs->manager, effect->name);
-    struct handoff_request *request = handoff_request_new(handoffs, effect, 0);
-    request->is_unsent = true;
+    struct handoff_request *request = handoff_request_new(handoffs, effect);
     request->may_cancel = effect->may_cancel;
     request->cause = effect->cause;
     request->within_ms = (uint64_t)assignment->spec->handoff_timeout_ms;
@@ -249,7 +247,7 @@ void handoffs_request_state(struct handoffs *handoffs, const struct manager_effe
 void handoffs_resolve_conflict(struct handoffs *handoffs, const struct manager_effect *effect)
 {
     const Brood__Assignment *assignment = manager_assignment(handoffs->manager, effect->name);
-    struct handoff_request *request = handoff_request_new(handoffs, effect, 0);
+    struct handoff_request *request = handoff_request_new(handoffs, effect);
     request->conflicts = true;
     uint64_t timeout_ms = (uint64_t)assignment->spec->handoff_timeout_ms;
     request->within_ms = timeout_ms > 0 ? timeout_ms : LIMIT_CALL_DEFAULT_MS;
@@ -280,7 +278,6 @@ static void send_conflict_state(struct handoff_request *request)
                                       .control = true,
                                       .done = on_written,
                                       .data = request};
-    request->is_unsent = false;
     struct channel_call *call = channel_send(request->handoffs->channels, &message, &refusal);
     begun(request, call, refusal);
 }
@@ -311,9 +308,9 @@ void handoffs_deliver_conflict(struct handoffs *handoffs, const struct manager_e
 {
     const Brood__ConflictState *conflict =
         manager_assignment(handoffs->manager, effect->name)->conflict_state;
-    struct handoff_request *request = handoff_request_new(handoffs, effect, conflict->index);
+    struct handoff_request *request = handoff_request_new(handoffs, effect);
+    request->index = conflict->index;
     request->state = g_strdup(conflict->text);
-    request->is_unsent = true;
     request->due_ms = request->began_ms;
     wake_again(handoffs);
 }
@@ -345,10 +342,8 @@ static void on_timer(void *data)
     struct handoffs *handoffs = data;
     uint64_t now_ms = clock_boot_ms();
     handoffs->is_advancing = true;
-    for (guint i = 0; i < handoffs->requests->len; i++) { /* it may grow meanwhile */
-        struct handoff_request *request = handoffs->requests->pdata[i];
+    EACH_POINTER (struct handoff_request, request, handoffs->requests) /* it may grow meanwhile */
         if (request->due_ms <= now_ms) advance(request, now_ms);
-    }
     for (guint i = handoffs->requests->len; i > 0; i--)
         if (((struct handoff_request *)handoffs->requests->pdata[i - 1])->over)
             g_ptr_array_remove_index(handoffs->requests, i - 1);

@@ -3,6 +3,7 @@
 #include "agent/messages/outbox_sender.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
+#include "lib/base/each.h"
 #include <string.h>
 
 #define RETRY_MS 100
@@ -158,8 +159,8 @@ void outbound_close(struct outbound *outbound)
     client_close(outbound->caller.client, g_free, outbound);
     outbox_sender_close(outbound->sender);
     g_autoptr(GList) relays = g_hash_table_get_keys(outbound->relays);
-    for (GList *item = relays; item != NULL; item = item->next)
-        fail(item->data, FAULT_UNKNOWN_OUTCOME,
-             "the caller's agent stopped before the reply arrived", DELIVERED_UNKNOWN);
+    EACH_LINKED (struct relay, relay, relays)
+        fail(relay, FAULT_UNKNOWN_OUTCOME, "the caller's agent stopped before the reply arrived",
+             DELIVERED_UNKNOWN);
     g_hash_table_destroy(outbound->relays);
 }

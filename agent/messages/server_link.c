@@ -1,4 +1,5 @@
 #include "agent/messages/server_link.h"
+#include "lib/base/each.h"
 #include "lib/httpd/call_link.h"
 #include "lib/httpd/connections.h"
 #include "lib/model/manifest/replica.h"
@@ -269,8 +270,8 @@ void server_link_end(struct server_link *link)
 {
     if (link->link == NULL) return;
     g_autoptr(GList) messages = g_hash_table_get_values(link->messages);
-    for (GList *item = messages; item != NULL; item = item->next)
-        abandon(item->data);
+    EACH_LINKED (struct message, message, messages)
+        abandon(message);
     call_link_send(link->link, &(struct link_frame){.kind = FRAME_GOODBYE});
     call_link_close(g_steal_pointer(&link->link));
     MHD_resume_connection(link->connection);

@@ -631,8 +631,7 @@ static void on_attached(const struct channel_origin *origin, enum channel_mark m
     struct entry *entry = find_or_add_entry(data, origin->name, origin->epoch);
     if (entry == NULL) return;
     cancel_calls(entry);
-    const struct manager *manager = entry->states->manager;
-    const Brood__Assignment *assignment = manager_assignment(manager, origin->name);
+    const Brood__Assignment *assignment = manager_assignment(entry->states->manager, origin->name);
     if (assignment != NULL && spec_saves(assignment->spec)->durable_responses)
         entry->is_durable = true;
     if (assignment != NULL && assignment->on_trial)

@@ -565,8 +565,7 @@ void state_writer_set_send_since(struct state_writer *writer, const char *id, ui
 
 void state_writer_report_send_error(struct state_writer *writer, const char *text)
 {
-    g_free(writer->send_error);
-    writer->send_error = g_strdup(text);
+    string_set(&writer->send_error, text);
 }
 
 /* ------------------------------------------------------------------ requests */
