@@ -392,8 +392,7 @@ static void renew_ticket(struct proxy_link *link, const Brood__RouteMessage *mes
     if (exposure->options.requires_tickets &&
         !proxy_ticket_has_scope(message->ticket, message->scope))
         return;
-    g_free(link->ticket);
-    link->ticket = g_strdup(message->ticket);
+    string_set(&link->ticket, message->ticket);
     if (g_hash_table_contains(exposure->tunnelled, link->holder))
         prolong_tunnels(exposure, link->holder, link->ticket);
     set_scope(link, message->scope);

@@ -184,8 +184,7 @@ void certificate_renewal_repair(struct certificate_renewal *renewal, const char 
     if (renewal->in_progress || clock_boot_ms() < renewal->next_repair_ms) return;
     /* The servers are tried in a fixed order, so one that cannot help could take every turn. */
     bool yields = g_strcmp0(server, renewal->last_server) == 0;
-    g_free(renewal->last_server);
-    renewal->last_server = yields ? NULL : g_strdup(server);
+    string_set(&renewal->last_server, yields ? NULL : server);
     if (yields) return;
     renewal->next_repair_ms = clock_boot_ms() + REPAIR_SPACING_MS;
     if (failure == REQUEST_UNAUTHORIZED) request_certificate(renewal, server);

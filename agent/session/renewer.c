@@ -458,8 +458,7 @@ void renewer_begin(struct renewer *renewer, const char *cluster_id, uint64_t era
 {
     g_assert(session != 0 && !renewer->closed);
     g_mutex_lock(&renewer->mutex);
-    g_free(renewer->instruction.cluster_id);
-    renewer->instruction.cluster_id = g_strdup(cluster_id);
+    string_set(&renewer->instruction.cluster_id, cluster_id);
     renewer->instruction.era_id = era_id;
     g_mutex_unlock(&renewer->mutex);
     send_instruction(renewer, session, lease_ms);

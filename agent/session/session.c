@@ -28,7 +28,6 @@
 enum leave_stage { LEAVE_NONE, LEAVE_ANNOUNCED, LEAVE_FINAL };
 
 struct session {
-    uv_loop_t *loop;
     struct client *client;
     struct endpoints *servers;      /* for requests to the leader */
     struct endpoints *poll_servers; /* for polls, which any server handles */
@@ -55,13 +54,13 @@ struct session {
     uint64_t patience_ms;     /* with a server that is behind; grows until assignments arrive */
     uint64_t report_due_ms;   /* the earliest deadline requested during the last report; 0: none */
     uint64_t report_sequence; /* of the last report in this session */
-    uint64_t handover_until_ms; /* 0: hooks.handed_over is not awaited */
+    uint64_t handover_until_ms; /* 0: SESSION_HANDED_OVER is not awaited */
     uint64_t boot_date_ms;      /* when CLOCK_BOOTTIME was 0, by the server's clock; 0: unknown */
     uint64_t conflict_logged_ms, failure_logged_ms;
     enum leave_stage leave;              /* the node's current stage */
     enum leave_stage leave_sent;         /* what the last report has said */
     enum leave_stage leave_acknowledged; /* what the leader knows */
-    bool awaits_announcement;            /* hooks.announced is still to be called */
+    bool awaits_announcement;            /* SESSION_ANNOUNCED is still to come */
     uint64_t surge_until_ms;             /* the servers may postpone it until then */
     bool lease_given_up;                 /* no later agent can continue it */
     bool report_failed;                  /* the last report failed and will be retried */
@@ -152,16 +151,15 @@ static void session_update_servers(struct session *session, char **servers, size
         g_string_append(known, servers[i]);
     }
     if (count == 0 || g_strcmp0(known->str, session->known_servers) == 0) return;
-    g_free(session->known_servers);
-    session->known_servers = g_strdup(known->str);
+    string_set(&session->known_servers, known->str);
     if (session->hooks.servers != NULL) session->hooks.servers(known->str, session->hooks.data);
 }
 
 /* ---------------------------------------------------------------- assignments */
 
-static void apply_assignments(struct session *session, const Brood__Assignments *assignments,
-                              bool whole)
+static void apply_assignments(struct session *session, const Brood__Assignments *assignments)
 {
+    bool whole = session->index == 0;
     session->index = assignments->index;
     renewer_set_assignments_index(session->renewer, session->index);
     session->patience_ms = 0;
@@ -204,7 +202,6 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
         session->boot_date_ms =
             clock_wall_ms() + (uint64_t)response->clock_skew_ms - clock_boot_ms();
     Brood__Assignments *assignments = g_steal_pointer(&response->message);
-    bool whole = session->index == 0;
     if (assignments == NULL) {
         request_slot_schedule(slot, fail_over(slot, "fetching assignments", response));
     } else if (assignments->session > session->id) {
@@ -218,7 +215,7 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
         poll_after_stale_response(session, assignments->index);
     } else {
         endpoints_succeeded(slot->endpoints);
-        apply_assignments(session, assignments, whole);
+        apply_assignments(session, assignments);
         if (session->id != 0 && session->leave != LEAVE_FINAL) request_slot_schedule(slot, 0);
     }
     if (assignments == NULL) return;
@@ -375,10 +372,9 @@ static void session_send_reports(void *data)
     if (session->id == 0 || slot->call != NULL || !has_report(session)) return;
     Brood__AgentReport report = BROOD__AGENT_REPORT__INIT;
     session->report_due_ms = 0;
-    report.has_session = TRUE;
-    report.session = session->id;
-    report.has_sequence = TRUE;
-    report.sequence = ++session->report_sequence;
+    session->report_sequence += 1;
+    MESSAGE_SET(&report, session, session->id);
+    MESSAGE_SET(&report, sequence, session->report_sequence);
     bool allows_statuses = session->writes.begin_report(&report, session->writes.data);
     if (allows_statuses)
         report.children = (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(session->reports,
@@ -643,7 +639,7 @@ static void send_registration(void *data)
 
 /* ---------------------------------------------------------------- opening and closing */
 
-static void open_slots(struct session *session)
+static void open_slots(struct session *session, uv_loop_t *loop)
 {
     session->registering =
         (struct request_slot){.endpoints = session->servers,
@@ -664,7 +660,7 @@ static void open_slots(struct session *session)
         slots[i]->owner = session;
         slots[i]->client = session->client;
         slots[i]->node = session->node;
-        request_slot_open(slots[i], session->loop);
+        request_slot_open(slots[i], loop);
     }
 }
 
@@ -705,7 +701,6 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     struct session *session = g_new0(struct session, 1);
     const struct renewer_hooks renewer_hooks = {session,    on_lease,          on_granted,
                                                 on_refused, on_renewal_failed, on_given_up};
-    session->loop = loop;
     session->node = g_strdup(node);
     session->reports = reports;
     session->writes = writes;
@@ -724,7 +719,7 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     client_set_tls(session->client, tls);
     session->renewer = renewer_open(loop, servers, tls, node, lease_socket, &renewer_hooks, error);
     if (session->renewer == NULL) goto close_client;
-    open_slots(session);
+    open_slots(session, loop);
     deadline_open(&session->poll_begins, loop, session_poll_is_late, session);
     deadline_open(&session->renewals_begin, loop, begin_renewals, session);
     deadline_open(&session->leave_limit, loop, leave_limit_passed, session);

@@ -23,7 +23,6 @@ struct reports {
 struct reports *reports_new(void)
 {
     struct reports *reports = g_new0(struct reports, 1);
-    g_queue_init(&reports->queue);
     reports->by_name = g_hash_table_new(g_str_hash, g_str_equal);
     reports->failures = g_hash_table_new(g_str_hash, g_str_equal);
     reports->under_way = g_ptr_array_new_with_free_func(message_free);
