@@ -594,7 +594,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     deadline_open(&agent->timer, &agent->loop, on_deadline, agent);
     deadline_open(&agent->measurement.next, &agent->loop, begin_measurement, agent);
     stop_signal_open(&agent->loop, leave_on_signal, &agent->leave);
-    manager_effects_open(&agent->effects);
+    agent->effects = g_array_new(FALSE, FALSE, sizeof(struct manager_effect));
     agent->manager = manager_new();
     manager_set_queries(agent->manager,
                         &(struct manager_queries){query_calls, query_use, warden_has_read, agent});
@@ -683,7 +683,7 @@ void agent_close(struct agent *agent)
     launch_free(agent->launch);
     reports_free(agent->reports);
     manager_free(agent->manager);
-    manager_effects_close(&agent->effects);
+    g_array_unref(agent->effects);
     starts_free(agent->starts);
     saves_free(agent->saves);
     child_records_free(agent->records);

@@ -25,7 +25,7 @@ struct agent {
     struct warden_facts warden;
     struct store *store;
     struct manager *manager;
-    struct manager_effects effects;
+    GArray *effects;       /* struct manager_effect */
     struct deadline timer; /* of the manager */
     struct child_records *records;
     struct reports *reports;

@@ -143,18 +143,17 @@ static size_t count_first_starts(const GArray *effects)
 static void feed_one(struct agent *agent, const struct manager_event *event)
 {
     g_autoptr(GError) error = NULL;
-    g_array_set_size(agent->effects.items, 0);
+    g_array_set_size(agent->effects, 0);
     if (!manager_step(agent->manager, clock_boot_ms(), session_date_ms(agent->session), event,
-                      &agent->effects, &error))
+                      agent->effects, &error))
         g_message("event ignored: %s", error->message);
     if (event->name != NULL) exposure_review(agent->exposure, event->name);
     /* One event can cause a burst too: a lease releases all starts that have waited for it. */
     bool was_in_burst = starts_are_in_burst(agent->starts);
-    if (count_first_starts(agent->effects.items) > STARTS_PER_BATCH)
+    if (count_first_starts(agent->effects) > STARTS_PER_BATCH)
         starts_set_burst(agent->starts, true);
-    for (guint i = 0; i < agent->effects.items->len; i++)
-        carry_out(agent, &g_array_index(agent->effects.items, struct manager_effect, i),
-                  event->kind);
+    for (guint i = 0; i < agent->effects->len; i++)
+        carry_out(agent, &g_array_index(agent->effects, struct manager_effect, i), event->kind);
     starts_set_burst(agent->starts, was_in_burst);
 }
 
@@ -229,11 +228,11 @@ bool agent_recall(struct agent *agent, GError **error)
 
 /* ---------------------------------------------------------------- the servers' responses */
 
-static void feed_all(struct agent *agent, const struct assignment_events *batch)
+static void feed_all(struct agent *agent, const GArray *events)
 {
-    starts_set_burst(agent->starts, batch->events->len > STARTS_PER_BATCH);
-    for (guint i = 0; i < batch->events->len; i++)
-        agent_feed(&g_array_index(batch->events, struct manager_event, i), agent);
+    starts_set_burst(agent->starts, events->len > STARTS_PER_BATCH);
+    EACH_ELEMENT (const struct manager_event, event, events)
+        agent_feed(event, agent);
     starts_set_burst(agent->starts, false);
     if (starts_have_batch(agent->starts) && !agent->warden.is_lost) agent_finish_turn(agent);
 }
@@ -241,11 +240,8 @@ static void feed_all(struct agent *agent, const struct assignment_events *batch)
 void agent_on_registered(const Brood__AgentRegistered *response, void *data)
 {
     struct agent *agent = data;
-    struct assignment_events batch;
-    assignment_events_open(&batch);
-    assignment_events_from_registration(&batch, response);
-    feed_all(agent, &batch);
-    assignment_events_close(&batch);
+    g_autoptr(GArray) events = assignment_events_from_registration(response);
+    feed_all(agent, events);
     agent_report_all(agent);
     saves_on_registered(agent->saves, response->wants_files);
     EACH_REPEATED (const Brood__LiveChild, killed, response, kill) {
@@ -258,13 +254,10 @@ void agent_on_registered(const Brood__AgentRegistered *response, void *data)
 void agent_on_assignments(const Brood__Assignments *response, bool whole, void *data)
 {
     struct agent *agent = data;
-    struct assignment_events batch;
-    assignment_events_open(&batch);
     states_load(agent->states, response);
     saves_on_sweep_index(agent->saves, response->sweep_index);
-    assignment_events_from_assignments(&batch, agent->manager, response, whole);
-    feed_all(agent, &batch);
-    assignment_events_close(&batch);
+    g_autoptr(GArray) events = assignment_events_from_assignments(agent->manager, response, whole);
+    feed_all(agent, events);
     EACH_REPEATED (const Brood__Assignment, assignment, response, assignments)
         saves_on_assignment(agent->saves, assignment);
 }

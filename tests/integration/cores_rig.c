@@ -106,19 +106,17 @@ static void carry_out(struct rig *rig, struct rig_node *node, const struct manag
 
 static bool step(struct rig *rig, struct rig_node *node, const struct manager_event *event)
 {
-    struct manager_effects effects;
-    manager_effects_open(&effects);
-    bool taken = manager_step(node->agent, rig->now_ms, rig->now_ms, event, &effects, NULL);
+    g_autoptr(GArray) effects = g_array_new(FALSE, FALSE, sizeof(struct manager_effect));
+    bool taken = manager_step(node->agent, rig->now_ms, rig->now_ms, event, effects, NULL);
     /* The names are borrowed until the next step, which an effect may bring. */
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    for (guint i = 0; i < effects.items->len; i++) {
-        struct manager_effect *effect = &g_array_index(effects.items, struct manager_effect, i);
+    for (guint i = 0; i < effects->len; i++) {
+        struct manager_effect *effect = &g_array_index(effects, struct manager_effect, i);
         effect->name = g_strdup(effect->name);
         g_ptr_array_add(names, (char *)effect->name);
     }
-    for (guint i = 0; i < effects.items->len; i++)
-        carry_out(rig, node, &g_array_index(effects.items, struct manager_effect, i));
-    manager_effects_close(&effects);
+    for (guint i = 0; i < effects->len; i++)
+        carry_out(rig, node, &g_array_index(effects, struct manager_effect, i));
     return taken;
 }
 

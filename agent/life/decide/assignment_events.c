@@ -1,24 +1,26 @@
 #include "agent/life/decide/assignment_events.h"
 #include "lib/base/each.h"
 
-void assignment_events_open(struct assignment_events *batch)
+static void event_clear(void *data)
 {
-    batch->events = g_array_new(FALSE, FALSE, sizeof(struct manager_event));
-    batch->names = g_ptr_array_new_with_free_func(g_free);
+    const struct manager_event *event = data;
+    g_free((char *)event->name);
 }
 
-void assignment_events_close(struct assignment_events *batch)
+static GArray *events_new(void)
 {
-    g_array_free(batch->events, TRUE);
-    g_ptr_array_free(batch->names, TRUE);
+    GArray *events = g_array_new(FALSE, FALSE, sizeof(struct manager_event));
+    g_array_set_clear_func(events, event_clear);
+    return events;
 }
 
-static void add_disown(struct assignment_events *batch, const char *name, uint64_t epoch)
+/* Copies `name`, because the manager frees its own with the child. `assignment` may be NULL. */
+static void add_event(GArray *events, enum manager_event_kind kind, const char *name,
+                      uint64_t epoch, const Brood__Assignment *assignment)
 {
-    char *copy = g_strdup(name); /* the manager frees its copy with the child */
-    g_ptr_array_add(batch->names, copy);
-    struct manager_event event = {.kind = EVENT_DISOWN, .name = copy, .epoch = epoch};
-    g_array_append_val(batch->events, event);
+    struct manager_event event = {
+        .kind = kind, .name = g_strdup(name), .epoch = epoch, .assignment = assignment};
+    g_array_append_val(events, event);
 }
 
 static bool is_usable(const Brood__Assignment *assignment)
@@ -26,7 +28,7 @@ static bool is_usable(const Brood__Assignment *assignment)
     return assignment->spec != NULL && assignment->spec->name != NULL;
 }
 
-static void disown_what_is_missing(struct assignment_events *batch, const struct manager *manager,
+static void disown_what_is_missing(GArray *events, const struct manager *manager,
                                    const Brood__Assignments *response)
 {
     g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
@@ -39,44 +41,34 @@ static void disown_what_is_missing(struct assignment_events *batch, const struct
         uint64_t epoch = view->disowned ? view->next_epoch : view->epoch;
         if (epoch == 0 || (assignment != NULL && assignment->epoch == epoch)) continue;
         if (view->conflict && assignment == NULL) continue;
-        add_disown(batch, view->name, epoch);
+        add_event(events, EVENT_DISOWN, view->name, epoch, NULL);
     }
 }
 
-static void add_wanted(struct assignment_events *batch, const Brood__Assignments *response,
+static void add_wanted(GArray *events, const Brood__Assignments *response,
                        Brood__Assignment__Want want)
 {
-    EACH_REPEATED (const Brood__Assignment, assignment, response, assignments) {
-        if (!is_usable(assignment) || assignment->want != want) continue;
-        struct manager_event event = {
-            .kind = EVENT_WANT,
-            .name = assignment->spec->name,
-            .epoch = assignment->epoch,
-            .assignment = assignment,
-        };
-        g_array_append_val(batch->events, event);
-    }
+    EACH_REPEATED (const Brood__Assignment, assignment, response, assignments)
+        if (is_usable(assignment) && assignment->want == want)
+            add_event(events, EVENT_WANT, assignment->spec->name, assignment->epoch, assignment);
 }
 
-void assignment_events_from_assignments(struct assignment_events *batch,
-                                        const struct manager *manager,
-                                        const Brood__Assignments *response, bool whole)
+GArray *assignment_events_from_assignments(const struct manager *manager,
+                                           const Brood__Assignments *response, bool whole)
 {
-    if (whole) disown_what_is_missing(batch, manager, response);
-    add_wanted(batch, response, BROOD__ASSIGNMENT__WANT__DOWN);
-    add_wanted(batch, response, BROOD__ASSIGNMENT__WANT__UP);
+    GArray *events = events_new();
+    if (whole) disown_what_is_missing(events, manager, response);
+    add_wanted(events, response, BROOD__ASSIGNMENT__WANT__DOWN);
+    add_wanted(events, response, BROOD__ASSIGNMENT__WANT__UP);
+    return events;
 }
 
-void assignment_events_from_registration(struct assignment_events *batch,
-                                         const Brood__AgentRegistered *response)
+GArray *assignment_events_from_registration(const Brood__AgentRegistered *response)
 {
-    for (size_t i = 0; i < response->n_conflict; i++) {
-        struct manager_event event = {.kind = EVENT_CONFLICT,
-                                      .name = response->conflict[i]->name,
-                                      .epoch = response->conflict[i]->epoch};
-        if (event.name != NULL) g_array_append_val(batch->events, event);
-    }
-    for (size_t i = 0; i < response->n_kill; i++)
-        if (response->kill[i]->name != NULL)
-            add_disown(batch, response->kill[i]->name, response->kill[i]->epoch);
+    GArray *events = events_new();
+    EACH_REPEATED (const Brood__LiveChild, child, response, conflict)
+        if (child->name != NULL) add_event(events, EVENT_CONFLICT, child->name, child->epoch, NULL);
+    EACH_REPEATED (const Brood__LiveChild, child, response, kill)
+        if (child->name != NULL) add_event(events, EVENT_DISOWN, child->name, child->epoch, NULL);
+    return events;
 }

@@ -1,6 +1,5 @@
 #include "agent/life/decide/child_exit.h"
 #include "lib/model/spec/signals.h"
-#include "lib/model/spec/spec.h"
 
 /* An out-of-memory kill is never a success, even with SIGKILL in success_signals. */
 static bool signal_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit)

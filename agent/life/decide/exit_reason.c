@@ -3,7 +3,6 @@
 #include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/signals.h"
-#include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <signal.h>
 #include <string.h>
@@ -50,11 +49,6 @@ static bool is_own_doing(int signal)
     return signal != SIGKILL && signal != SIGTERM && signal != SIGINT && signal != SIGHUP;
 }
 
-static char *how_it_ended(const struct child_exit *exit)
-{
-    return g_strdup(exit_text(exit->code, exit->signal, signal_to_name(exit->signal)).text);
-}
-
 /* "Address already in use", "could not bind", "Failed listening on port 6379" */
 static bool is_about_a_port(const char *words)
 {
@@ -80,14 +74,14 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
         *failure = BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY;
         return out_of_memory(spec, exit->oom);
     }
-    g_autofree char *how = how_it_ended(exit);
+    struct exit_text how = exit_text(exit->code, exit->signal, signal_to_name(exit->signal));
     if (child_exit_is_unfinished(spec, exit) && !exit->stopped) {
         *failure = BROOD__CHILD_STATUS__FAILURE__UNFINISHED;
         return g_strdup_printf("%s, but its subprocesses (%s) had not finished and were stopped; "
                                "the job must wait for them",
-                               how, exit->leftover_names);
+                               how.text, exit->leftover_names);
     }
-    GString *text = g_string_new(how);
+    GString *text = g_string_new(how.text);
     if (child_exit_is_success(spec, exit)) return g_string_free(text, FALSE);
     if (exit->before_ready) g_string_append(text, " before it was ready");
     if (exit->taken_port != NULL) {

@@ -1,10 +1,9 @@
 #include "agent/life/decide/manager.h"
 #include "agent/life/decide/manager_internal.h"
 #include "lib/base/compare.h"
-#include "lib/base/error.h"
+#include "lib/base/message.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
-#include "lib/model/stored_state.h"
 #include <string.h>
 
 static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)
@@ -12,7 +11,7 @@ static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)
     const struct child *one = a, *other = b;
     (void)data;
     if (one->deadline_ms != other->deadline_ms)
-        return one->deadline_ms < other->deadline_ms ? -1 : 1;
+        return compare_unsigned(one->deadline_ms, other->deadline_ms);
     return strcmp(one->name, other->name);
 }
 
@@ -20,8 +19,8 @@ static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)
 static GPtrArray *children_in(GTree *tree)
 {
     GPtrArray *children = g_ptr_array_new();
-    for (GTreeNode *node = g_tree_node_first(tree); node != NULL; node = g_tree_node_next(node))
-        g_ptr_array_add(children, g_tree_node_value(node));
+    EACH_TREE_VALUE (struct child, child, tree)
+        g_ptr_array_add(children, child);
     return children;
 }
 
@@ -71,21 +70,17 @@ static void step_listed(struct manager *manager)
 {
     manager->listed = true;
     g_autoptr(GPtrArray) children = children_in(manager->children);
-    for (guint i = 0; i < children->len; i++) {
-        struct child *child = g_ptr_array_index(children, i);
+    EACH_POINTER (struct child, child, children)
         if (child->state == CHILD_RECALLED)
             manager_enter(manager, child, manager_decide_missing(manager, child));
-    }
 }
 
 static void step_lease(struct manager *manager, const struct lease *lease)
 {
     manager->lease = *lease;
     g_autoptr(GPtrArray) waiting = children_in(manager->waiting);
-    for (guint i = 0; i < waiting->len; i++) {
-        struct child *child = g_ptr_array_index(waiting, i);
+    EACH_POINTER (struct child, child, waiting)
         manager_enter(manager, child, manager_decide_start(manager, child));
-    }
 }
 
 static void reach_time_limit(struct manager *manager, struct child *child)
@@ -163,8 +158,7 @@ static bool step_sleep(struct manager *manager, const struct manager_event *even
 }
 
 bool manager_step(struct manager *manager, uint64_t now_ms, uint64_t wall_ms,
-                  const struct manager_event *event, struct manager_effects *effects,
-                  GError **error)
+                  const struct manager_event *event, GArray *effects, GError **error)
 {
     g_assert(now_ms >= manager->now_ms);
     g_ptr_array_set_size(manager->gone, 0);
@@ -277,9 +271,7 @@ uint8_t *manager_pack_record(const struct manager *manager, const char *name, si
 void manager_set_user(struct manager *manager, const char *name, const char *user)
 {
     struct child *child = g_tree_lookup(manager->children, name);
-    if (child == NULL) return;
-    g_free(child->status->user);
-    child->status->user = g_strdup(user);
+    if (child != NULL) string_set(&child->status->user, user);
 }
 
 void manager_set_data_filled(struct manager *manager, const char *name, bool filled)

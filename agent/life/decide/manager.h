@@ -108,13 +108,6 @@ struct manager_effect {
     bool may_cancel; /* the stop is cancelled if the hand-off fails */
 };
 
-/* Opened and closed by the caller; manager_step appends to it. */
-struct manager_effects {
-    GArray *items; /* struct manager_effect */
-};
-void manager_effects_open(struct manager_effects *effects);
-void manager_effects_close(struct manager_effects *effects);
-
 struct manager;
 struct manager *manager_new(void);
 void manager_free(struct manager *manager);
@@ -145,14 +138,14 @@ void manager_set_queries(struct manager *manager, const struct manager_queries *
  * `same_boot`. False if the record is invalid. */
 bool manager_recall(struct manager *manager, const Brood__AgentRecord *record, bool same_boot);
 
-/* Handles one event at `now_ms` (never less than before) and appends to `effects` what must be
- * done, in order. ownership  borrows `event`; names in `effects` belong to `manager` until its
- * next step errors     nothing has changed then ERROR_NOT_FOUND  no such child, or another process
- * of it ERROR_STALE      an epoch or index lower than one seen ERROR_INVALID    an assignment
- * without name, epoch or command */
+/* Handles one event at `now_ms` (never less than before), and appends what must be done to
+ * `effects` (struct manager_effect), in order. The names in these belong to `manager` until its
+ * next step. After an error, nothing has changed:
+ *     ERROR_NOT_FOUND  no such child, or another process of it
+ *     ERROR_STALE      an epoch or index lower than one seen
+ *     ERROR_INVALID    an assignment without name, epoch or command */
 bool manager_step(struct manager *manager, uint64_t now_ms, uint64_t wall_ms,
-                  const struct manager_event *event, struct manager_effects *effects,
-                  GError **error);
+                  const struct manager_event *event, GArray *effects, GError **error);
 /* When to step again with EVENT_TIMER; UINT64_MAX when nothing is due. */
 uint64_t manager_deadline_ms(const struct manager *manager);
 

@@ -119,15 +119,12 @@ static void override_for_leave(const struct manager *manager, Brood__Assignment 
         MESSAGE_SET(assignment, stop_within_ms, manager->leave_limit_ms);
 }
 
-/* Completes an assignment with what a recovery has lost, borrowed from the current one. An epoch of
- * which this node has no record either can only end. */
-static void keep_own_spec(const struct manager *manager, Brood__Assignment *assignment)
+/* The following functions complete an assignment with what they borrow from `own`, the node's
+ * current assignment of the same epoch. */
+
+/* A recovery has lost the spec. */
+static void keep_own_spec(const Brood__Assignment *own, Brood__Assignment *assignment)
 {
-    const Brood__Assignment *own = manager_assignment(manager, assignment->spec->name);
-    if (own == NULL || own->epoch != assignment->epoch) {
-        MESSAGE_SET(assignment, want, BROOD__ASSIGNMENT__WANT__DOWN);
-        return;
-    }
     assignment->spec = own->spec;
     assignment->key = own->key;
     MESSAGE_BORROW(assignment, parameters, own);
@@ -138,13 +135,11 @@ static void keep_own_spec(const struct manager *manager, Brood__Assignment *assi
 }
 
 /* A process stays exposed and isolated until it has ended, although the servers omit its route
- * after a recovery, and may stop it with a spec that exposes another port or none. Borrows from the
- * current assignment, and uses `spec` and `expose` as storage. */
-static void keep_own_route(const struct manager *manager, Brood__Assignment *assignment,
+ * after a recovery, and may stop it with a spec that exposes another port or none. Uses `spec` and
+ * `expose` as storage. */
+static void keep_own_route(const Brood__Assignment *own, Brood__Assignment *assignment,
                            Brood__ChildSpec *spec, Brood__Expose *expose)
 {
-    const Brood__Assignment *own = manager_assignment(manager, assignment->spec->name);
-    if (own == NULL || own->epoch != assignment->epoch) return;
     *spec = *assignment->spec;
     spec->isolation = own->spec->isolation;
     spec->expose = own->spec->expose;
@@ -161,23 +156,20 @@ static void keep_own_route(const struct manager *manager, Brood__Assignment *ass
 }
 
 /* A process keeps its user and its files, although a recovery may lose them, and the servers may
- * already describe its successor. Borrows from the current assignment. */
-static void keep_own_user(const struct manager *manager, Brood__Assignment *assignment)
+ * already describe its successor. */
+static void keep_own_user(const Brood__Assignment *own, Brood__Assignment *assignment)
 {
-    const Brood__Assignment *own = manager_assignment(manager, assignment->spec->name);
-    if (own == NULL || own->epoch != assignment->epoch) return;
     if (own->dynamic_user != NULL) assignment->dynamic_user = own->dynamic_user;
     if (assignment->files == NULL) assignment->files = own->files;
     if (own->has_create_index) MESSAGE_SET(assignment, create_index, own->create_index);
 }
 
-/* New parameters, and the artifacts that they name, are for the worker's next epoch. Borrows from
- * the current assignment, and edits the copy that keep_own_route has made in `spec`. */
-static void keep_own_parameters(const struct manager *manager, Brood__Assignment *assignment,
+/* New parameters, and the artifacts that they name, are for the key's next epoch. Edits the copy
+ * that keep_own_route has made in `spec`. */
+static void keep_own_parameters(const Brood__Assignment *own, Brood__Assignment *assignment,
                                 Brood__ChildSpec *spec)
 {
-    const Brood__Assignment *own = manager_assignment(manager, assignment->spec->name);
-    if (own == NULL || own->epoch != assignment->epoch || own->key == NULL) return;
+    if (own->key == NULL) return;
     MESSAGE_BORROW(assignment, parameters, own);
     MESSAGE_BORROW(spec, artifacts, own->spec);
 }
@@ -192,12 +184,18 @@ bool manager_step_want(struct manager *manager, const Brood__Assignment *assignm
                              "its processes");
     Brood__Assignment overridden = *assignment;
     assignment = &overridden;
-    if (assignment->keeps_spec) keep_own_spec(manager, &overridden);
     Brood__ChildSpec spec;
     Brood__Expose expose;
-    keep_own_route(manager, &overridden, &spec, &expose);
-    keep_own_user(manager, &overridden);
-    keep_own_parameters(manager, &overridden, &spec);
+    const Brood__Assignment *own = manager_assignment(manager, name);
+    if (own != NULL && own->epoch == assignment->epoch) {
+        if (assignment->keeps_spec) keep_own_spec(own, &overridden);
+        keep_own_route(own, &overridden, &spec, &expose);
+        keep_own_user(own, &overridden);
+        keep_own_parameters(own, &overridden, &spec);
+    } else if (assignment->keeps_spec) {
+        /* Neither the servers nor this node have its spec, so the epoch can only end. */
+        MESSAGE_SET(&overridden, want, BROOD__ASSIGNMENT__WANT__DOWN);
+    }
     /* An assignment made just before the leave is reported as ended, so that the child moves at
      * once. */
     if (manager->stops_all) override_for_leave(manager, &overridden);
@@ -263,36 +261,21 @@ bool manager_step_acknowledged(struct manager *manager, const struct manager_eve
     return true;
 }
 
-static gboolean override_one(gpointer key, gpointer value, gpointer data)
-{
-    struct manager *manager = data;
-    struct child *child = value;
-    (void)key;
-    if (child_state_is_final(child->state)) return FALSE;
-    if (child->state == CHILD_DISOWNED) {
-        if (child->next != NULL) override_for_leave(manager, child->next);
-        return FALSE;
-    }
-    override_for_leave(manager, child->assignment);
-    manager_follow_order(manager, child);
-    return FALSE;
-}
-
-static gboolean stop_one(gpointer key, gpointer value, gpointer manager)
-{
-    struct child *child = value;
-    (void)key;
-    if (!child_state_is_final(child->state) && child->state != CHILD_DISOWNED)
-        manager_stop(manager, child);
-    return FALSE;
-}
-
 void manager_step_leave(struct manager *manager, int64_t limit_ms)
 {
     manager->leaving = manager->stops_all = true;
     manager->leave_limit_ms = limit_ms;
     manager->leave_end_ms = manager->now_ms + (uint64_t)limit_ms;
-    g_tree_foreach(manager->children, override_one, manager);
+    EACH_TREE_VALUE (struct child, child, manager->children) {
+        if (child->state == CHILD_DISOWNED) {
+            if (child->next != NULL) override_for_leave(manager, child->next);
+        } else if (!child_state_is_final(child->state)) {
+            override_for_leave(manager, child->assignment);
+            manager_follow_order(manager, child);
+        }
+    }
     manager_review_order(manager);
-    g_tree_foreach(manager->children, stop_one, manager);
+    EACH_TREE_VALUE (struct child, child, manager->children)
+        if (!child_state_is_final(child->state) && child->state != CHILD_DISOWNED)
+            manager_stop(manager, child);
 }

@@ -10,7 +10,6 @@
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
-#include "lib/model/stored_state.h"
 #include <glib.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -145,12 +144,6 @@ bool assignment_is_temporary(const Brood__Assignment *assignment)
     return assignment->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
 }
 
-static void set_reason(struct child *child, const char *reason)
-{
-    g_free(child->status->reason);
-    child->status->reason = g_strdup(reason);
-}
-
 static void hide_pid(Brood__ChildStatus *status)
 {
     status->has_pid = FALSE;
@@ -169,17 +162,13 @@ static void free_ports(Brood__ChildStatus *status)
 void child_set_ports(struct child *child, Brood__PortEntry *const *ports, size_t count)
 {
     free_ports(child->status);
-    if (count == 0) return;
-    child->status->ports = g_new0(Brood__PortEntry *, count);
     for (size_t i = 0; i < count; i++)
-        child->status->ports[i] = message_copy(&ports[i]->base);
-    child->status->n_ports = count;
+        MESSAGE_APPEND(child->status, ports, message_copy(&ports[i]->base));
 }
 
 void child_set_text(struct child *child, const char *text)
 {
-    g_free(child->status->status_text);
-    child->status->status_text = text != NULL && text[0] != '\0' ? g_strdup(text) : NULL;
+    string_set(&child->status->status_text, text != NULL && text[0] != '\0' ? text : NULL);
 }
 
 /* Results of checks apply to one process only. */
@@ -229,8 +218,7 @@ bool child_awaits_reload(const struct child *child)
 void child_record_reload(struct child *child, uint64_t index, const char *error_text)
 {
     MESSAGE_SET(child->status, reloaded_index, index);
-    g_free(child->status->reload_error);
-    child->status->reload_error = g_strdup(error_text);
+    string_set(&child->status->reload_error, error_text);
 }
 
 bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage stage)
@@ -316,9 +304,8 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     /* If the record was lost, only the failures that the servers know of count as failures. */
     status->failures = assignment->failed_exits;
     status->has_failures = status->failures > 0;
-    status->has_epoch = status->has_incarnation = TRUE;
-    status->epoch = assignment->epoch;
-    status->incarnation = incarnation;
+    MESSAGE_SET(status, epoch, assignment->epoch);
+    MESSAGE_SET(status, incarnation, incarnation);
     child->live_epoch = assignment->epoch;
     child->live_incarnation = incarnation;
     child->may_have_served = incarnation > 0;
@@ -359,12 +346,6 @@ static void append_why(struct child *child, const char *more)
 {
     g_autofree char *why = g_steal_pointer(&child->why);
     child->why = g_strdup_printf("%s; %s", why, more);
-}
-
-void child_record_leftovers(struct child *child, const struct child_exit *exit)
-{
-    g_free(child->leftover_names);
-    child->leftover_names = g_strdup(exit->leftover_names);
 }
 
 /* Adds to the reason that it daemonised, or had to be killed. */
@@ -425,8 +406,7 @@ void child_record_failure(struct child *child, const struct start_failure *failu
 void child_record_failing(struct child *child, Brood__ChildStatus__Failure failing, const char *why)
 {
     child->failing = failing;
-    g_free(child->failing_why);
-    child->failing_why = g_strdup(why);
+    string_set(&child->failing_why, why);
 }
 
 void child_record_failed_check(struct child *child)
@@ -477,8 +457,7 @@ void child_begin(struct child *child, uint64_t now_ms)
     g_assert(child->assignment != NULL && child->state == CHILD_STARTING);
     child->may_have_served = child_may_have_served(child, now_ms);
     Brood__ChildStatus *status = child->status;
-    status->has_incarnation = TRUE;
-    status->incarnation += 1;
+    MESSAGE_SET(status, incarnation, status->incarnation + 1);
     child->live_epoch = child->assignment->epoch;
     child->live_incarnation = status->incarnation;
     child->executed = false;
@@ -499,16 +478,16 @@ void child_undo_begin(struct child *child)
     child->live_incarnation -= 1;
 }
 
-static void show_state(Brood__ChildStatus *status, Brood__ChildState state)
+static void show_state(struct child *child, Brood__ChildState state, const char *reason)
 {
-    MESSAGE_SET(status, state, state);
+    MESSAGE_SET(child->status, state, state);
+    string_set(&child->status->reason, reason);
 }
 
 static void show_end(struct child *child, Brood__ChildState state, const char *reason)
 {
-    show_state(child->status, state);
+    show_state(child, state, reason);
     child->status->has_ended = child->status->ended = TRUE;
-    set_reason(child, reason);
 }
 
 static void show_failure(struct child *child, Brood__ChildStatus__Failure failure)
@@ -520,7 +499,8 @@ static void show_failure(struct child *child, Brood__ChildStatus__Failure failur
 static void show_unkillable(struct child *child)
 {
     MESSAGE_SET(child->status, unkillable, TRUE);
-    set_reason(child, "a process has not exited after SIGKILL: it is blocked in the kernel");
+    string_set(&child->status->reason,
+               "a process has not exited after SIGKILL: it is blocked in the kernel");
 }
 
 /* Resets the fields that depend on the state. */
@@ -545,19 +525,18 @@ static void show_nothing(struct child *child)
 
 static void show_backoff(struct child *child, uint64_t now_ms, uint64_t wall_ms)
 {
-    show_state(child->status, BROOD__CHILD_STATE__BACKOFF);
+    show_state(child, BROOD__CHILD_STATE__BACKOFF,
+               child->why != NULL ? child->why : "waiting to restart");
     show_failure(child, child->failure);
     MESSAGE_SET(child->status, restart_in_ms, child->retry_ms - MIN(child->retry_ms, now_ms));
     MESSAGE_SET(child->status, restart_at, wall_ms + child->status->restart_in_ms);
-    set_reason(child, child->why != NULL ? child->why : "waiting to restart");
 }
 
 static void show_unhealthy(struct child *child)
 {
-    show_state(child->status, BROOD__CHILD_STATE__STOPPING);
-    show_failure(child, child->failing);
     g_autofree char *reason = g_strdup_printf("stopping: %s", child->failing_why);
-    set_reason(child, reason);
+    show_state(child, BROOD__CHILD_STATE__STOPPING, reason);
+    show_failure(child, child->failing);
 }
 
 static const char *delay_reason(const struct child *child)
@@ -584,22 +563,20 @@ static void show_left(struct child *child)
     g_autofree char *reason =
         g_strdup_printf("the main process exited; waiting for the other processes to exit: %s",
                         child->leftover_names);
-    show_state(child->status, BROOD__CHILD_STATE__STOPPING);
-    set_reason(child, reason);
+    show_state(child, BROOD__CHILD_STATE__STOPPING, reason);
 }
 
 static void show_cleaning(struct child *child)
 {
     show_nothing(child);
     hide_pid(child->status);
-    show_state(child->status, BROOD__CHILD_STATE__STOPPING);
-    set_reason(child, "exited; clean-up is in progress (after_stop, runtime directories)");
+    show_state(child, BROOD__CHILD_STATE__STOPPING,
+               "exited; clean-up is in progress (after_stop, runtime directories)");
 }
 
 static void show_starting(struct child *child)
 {
     Brood__ChildStatus *status = child->status;
-    show_state(status, BROOD__CHILD_STATE__STARTING);
     if (!child->executed) hide_pid(status);
     const char *how = child->why != NULL ? "restarting" : "starting";
     if (child->executed && child_checks_readiness(child))
@@ -612,26 +589,27 @@ static void show_starting(struct child *child)
     g_autofree char *reason =
         child->why != NULL ? g_strdup_printf("%s (%s)", how, child->why) : g_strdup(how);
     status->last_failure = g_strdup(child->why);
-    set_reason(child, reason);
+    show_state(child, BROOD__CHILD_STATE__STARTING, reason);
     if (child->overdue_why != NULL && child->executed && child->passed_ms == 0) {
         show_failure(child, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
-        set_reason(child, child->overdue_why);
+        string_set(&child->status->reason, child->overdue_why);
     }
     if (status->runner == NULL || status->runner->missing_data == NULL) return;
     show_failure(child, BROOD__CHILD_STATUS__FAILURE__DATA_MISSING);
-    set_reason(child, status->runner->missing_data);
+    string_set(&child->status->reason, status->runner->missing_data);
 }
 
 /* It stays in discovery until there is evidence that it does not serve. */
 static void show_reloading(struct child *child)
 {
     const char *unready = child->reload->unready;
-    bool serves = unready == NULL;
-    show_state(child->status, serves ? BROOD__CHILD_STATE__RUNNING : BROOD__CHILD_STATE__STARTING);
-    child->status->ready = serves;
-    g_autofree char *reason =
-        serves ? NULL : g_strconcat("reloading, and not ready: ", unready, NULL);
-    set_reason(child, serves ? "reloading" : reason);
+    child->status->ready = unready == NULL;
+    if (unready == NULL) {
+        show_state(child, BROOD__CHILD_STATE__RUNNING, "reloading");
+        return;
+    }
+    g_autofree char *reason = g_strconcat("reloading, and not ready: ", unready, NULL);
+    show_state(child, BROOD__CHILD_STATE__STARTING, reason);
 }
 
 /* A process that has announced its stop, or is marked unready, is still supervised as a running
@@ -644,18 +622,17 @@ static void show_running(struct child *child)
         child->status->last_failure = g_strdup(child->why);
     bool serves = !child->announced_stop;
     if (serves && child->unready_why != NULL) {
-        show_state(child->status, BROOD__CHILD_STATE__STARTING);
+        show_state(child, BROOD__CHILD_STATE__STARTING, child->unready_why);
         show_failure(child, BROOD__CHILD_STATUS__FAILURE__HEALTH);
-        set_reason(child, child->unready_why);
         return;
     }
     if (child->reload != NULL) {
         show_reloading(child);
         return;
     }
-    show_state(child->status, serves ? BROOD__CHILD_STATE__RUNNING : BROOD__CHILD_STATE__STOPPING);
     child->status->ready = serves;
-    set_reason(child, serves ? "" : "sent STOPPING=1");
+    if (serves) show_state(child, BROOD__CHILD_STATE__RUNNING, "");
+    else show_state(child, BROOD__CHILD_STATE__STOPPING, "sent STOPPING=1");
 }
 
 bool child_show_unready(struct child *child, const char *why)
@@ -665,7 +642,7 @@ bool child_show_unready(struct child *child, const char *why)
     if (child->overdue_why != NULL) return false;
     g_autofree char *reason = g_strconcat("started, but not ready yet: ", why, NULL);
     if (g_strcmp0(reason, child->status->reason) == 0) return false;
-    set_reason(child, reason);
+    string_set(&child->status->reason, reason);
     return true;
 }
 
@@ -677,7 +654,7 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
         return;
     }
     if (child->state == CHILD_ENDING && child->unkillable) {
-        show_state(child->status, BROOD__CHILD_STATE__STOPPING);
+        MESSAGE_SET(child->status, state, BROOD__CHILD_STATE__STOPPING);
         child->status->ready = FALSE;
         show_unkillable(child);
         return;
@@ -693,22 +670,18 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
     case CHILD_GONE:
     case LIFE_STATES: break;
     case CHILD_WAITING:
-        show_state(child->status, BROOD__CHILD_STATE__STARTING);
-        set_reason(child, "waiting for the node's lease to be renewed");
+        show_state(child, BROOD__CHILD_STATE__STARTING,
+                   "waiting for the node's lease to be renewed");
         break;
     case CHILD_STARTING: show_starting(child); break;
     case CHILD_ENDING: show_left(child); break;
     case CHILD_RUNNING: show_running(child); break;
     case CHILD_DELAYING:
-        show_state(child->status, BROOD__CHILD_STATE__STOPPING);
+        show_state(child, BROOD__CHILD_STATE__STOPPING, delay_reason(child));
         if (child->dependents_ms == NO_DEADLINE)
             MESSAGE_SET(child->status, awaits_dependents, TRUE);
-        set_reason(child, delay_reason(child));
         break;
-    case CHILD_STOPPING:
-        show_state(child->status, BROOD__CHILD_STATE__STOPPING);
-        set_reason(child, "stop requested");
-        break;
+    case CHILD_STOPPING: show_state(child, BROOD__CHILD_STATE__STOPPING, "stop requested"); break;
     case CHILD_UNHEALTHY: show_unhealthy(child); break;
     case CHILD_BACKOFF: show_backoff(child, now_ms, wall_ms); break;
     case CHILD_STOPPED: show_stopped(child); break;
@@ -825,9 +798,7 @@ void limits_in_force_set(Brood__ChildStatus *status, const uint8_t limits[WARDEN
     limits_in_force_clear(status);
     for (enum warden_resource i = 0; i < WARDEN_RESOURCES; i++) {
         if (limits[i] == WARDEN_UNLIMITED) continue;
-        if (status->limits_in_force == NULL)
-            status->limits_in_force = g_new0(char *, WARDEN_RESOURCES);
-        status->limits_in_force[status->n_limits_in_force++] =
-            g_strdup_printf("%s:%s", warden_resource_name(i), force_name(limits[i]));
+        MESSAGE_APPEND(status, limits_in_force,
+                       g_strdup_printf("%s:%s", warden_resource_name(i), force_name(limits[i])));
     }
 }

@@ -137,8 +137,6 @@ bool child_wants_up(const struct child *child);
 
 /* Records an exit in `why`, last_exit and `failure`. */
 void child_record_exit(struct child *child, const struct child_exit *exit, uint64_t wall_ms);
-/* Records that the main process has exited while other processes of the child are alive. */
-void child_record_leftovers(struct child *child, const struct child_exit *exit);
 void child_record_failure(struct child *child, const struct start_failure *failure);
 /* Records that the child must be stopped because a check failed. */
 void child_record_failing(struct child *child, Brood__ChildStatus__Failure failing,

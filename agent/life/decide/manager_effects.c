@@ -1,29 +1,17 @@
 /* manager_effects.c — the results of a step: a list of effects, or an error. */
 #include "agent/life/decide/manager_internal.h"
 
-void manager_effects_open(struct manager_effects *effects)
-{
-    effects->items = g_array_new(FALSE, FALSE, sizeof(struct manager_effect));
-}
-
-void manager_effects_close(struct manager_effects *effects)
-{
-    g_array_free(effects->items, TRUE);
-    effects->items = NULL;
-}
-
 struct manager_effect *manager_add_effect(struct manager *manager, const struct child *child,
                                           enum manager_effect_kind kind)
 {
-    GArray *items = manager->effects->items;
     struct manager_effect effect = {
         .kind = kind,
         .name = child->name,
         .epoch = child->live_epoch,
         .incarnation = child->live_incarnation,
     };
-    g_array_append_val(items, effect);
-    return &g_array_index(items, struct manager_effect, items->len - 1);
+    g_array_append_val(manager->effects, effect);
+    return &g_array_index(manager->effects, struct manager_effect, manager->effects->len - 1);
 }
 
 void manager_request_runner(struct manager *manager, const struct child *child,

@@ -31,7 +31,7 @@ struct manager {
     uint64_t leave_end_ms;    /* no extension goes beyond this */
     uint64_t order_review_ms; /* when manager_review_order is due; NO_DEADLINE: nobody waits */
     uint64_t now_ms, wall_ms; /* of the current step */
-    struct manager_effects *effects;
+    GArray *effects;          /* likewise */
     struct manager_queries queries;
 };
 

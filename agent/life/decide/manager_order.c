@@ -2,20 +2,20 @@
  * have exited (step 4 in raft_fsm/child/stop_plan.h). The servers say when that is, except while
  * the node shuts down. */
 #include "agent/life/decide/manager_internal.h"
+#include "lib/base/each.h"
 #include "lib/model/stop_order.h"
 
 /* Besides, every exit causes a review. */
 #define REVIEW_INTERVAL_MS 1000
 
-static gboolean add_item(gpointer name, gpointer value, gpointer data)
+static void add_if_stopping(GArray *items, const struct child *child)
 {
-    const struct child *child = value;
     if (!child_state_is_alive(child->state) || child->state == CHILD_DISOWNED ||
         child->unkillable || child_wants_up(child))
-        return FALSE;
+        return;
     const Brood__Assignment *assignment = child->assignment;
     const Brood__ChildSpec *spec = assignment->spec;
-    struct stop_item item = {.name = name,
+    struct stop_item item = {.name = child->name,
                              .service = spec->service,
                              .stop_before = spec->stop_before,
                              .stop_before_count = spec->n_stop_before,
@@ -25,8 +25,7 @@ static gboolean add_item(gpointer name, gpointer value, gpointer data)
                              .order_index = assignment->order_index,
                              .order_place = assignment->order_place,
                              .per_node = assignment->per_node};
-    g_array_append_val(data, item);
-    return FALSE;
+    g_array_append_val(items, item);
 }
 
 void manager_await_dependents(struct manager *manager, struct child *child)
@@ -50,11 +49,11 @@ void manager_review_order(struct manager *manager)
     /* In both cases, some of the dependents are not known to be stopping yet. */
     if (!manager->listed || (manager->leaving && !manager->stops_all)) return;
     g_autoptr(GArray) items = g_array_new(FALSE, FALSE, sizeof(struct stop_item));
-    g_tree_foreach(manager->children, add_item, items);
+    EACH_TREE_VALUE (const struct child, child, manager->children)
+        add_if_stopping(items, child);
     stop_order_resolve((void *)items->data, items->len);
     bool any_waits = false;
-    for (guint i = 0; i < items->len; i++) {
-        const struct stop_item *item = &g_array_index(items, struct stop_item, i);
+    EACH_ELEMENT (const struct stop_item, item, items) {
         struct child *child = g_tree_lookup(manager->children, item->name);
         if (child->dependents_ms != NO_DEADLINE || !child->assignment->stops_in_order) continue;
         if (item->waits_for != NULL) {

@@ -52,7 +52,8 @@ static bool step_exited(struct manager *manager, struct child *child,
 {
     if (child->ended_ms != 0) return manager_stale(error, event->name, "duplicate exit event");
     child->ended_ms = manager->now_ms;
-    if (event->exit.leftover_count > 0) child_record_leftovers(child, &event->exit);
+    if (event->exit.leftover_count > 0)
+        string_set(&child->leftover_names, event->exit.leftover_names);
     manager_enter(manager, child, LIFE_EXITED);
     if (child->state == CHILD_ENDING && child->leftover_names != NULL)
         manager_add_effect(manager, child, EFFECT_REPORT);
@@ -131,7 +132,7 @@ static void record_ending(struct manager *manager, struct child *child)
     if (left == NULL && spec_hooks(child->assignment->spec)->n_after_stop > 0)
         left = "its after_stop commands";
     child->ended_ms = manager->now_ms;
-    child_record_leftovers(child, &(struct child_exit){.leftover_names = left});
+    string_set(&child->leftover_names, left);
     manager_enter(manager, child, LIFE_EXITED);
     if (left != NULL) manager_record_and_report(manager, child);
 }
@@ -184,8 +185,7 @@ static void step_health(struct manager *manager, struct child *child, const char
         g_free(child->unready_why);
         child->unready_why = why != NULL ? g_strconcat("no longer ready: ", why, NULL) : NULL;
     } else if (child->state == CHILD_STARTING && child->executed) {
-        g_free(child->overdue_why);
-        child->overdue_why = g_strdup(why);
+        string_set(&child->overdue_why, why);
     } else {
         return;
     }

@@ -191,8 +191,7 @@ bool manager_follow_reload(struct manager *manager, struct child *child)
 static bool set_unready(struct child *child, const char *why)
 {
     if (g_strcmp0(child->reload->unready, why) == 0) return false;
-    g_free(child->reload->unready);
-    child->reload->unready = g_strdup(why);
+    string_set(&child->reload->unready, why);
     return true;
 }
 

@@ -2,7 +2,6 @@
  * that follow from that. */
 #include "agent/life/decide/manager_internal.h"
 #include "lib/model/spec/signals.h"
-#include "lib/model/spec/spec.h"
 
 #define ENDED_EPOCHS_MAX 16384u
 #define UNHEALTHY_STOP_MS 30000

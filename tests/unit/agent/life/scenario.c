@@ -19,7 +19,7 @@ struct scenario *scenario_before_list(void)
     struct scenario *s = g_new0(struct scenario, 1);
     s->manager = manager_new();
     s->text = g_string_new(NULL);
-    manager_effects_open(&s->effects);
+    s->effects = g_array_new(FALSE, FALSE, sizeof(struct manager_effect));
     return s;
 }
 
@@ -34,7 +34,7 @@ struct scenario *scenario_new(void)
 void scenario_free(struct scenario *s)
 {
     manager_free(s->manager);
-    manager_effects_close(&s->effects);
+    g_array_unref(s->effects);
     g_string_free(s->text, TRUE);
     g_free(s);
 }
@@ -105,13 +105,13 @@ static void describe(struct scenario *s, const struct manager_effect *effect)
 bool step(struct scenario *s, const struct manager_event *event)
 {
     g_autoptr(GError) error = NULL;
-    g_array_set_size(s->effects.items, 0);
+    g_array_set_size(s->effects, 0);
     bool accepted = manager_step(s->manager, s->now_ms, SCENARIO_WALL_MS + s->now_ms, event,
-                                 &s->effects, &error);
+                                 s->effects, &error);
     ck_assert(accepted == (error == NULL));
-    if (!accepted) ck_assert_uint_eq(s->effects.items->len, 0);
-    for (guint i = 0; i < s->effects.items->len; i++)
-        describe(s, &g_array_index(s->effects.items, struct manager_effect, i));
+    if (!accepted) ck_assert_uint_eq(s->effects->len, 0);
+    for (guint i = 0; i < s->effects->len; i++)
+        describe(s, &g_array_index(s->effects, struct manager_effect, i));
     return accepted;
 }
 

@@ -18,7 +18,7 @@
 
 struct scenario {
     struct manager *manager;
-    struct manager_effects effects;
+    GArray *effects;
     GString *text;
     uint64_t now_ms;
     uint64_t index;

@@ -28,12 +28,9 @@ static void carry_out(const char *const *wanted, bool whole)
         assignments[response.n_assignments] = assignment;
     }
     response.assignments = assignments;
-    struct assignment_events batch;
-    assignment_events_open(&batch);
-    assignment_events_from_assignments(&batch, s->manager, &response, whole);
-    for (guint i = 0; i < batch.events->len; i++)
-        step(s, &g_array_index(batch.events, struct manager_event, i));
-    assignment_events_close(&batch);
+    g_autoptr(GArray) events = assignment_events_from_assignments(s->manager, &response, whole);
+    for (guint i = 0; i < events->len; i++)
+        step(s, &g_array_index(events, struct manager_event, i));
     for (size_t i = 0; i < response.n_assignments; i++)
         brood__assignment__free_unpacked(assignments[i], NULL);
 }
@@ -102,13 +99,10 @@ START_TEST(registration_disowns_the_children_on_the_kill_list)
     gone.epoch = 3;
     response.kill = kill;
     response.n_kill = 1;
-    struct assignment_events batch;
-    assignment_events_open(&batch);
-    assignment_events_from_registration(&batch, &response);
-    ck_assert_uint_eq(batch.events->len, 1);
-    step(s, &g_array_index(batch.events, struct manager_event, 0));
+    g_autoptr(GArray) events = assignment_events_from_registration(&response);
+    ck_assert_uint_eq(events->len, 1);
+    step(s, &g_array_index(events, struct manager_event, 0));
     expect(s, "forget a; kill a");
-    assignment_events_close(&batch);
 }
 END_TEST
 
@@ -123,13 +117,10 @@ START_TEST(a_conflicting_child_is_not_disowned_before_its_handoff)
     older.epoch = 3;
     response.conflict = conflict;
     response.n_conflict = 1;
-    struct assignment_events batch;
-    assignment_events_open(&batch);
-    assignment_events_from_registration(&batch, &response);
-    ck_assert_uint_eq(batch.events->len, 1);
-    step(s, &g_array_index(batch.events, struct manager_event, 0));
+    g_autoptr(GArray) events = assignment_events_from_registration(&response);
+    ck_assert_uint_eq(events->len, 1);
+    step(s, &g_array_index(events, struct manager_event, 0));
     expect(s, "tell a");
-    assignment_events_close(&batch);
     carry_out(WANTED("b"), true), expect(s, "start b 1.1; report b starting");
     carry_out(WANTED("a epoch=9"), true);
     expect(s, "forget a; kill a; forget b; kill b");
@@ -143,11 +134,8 @@ START_TEST(assignments_without_a_name_are_skipped)
     Brood__Assignments response = BROOD__ASSIGNMENTS__INIT;
     response.assignments = assignments;
     response.n_assignments = 1;
-    struct assignment_events batch;
-    assignment_events_open(&batch);
-    assignment_events_from_assignments(&batch, s->manager, &response, true);
-    ck_assert_uint_eq(batch.events->len, 0);
-    assignment_events_close(&batch);
+    g_autoptr(GArray) events = assignment_events_from_assignments(s->manager, &response, true);
+    ck_assert_uint_eq(events->len, 0);
 }
 END_TEST
 

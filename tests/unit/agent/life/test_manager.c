@@ -476,7 +476,7 @@ START_TEST(a_step_among_thousands_of_children_affects_only_its_own)
         g_autofree char *name = g_strdup_printf("c%d initial=500", i);
         want_up(s, name);
     }
-    ck_assert_uint_eq(s->effects.items->len, 2);
+    ck_assert_uint_eq(s->effects->len, 2);
     ck_assert_uint_eq(manager_count(s->manager), 2000);
     exited(s, "c7", 1), exited(s, "c7", 1), exited(s, "c1999", 1), exited(s, "c1999", 1);
     g_string_truncate(s->text, 0);

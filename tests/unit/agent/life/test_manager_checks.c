@@ -252,8 +252,8 @@ END_TEST
 static unsigned count_check_effects(void)
 {
     unsigned count = 0;
-    for (guint i = 0; i < s->effects.items->len; i++)
-        count += g_array_index(s->effects.items, struct manager_effect, i).kind == EFFECT_CHECK;
+    for (guint i = 0; i < s->effects->len; i++)
+        count += g_array_index(s->effects, struct manager_effect, i).kind == EFFECT_CHECK;
     return count;
 }
 

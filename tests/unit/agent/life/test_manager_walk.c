@@ -61,7 +61,7 @@ static void check_start(struct place *place, const struct manager_effect *effect
 
 static void check_effects(struct walk *walk)
 {
-    GArray *items = walk->s->effects.items;
+    GArray *items = walk->s->effects;
     for (guint i = 0; i < items->len; i++) {
         const struct manager_effect *effect = &g_array_index(items, struct manager_effect, i);
         struct place *place = place_of(walk, effect->name);
