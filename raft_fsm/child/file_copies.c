@@ -88,6 +88,7 @@ void copy_begin_assignment(struct state *state, struct child_record *next)
     bool has_files_here = g_strcmp0(child_files_on(next), next->node) == 0;
     bool keeps_unsaved = has_files_here && child_has_unsaved_files(next) && !is_rebind;
     bool needs_copy = spec->saved || (spec->bound && saved_files_has_versions(next->files));
+    /* The error ends first: no epoch may be issued to a copy of which only an error is left. */
     if (!spec->saved || !keeps_unsaved) child_change_copy(next, COPY_ERROR_ENDED, 0, NULL);
     if (is_rebind || !has_valid_copy(state, next)) child_change_copy(next, COPY_REVOKED, 0, NULL);
     if (!has_files_here || (needs_copy && !keeps_unsaved))

@@ -48,7 +48,7 @@ void era_become_copy(struct state *state, const Brood__BeginEra__Copy *copy);
 /* Stops every workload, as a request for all applications would. */
 void workloads_stop_all(struct state *state);
 
-/* ---- workers.c */
+/* ---- key_requests.c */
 /* Checks that the request's key, which does not exist, may be created with its parameters. */
 bool check_key_creation(const struct state *state, const Brood__KeyRequest *command,
                         struct fault *fault);

@@ -849,7 +849,7 @@ static bool may_request_child(struct auth_context *auth, const Brood__Command *c
     return may_give_parameters(auth, request->name, PARAMETERS_OF(request));
 }
 
-static bool may_request_worker(struct auth_context *auth, const Brood__Command *command)
+static bool may_request_key(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__KeyRequest *request = command->key_request;
     Brood__Rule__Right right =
@@ -965,7 +965,7 @@ const struct permission permit_report = {.user = is_admin, .node = reporting_nod
 const struct permission permit_review_files = {.user = is_admin, .node = sweeping_node};
 const struct permission permit_revoke_token = {.user = may_revoke, .restricts_admins = true};
 const struct permission permit_workload_request = {.user = may_request};
-const struct permission permit_key_request = {.user = may_request_worker};
+const struct permission permit_key_request = {.user = may_request_key};
 
 /* The role must match in both directions, so that an operator who wants a server does not get only
  * a node. */

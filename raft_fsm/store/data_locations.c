@@ -288,11 +288,12 @@ static const char *storage_warning(const struct child_record *child,
     return is_known ? status->runner->storage_warning : child->assigned->storage_warning;
 }
 
-/* Files that are being saved are not tied to the node. Nor are those of a removed process whose
- * successor has inherited a copy on another node. */
-static bool keeps_unsaved_files(const struct child_record *child, const Brood__ChildStatus *status)
+/* Whether the reports of this assignment say if the copy has unsaved files. They do not while its
+ * files are being saved, nor for a removed process whose successor has inherited a copy elsewhere.
+ */
+static bool reports_unsaved_files(const struct child_record *child)
 {
-    return status->keeps_files && child->assigned->saves_release == 0 &&
+    return child->assigned->saves_release == 0 &&
            strcmp(child_copy_on(child) ?: child->node, child->node) == 0;
 }
 
@@ -300,8 +301,8 @@ bool data_has_changes(const struct child_record *child, const Brood__ChildStatus
 {
     if (g_strcmp0(storage_warning(child, status), child->assigned->storage_warning) != 0)
         return true;
-    return has_new_marks(child, status) ||
-           (keeps_unsaved_files(child, status) && !copy_has_files(child->rare->copy_state));
+    return has_new_marks(child, status) || (status->keeps_files && reports_unsaved_files(child) &&
+                                            !copy_has_files(child->rare->copy_state));
 }
 
 void data_apply_status(struct child_record *next, const Brood__ChildStatus *status)
@@ -311,9 +312,9 @@ void data_apply_status(struct child_record *next, const Brood__ChildStatus *stat
     g_autofree char *warning = g_strdup(storage_warning(next, status));
     string_set(&next->assigned->storage_warning, warning);
     if (data != NULL && status->has_started_at) data->provisional = false;
-    if (keeps_unsaved_files(next, status)) child_change_copy(next, COPY_FILES_KEPT, 0, NULL);
-    else if (next->assigned->saves_release == 0 && status->ended)
-        child_change_copy(next, COPY_FILES_GONE, 0, NULL);
+    if (!reports_unsaved_files(next)) return;
+    if (status->keeps_files) child_change_copy(next, COPY_FILES_KEPT, 0, NULL);
+    else if (status->ended) child_change_copy(next, COPY_FILES_GONE, 0, NULL);
 }
 
 /* A start time alone does not prove that: an agent may die before it records one. */

@@ -152,6 +152,12 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     return is_needed ? message_copy(&kept.base) : NULL;
 }
 
+static const char *last_node(const struct child_record *worker)
+{
+    if (worker->rare->copy_on != NULL) return worker->rare->copy_on;
+    return worker->node != NULL ? worker->node : worker->previous_node;
+}
+
 void sleeper_store(struct state *state, const struct child_record *worker)
 {
     struct key_record *key = key_record_new(worker->name);
@@ -171,7 +177,7 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     key->stored = stored_state_ref(worker->stored);
     key->files = saved_files_ref(worker->files);
     key->wake_at_ms = sleeper_wake_at_ms(state, worker->stored);
-    key->node = string_cache_get(state->strings, worker->rare->copy_on ?: worker->node ?: worker->previous_node);
+    key->node = string_cache_get(state->strings, last_node(worker));
     key->rare = lasting_rare_fields(state, worker);
     key_take_copy(key, child_file_copy(worker));
     if (worker->rare->data != NULL) {

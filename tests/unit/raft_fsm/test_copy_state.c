@@ -1,5 +1,6 @@
 /* Every event in every state of a copy, for the record of a child and that of a key. */
 #include "raft_fsm/store/copy_state.h"
+#include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/key_table.h"
 #include "raft_fsm/store/state_internal.h"
@@ -128,6 +129,19 @@ START_TEST(files_that_are_kept_do_not_move_an_issued_copy)
 }
 END_TEST
 
+/* A removed process on n1 ends, after its successor has inherited unsaved files on n2. */
+START_TEST(the_end_of_a_process_elsewhere_does_not_change_the_copy)
+{
+    child_take_copy(child, (struct file_copy){FILE_COPY(STRANDED), 7, "n2", "full"});
+    Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
+    status.ended = true;
+    status.keeps_files = _i;
+    data_apply_status(child, &status);
+    ck_assert_int_eq(child->rare->copy_state, FILE_COPY(STRANDED));
+    ck_assert_str_eq(child_files_on(child), "n2");
+}
+END_TEST
+
 Suite *suite_copy_state(void)
 {
     Suite *suite = suite_create("copy_state");
@@ -137,6 +151,7 @@ Suite *suite_copy_state(void)
                         STATES * COPY_EVENTS);
     tcase_add_loop_test(tests, a_field_that_contradicts_the_state_breaks_the_invariant, 0, STATES);
     tcase_add_test(tests, files_that_are_kept_do_not_move_an_issued_copy);
+    tcase_add_loop_test(tests, the_end_of_a_process_elsewhere_does_not_change_the_copy, 0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }
