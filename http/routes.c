@@ -61,9 +61,9 @@ static const struct route rows[] = {
     ROUTE(GET, NAME "/members", READ, CHILD, names_members, .interest = name_members_interest,
           .parameters = {PAGES}),
     ROUTE(POST, NAME "/check", READ, CHILD, names_check),
-    ROUTE_AT(HERE, POST, NAME "/messages", CALL, CHILD, names_send, DELIVERS,
+    ROUTE_AT(HERE, POST, NAME "/messages", CALL, CHILD, names_message, DELIVERS,
              .parameters = {"timeout_ms"}),
-    ROUTE_AT(HERE, POST, NAME "/call", CALL, CHILD, names_send, AWAITS_REPLY,
+    ROUTE_AT(HERE, POST, NAME "/call", CALL, CHILD, names_message, AWAITS_REPLY,
              .parameters = {"timeout_ms"}),
 
     ROUTE(GET, "/v1/children", READ, EACH, children_list, .interest = children_interest,
@@ -140,9 +140,9 @@ static const struct route rows[] = {
     ROUTE(GET, WORKER "/state", OPERATE, CHILD, states_get, .parameters = {MIN_INDEX}),
     ROUTE(PUT, WORKER "/state", OPERATE, CHILD, states_put, .parameters = {"timeout_ms"}),
     ROUTE(DELETE, WORKER "/state", OPERATE, CHILD, states_delete, .parameters = {"timeout_ms"}),
-    ROUTE_AT(HERE, POST, WORKER "/messages", CALL, CHILD, workers_send, DELIVERS,
+    ROUTE_AT(HERE, POST, WORKER "/messages", CALL, CHILD, workers_message, DELIVERS,
              .parameters = {"timeout_ms"}),
-    ROUTE_AT(HERE, POST, WORKER "/call", CALL, CHILD, workers_send, AWAITS_REPLY,
+    ROUTE_AT(HERE, POST, WORKER "/call", CALL, CHILD, workers_message, AWAITS_REPLY,
              .parameters = {"timeout_ms"}),
 
     ROUTE(GET, "/v1/supervisors", READ, EACH, supervisors_list, WATCHES(SUPERVISORS),
@@ -161,9 +161,9 @@ static const struct route rows[] = {
     ROUTE(PUT, GROUP "/members/{name}", DEPLOY, EACH, groups_change),
     ROUTE(DELETE, GROUP "/members/{name}", DEPLOY, EACH, groups_change),
 
-    ROUTE_AT(HERE, POST, GROUP "/messages", CALL, GROUP, groups_send, DELIVERS,
+    ROUTE_AT(HERE, POST, GROUP "/messages", CALL, GROUP, groups_message, DELIVERS,
              .parameters = {"timeout_ms"}),
-    ROUTE_AT(HERE, POST, GROUP "/call", CALL, GROUP, groups_send, AWAITS_REPLY,
+    ROUTE_AT(HERE, POST, GROUP "/call", CALL, GROUP, groups_message, AWAITS_REPLY,
              .parameters = {"timeout_ms"}),
 
     ROUTE(POST, "/v1/applications/{name}/start", OPERATE, EACH, ON_APPLICATION(START),

@@ -27,7 +27,7 @@ route_interest services_interest, service_interest;
 /* Responds with 404, and says so if the name is a child's. */
 void services_respond_not_found(struct request *request, const char *name);
 /* workers.c */
-route_handler workers_put, workers_delete, workers_send;
+route_handler workers_put, workers_delete, workers_message;
 /* Like messages_deliver, for the worker with this key, which is created or woken if necessary. The
  * caller has authorized the request. Copies both strings. */
 void workers_deliver(struct request *request, const char *service, const char *key);
@@ -49,11 +49,11 @@ route_handler states_get, states_put, states_delete;
 route_handler files_get, files_put;
 bool files_receive(struct request *request, struct fault *fault);
 /* names.c */
-route_handler names_get, names_check, names_put, names_delete, names_send;
+route_handler names_get, names_check, names_put, names_delete, names_message;
 /* Responds with 404 for the name in the path, and says so if it is a service's. */
 void names_respond_not_found(struct request *request);
 /* messages.c */
-route_handler groups_send;
+route_handler groups_message;
 /* manifests.c */
 route_handler manifests_apply;
 /* applications.c */

@@ -636,7 +636,7 @@ void messages_deliver(struct request *request, const struct message_target *targ
     begin(request, false, target);
 }
 
-void groups_send(struct request *request)
+void groups_message(struct request *request)
 {
     begin(request, true, &(struct message_target){.name = request->arguments[0]});
 }

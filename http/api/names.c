@@ -153,7 +153,7 @@ void names_delete(struct request *request)
     request_write(request, COMMAND(DELETE_NAME, .delete_name = &command), response_deleted);
 }
 
-void names_send(struct request *request)
+void names_message(struct request *request)
 {
     const char *name = request->arguments[0];
     g_autofree char *service = key_name_service(name);

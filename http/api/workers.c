@@ -383,7 +383,7 @@ void workers_deliver(struct request *request, const char *service, const char *k
                                                        .free_data = waking_free});
 }
 
-void workers_send(struct request *request)
+void workers_message(struct request *request)
 {
     if (request_flag(request, "stale", &request->stale))
         workers_deliver(request, request->arguments[0], request->arguments[1]);

@@ -289,13 +289,12 @@ bool response_diagnostics(struct request *request, const GArray *diagnostics)
 bool response_problem(struct request *request, enum fault_code code, const char *field,
                       const char *format, ...)
 {
-    struct fault fault = {.code = code};
     va_list arguments;
-
-    g_strlcpy(fault.field, field, sizeof fault.field);
     va_start(arguments, format);
-    g_vsnprintf(fault.detail, sizeof fault.detail, format, arguments);
+    g_autofree char *detail = g_strdup_vprintf(format, arguments);
     va_end(arguments);
+    struct fault fault;
+    fault_set(&fault, code, field, "%s", detail);
     return response_fault(request, &fault);
 }
 

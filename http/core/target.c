@@ -17,7 +17,7 @@ static bool decode(char *text, bool plus_is_space)
     return g_utf8_validate(text, -1, NULL);
 }
 
-/* Whether the next segment is a key, or can be the name of a key or have the form KIND/NAME. */
+/* Whether the next segment is a key, or can have the form SERVICE/KEY or KIND/NAME. */
 static bool may_have_slash(const struct target *target)
 {
     static const char *const collections[] = {"children", "names", "services", "members", "data",

@@ -15,7 +15,7 @@
  * that count from it. A member has the line of its key. */
 cJSON *yaml_parse_source(const char *text, size_t size, int first_line, GError **error);
 
-/* Like yaml_parse, for the files of other programs, which may give unquoted scalars a
+/* Like yaml_parse_source, for the files of other programs, which may give unquoted scalars a
  * meaning of their own: `plain` returns a new value for each. It may be NULL. */
 typedef cJSON *yaml_plain_function(const char *text, void *data);
 cJSON *yaml_parse_foreign(const char *text, yaml_plain_function *plain, void *data, GError **error);
