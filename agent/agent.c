@@ -197,8 +197,15 @@ static bool check_warden(GError **error)
     return error_set(error, ERROR_DISCONNECTED, "the warden has exited");
 }
 
-static bool write_pid(struct agent *agent, GError **error)
+static bool open_store(struct agent *agent, GError **error)
 {
+    if (!check_warden(error)) return false;
+    agent->store = store_open(agent->options->data_dir, agent->options->secret_keys, error);
+    if (agent->store == NULL) return false;
+    if (store_identity(agent->store)->was_copied)
+        g_warning(
+            "the data directory was copied or restored, so the agent has a new identity id=%s",
+            store_identity(agent->store)->id);
     agent->pid_file = agent->options->pid_file != NULL
                           ? g_strdup(agent->options->pid_file)
                           : g_build_filename(agent->options->data_dir, "agent.pid", NULL);
@@ -248,8 +255,7 @@ static bool open_session(struct agent *agent, GError **error)
         .failed = on_request_failed,
     };
     agent->session = session_open(&agent->loop, servers, agent->options->tls, agent->options->name,
-                                  WARDEN_LEASE_FD, agent->reports,
-                                  states_report_writes(agent->states), &hooks, error);
+                                  WARDEN_LEASE_FD, agent->reports, &hooks, error);
     if (agent->session == NULL) return false;
     agent->cluster = home_cluster_new(&agent->loop, agent->session, agent->options->data_dir,
                                       store_identity(agent->store));
@@ -263,25 +269,6 @@ static struct manager_watched watched_child(const char *name, void *data)
 {
     struct agent *agent = data;
     return manager_watched(agent->manager, name);
-}
-
-static void report_states(void *data)
-{
-    const struct agent *agent = data;
-    session_report(agent->session, 0);
-}
-
-static uint64_t cluster_date_ms(void *data)
-{
-    const struct agent *agent = data;
-    return session_date_ms(agent->session);
-}
-
-static void save_files(const char *name, uint64_t epoch, saves_done *done, void *done_data,
-                       void *data)
-{
-    const struct agent *agent = data;
-    saves_commit_now(agent->saves, name, epoch, done, done_data);
 }
 
 static bool has_lost_state(const char *name, void *data)
@@ -317,43 +304,51 @@ static void report_again(const char *name, void *data)
     if (!agent->warden.is_lost) agent_report(name, agent);
 }
 
-static void open_channels(struct agent *agent)
+static void open_exposure(struct agent *agent)
 {
-    struct states_hooks hooks = {.data = agent,
-                                 .report = report_states,
-                                 .date_ms = cluster_date_ms,
-                                 .feed = agent_feed,
-                                 .report_child = report_again,
-                                 .save_files = save_files};
-    agent->channels = channels_open(&agent->loop);
-    agent->states = states_open(&agent->loop, agent->channels, agent->manager, &hooks);
-    agent->eviction = eviction_open(&agent->loop, agent->manager,
-                                    &(struct eviction_hooks){agent, alarm_progress, begin_sleep});
-    agent->exposure =
-        exposure_open(&(struct exposure_options){.loop = &agent->loop,
-                                                 .manager = agent->manager,
-                                                 .requires_tickets = agent->options->tls != NULL,
-                                                 .data = agent,
-                                                 .used = record_use,
-                                                 .may_have_streams = await_proxy,
-                                                 .leaves_port_open = leaves_port_open,
-                                                 .has_lost_state = has_lost_state,
-                                                 .await_output = await_output});
+    struct exposure_options options = {.loop = &agent->loop,
+                                       .manager = agent->manager,
+                                       .requires_tickets = agent->options->tls != NULL,
+                                       .data = agent,
+                                       .used = record_use,
+                                       .may_have_streams = await_proxy,
+                                       .leaves_port_open = leaves_port_open,
+                                       .has_lost_state = has_lost_state,
+                                       .await_output = await_output};
+    agent->exposure = exposure_open(&options);
     agent->port_filter = port_filter_new();
-    agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->manager,
-                                    agent_feed, agent);
+}
+
+static void open_launch(struct agent *agent)
+{
+    const struct agent_options *options = agent->options;
+    notify_path_remove_stale();
+    agent->launch = launch_new(options->name, options->data_dir, options->runtime_dir,
+                               options->ports, options->tls != NULL);
+    launch_provide_libraries(agent->launch);
+    if (options->warden_argv != NULL) runner_request_locate(options->warden_argv[0]);
+    struct cleanups_hooks hooks = {.data = agent, .begun = agent_feed, .ended = agent_on_cleaned};
+    agent->cleanups = cleanups_open(&agent->loop, agent->store, agent->logs, &hooks);
+}
+
+static bool open_messages(struct agent *agent, GError **error)
+{
+    uv_loop_t *loop = &agent->loop;
+    struct states_hooks hooks = {.data = agent, .feed = agent_feed, .report_child = report_again};
+    agent->channels = channels_open(loop);
+    agent->states =
+        states_open(loop, agent->channels, agent->manager, agent->session, agent->saves, &hooks);
+    agent->handoffs =
+        handoffs_open(loop, agent->channels, agent->states, agent->manager, agent_feed, agent);
+    agent->outbound = outbound_open(loop, agent->options->name, agent->options->tls, agent->session,
+                                    agent->channels, agent->states, error);
+    return agent->outbound != NULL;
 }
 
 static void record_exceeded_limit(const char *name, const char *text, void *data)
 {
     const struct agent *agent = data;
     exceeded_limits_record(agent->exceeded_limits, name, text);
-}
-
-static void open_isolation(struct agent *agent)
-{
-    agent->isolation = node_isolation_open(&agent->loop, agent->options->data_dir);
-    agent->exceeded_limits = exceeded_limits_open(&agent->loop, report_again, agent);
 }
 
 static void open_checks(struct agent *agent)
@@ -364,46 +359,21 @@ static void open_checks(struct agent *agent)
                                        .leaves_port_open = leaves_port_open,
                                        .exceeded_limit = record_exceeded_limit};
     agent->checks = child_checks_open(&agent->loop, &agent->warden, agent->launch, &hooks);
-    agent->freezes = freezes_new(&agent->warden, agent->checks);
-    agent->idle = idle_new(agent->manager, agent->eviction, agent->checks);
-}
-
-static void open_cleanups(struct agent *agent)
-{
-    struct cleanups_hooks hooks = {.data = agent, .begun = agent_feed, .ended = agent_on_cleaned};
-    agent->cleanups = cleanups_open(&agent->loop, agent->store, agent->logs, &hooks);
-}
-
-static void report_findings(const Brood__ProcessFindings *findings, void *data)
-{
-    const struct agent *agent = data;
-    renewer_set_findings(session_renewer(agent->session), findings);
-}
-
-static void open_usage(struct agent *agent)
-{
-    const struct process_watch_hooks hooks = {
-        .data = agent, .child_changed = agent_report, .findings = report_findings};
-    agent->usage = usage_open(&agent->loop, agent->options->name, agent->manager);
-    agent->process_watch = process_watch_open(&agent->loop, agent->manager, &hooks);
-}
-
-static char **blob_urls(void *data)
-{
-    const struct agent *agent = data;
-    g_autofree char *path = g_strdup_printf("/v1/agents/%s/blobs/", agent->options->name);
-    return session_urls(agent->session, path);
 }
 
 static void open_artifacts(struct agent *agent)
 {
-    struct artifact_refs_hooks hooks = {
-        .data = agent, .blob_urls = blob_urls, .prefetched = agent_report};
     const struct agent_options *options = agent->options;
-    struct artifact_cache_options cache = {options->data_dir, options->unpacker,
-                                           .bytes_max = options->artifact_cache_bytes};
-    agent->artifacts =
-        artifact_refs_open(&agent->loop, cache, options->tls, agent->manager, &hooks);
+    struct artifact_refs_options artifacts = {
+        .loop = &agent->loop,
+        .manager = agent->manager,
+        .session = agent->session,
+        .node = options->name,
+        .tls = options->tls,
+        .cache = {options->data_dir, options->unpacker, .bytes_max = options->artifact_cache_bytes},
+        .data = agent,
+        .prefetched = agent_report};
+    agent->artifacts = artifact_refs_open(artifacts);
 }
 
 /* Returns "" until the warden has listed its processes, because the records may be outdated. */
@@ -513,6 +483,7 @@ static bool open_files(struct agent *agent, GError **error)
                                            .may_be_on_node = may_be_on_node,
                                            .is_in_use = is_being_saved,
                                            .removed = on_directories_removed});
+    agent->freezes = freezes_new(&agent->warden, agent->checks);
     struct saves_options saves = {.loop = &agent->loop,
                                   .manager = agent->manager,
                                   .warden = &agent->warden,
@@ -578,55 +549,48 @@ static void open_leave(struct agent *agent)
     leave_open(&agent->leave, options);
 }
 
-/* Each part depends on those before it. After a failure, agent_close closes what was opened. */
+/* Each feature is opened after those that it uses. After a failure, agent_close closes what was
+ * opened. */
 bool agent_open(struct agent *agent, const struct agent_options *options, GError **error)
 {
-    g_autofree char *logs_dir = g_build_filename(options->data_dir, "logs", NULL);
+    uv_loop_t *loop = &agent->loop;
     agent->options = options;
-    deadline_open(&agent->timer, &agent->loop, on_deadline, agent);
-    deadline_open(&agent->measurement.next, &agent->loop, begin_measurement, agent);
-    stop_signal_open(&agent->loop, leave_on_signal, &agent->leave);
+    deadline_open(&agent->timer, loop, on_deadline, agent);
+    deadline_open(&agent->measurement.next, loop, begin_measurement, agent);
+    stop_signal_open(loop, leave_on_signal, &agent->leave);
     agent->effects = g_array_new(FALSE, FALSE, sizeof(struct manager_effect));
     agent->manager = manager_new();
     manager_set_queries(agent->manager,
                         &(struct manager_queries){query_calls, query_use, warden_has_read, agent});
     agent->reports = reports_new();
-    agent->data_watch =
-        data_watch_open(&agent->loop, options->data_dir, agent->manager, on_files_found, agent);
-    open_usage(agent);
-    open_isolation(agent);
-    notify_path_remove_stale();
-    agent->launch = launch_new(options->name, options->data_dir, options->runtime_dir,
-                               options->ports, options->tls != NULL);
-    if (options->warden_argv != NULL) runner_request_locate(options->warden_argv[0]);
-    agent->execs = exec_sessions_open(&agent->loop, agent->manager, &agent->warden, agent->launch,
-                                      record_use, agent);
-    open_channels(agent);
-    open_checks(agent);
-    open_artifacts(agent);
-    if (!check_warden(error)) return false;
-    agent->store = store_open(options->data_dir, options->secret_keys, error);
-    if (agent->store == NULL) return false;
-    if (store_identity(agent->store)->was_copied) {
-        g_warning(
-            "the data directory was copied or restored, so the agent has a new identity id=%s",
-            store_identity(agent->store)->id);
-    }
-    if (!write_pid(agent, error)) return false;
-    launch_provide_libraries(agent->launch);
-    if (!agent_recall(agent, error)) return false;
-    agent->logs = logs_open(&agent->loop, logs_dir, options->logs, error);
+    if (!open_store(agent, error)) return false;
+    g_autofree char *logs_dir = g_build_filename(options->data_dir, "logs", NULL);
+    agent->logs = logs_open(loop, logs_dir, options->logs, error);
     if (agent->logs == NULL) return false;
     logs_on_exceeded_limit(agent->logs, record_exceeded_limit, agent);
-    open_cleanups(agent);
     if (!open_session(agent, error)) return false;
+    agent->isolation = node_isolation_open(loop, options->data_dir);
+    agent->exceeded_limits = exceeded_limits_open(loop, report_again, agent);
+    agent->data_watch =
+        data_watch_open(loop, options->data_dir, agent->manager, on_files_found, agent);
+    open_artifacts(agent);
+    open_exposure(agent);
+    open_launch(agent);
+    agent->execs =
+        exec_sessions_open(loop, agent->manager, &agent->warden, agent->launch, record_use, agent);
+    agent->usage = usage_open(loop, options->name, agent->manager);
+    agent->process_watch =
+        process_watch_open(loop, agent->manager, agent->session, agent_report, agent);
+    open_checks(agent);
+    agent->eviction = eviction_open(loop, agent->manager,
+                                    &(struct eviction_hooks){agent, alarm_progress, begin_sleep});
+    agent->idle = idle_new(agent->manager, agent->eviction, agent->checks);
+    if (!agent_recall(agent, error)) return false;
     if (!open_files(agent, error)) return false;
+    if (!open_messages(agent, error)) return false;
     if (!open_http(agent, error)) return false;
-    agent->api_files = api_files_open(&agent->loop, options->runtime_dir, options->tls,
-                                      agent->session, agent->manager);
-    agent->outbound = outbound_open(&agent->loop, options->name, options->tls, agent->session,
-                                    agent->channels, agent->states, error);
-    if (agent->outbound == NULL) return false;
+    agent->api_files =
+        api_files_open(loop, options->runtime_dir, options->tls, agent->session, agent->manager);
     open_starts(agent);
     open_leave(agent);
     open_status(agent);

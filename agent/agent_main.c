@@ -2,6 +2,7 @@
 #include "agent/agent_internal.h"
 #include "agent/life/leftovers.h"
 #include "lib/base/clock.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/descriptor_table.h"
 #include "lib/base/heap_trim.h"
 #include "lib/base/log/log.h"
@@ -65,7 +66,7 @@ static void keep_lease(struct agent *agent)
 
 void agent_outlive_warden(struct agent *agent)
 {
-    int lock = acquire_warden_lock(agent->options->data_dir);
+    autoclose int lock = acquire_warden_lock(agent->options->data_dir);
     if (lock < 0 && errno == EWOULDBLOCK) {
         /* Another warden was started while this agent was paused, and owns the processes now. */
         g_warning("not killing leftover processes: the data directory belongs to another warden");
@@ -74,7 +75,6 @@ void agent_outlive_warden(struct agent *agent)
     if (agent->leave.state < LEAVE_HANDING_OVER) keep_lease(agent);
     if (!leftovers_kill(&agent->warden, agent->manager))
         g_warning("cannot kill some processes left by the previous warden");
-    if (lock >= 0) close(lock);
 }
 
 int agent_main(const struct agent_options *options)

@@ -26,11 +26,7 @@ struct need {
 };
 
 struct artifact_refs {
-    uv_loop_t *loop;
-    struct artifact_cache_options options;
-    struct tls_watch *tls;
-    const struct manager *manager;
-    struct artifact_refs_hooks hooks;
+    struct artifact_refs_options options;
     struct artifact_cache *cache; /* NULL until a child has artifacts */
     GHashTable *children;         /* name → struct need */
     GTree *due;                   /* the struct need that have a due time, by that time */
@@ -91,8 +87,9 @@ static struct artifact_wait *fetch(struct artifact_refs *refs, Brood__Artifact *
     request->artifacts = g_ptr_array_new_with_free_func(message_free);
     for (size_t i = 0; i < count; i++)
         g_ptr_array_add(request->artifacts, message_copy(&artifacts[i]->base));
-    request->blob_urls = refs->hooks.blob_urls(refs->hooks.data);
-    request->credentials.tls = refs->tls;
+    g_autofree char *path = g_strdup_printf("/v1/agents/%s/blobs/", refs->options.node);
+    request->blob_urls = session_urls(refs->options.session, path);
+    request->credentials.tls = refs->options.tls;
     return artifact_cache_fetch(refs->cache, request, done, data);
 }
 
@@ -106,12 +103,13 @@ static void on_prefetched(const GError *error, void *data)
     string_set(&need->error_text, error_text);
     need->retry_ms = CLAMP(2 * need->retry_ms, RETRY_FIRST_MS, RETRY_LAST_MS);
     if (error != NULL) set_due(need, clock_boot_ms() + need->retry_ms);
-    if (changed) need->refs->hooks.prefetched(need->name, need->refs->hooks.data);
+    if (changed) need->refs->options.prefetched(need->name, need->refs->options.data);
 }
 
 static void prefetch(struct need *need)
 {
-    const Brood__Assignment *assignment = manager_assignment(need->refs->manager, need->name);
+    const Brood__Assignment *assignment =
+        manager_assignment(need->refs->options.manager, need->name);
     set_due(need, NEVER);
     if (assignment != NULL && assignment->n_fetch > 0)
         need->wait = fetch(need->refs, assignment->fetch, assignment->n_fetch, on_prefetched, need);
@@ -138,9 +136,15 @@ static void list_needed(GHashTable *folders, void *data)
             g_hash_table_add(folders, folder);
 }
 
+static void open_cache(struct artifact_refs *refs)
+{
+    if (refs->cache == NULL)
+        refs->cache = artifact_cache_open(refs->options.loop, &refs->options.cache);
+}
+
 static struct need *need_add(struct artifact_refs *refs, const char *name)
 {
-    if (refs->cache == NULL) refs->cache = artifact_cache_open(refs->loop, &refs->options);
+    open_cache(refs);
     struct need *need = g_new(struct need, 1);
     *need = (struct need){.refs = refs, .name = g_strdup(name), .due_ms = NEVER};
     need->folders = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -166,7 +170,7 @@ static void record_folders(struct need *need, const Brood__Assignment *assignmen
 
 void artifact_refs_update(struct artifact_refs *refs, const char *name)
 {
-    const Brood__Assignment *assignment = manager_assignment(refs->manager, name);
+    const Brood__Assignment *assignment = manager_assignment(refs->options.manager, name);
     struct need *need = need_of(refs, name);
     if (assignment == NULL) {
         if (need == NULL) return;
@@ -189,7 +193,7 @@ void artifact_refs_update(struct artifact_refs *refs, const char *name)
 
 void artifact_refs_evict(struct artifact_refs *refs)
 {
-    if (refs->cache == NULL) refs->cache = artifact_cache_open(refs->loop, &refs->options);
+    open_cache(refs);
     artifact_cache_evict(refs->cache);
 }
 
@@ -210,23 +214,21 @@ void artifact_refs_show(const struct artifact_refs *refs, Brood__ChildStatus *st
     status->fetch_error = need->error_text;
 }
 
-struct artifact_refs *artifact_refs_open(uv_loop_t *loop, struct artifact_cache_options options,
-                                         struct tls_watch *tls, const struct manager *manager,
-                                         const struct artifact_refs_hooks *hooks)
+struct artifact_refs *artifact_refs_open(struct artifact_refs_options options)
 {
-    struct artifact_refs *refs = g_new(struct artifact_refs, 1);
-    *refs = (struct artifact_refs){
-        .loop = loop, .options = options, .tls = tls, .manager = manager, .hooks = *hooks};
-    refs->options.list_needed = list_needed;
-    refs->options.data = refs;
+    struct artifact_refs *refs = g_new0(struct artifact_refs, 1);
+    refs->options = options;
+    refs->options.cache.list_needed = list_needed;
+    refs->options.cache.data = refs;
     refs->due = g_tree_new(compare_due);
     refs->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, need_free);
-    deadline_open(&refs->timer, loop, on_timer, refs);
+    deadline_open(&refs->timer, options.loop, on_timer, refs);
     return refs;
 }
 
 void artifact_refs_close(struct artifact_refs *refs)
 {
+    if (refs == NULL) return;
     g_hash_table_unref(refs->children);
     g_tree_unref(refs->due);
     if (refs->cache != NULL) artifact_cache_close(refs->cache);

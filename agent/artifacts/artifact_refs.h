@@ -7,23 +7,24 @@
 
 #include "agent/artifacts/cache.h"
 #include "agent/life/decide/manager.h"
-#include "lib/tls/watch.h"
+#include "agent/session/session.h"
 
-struct artifact_refs_hooks {
+/* Borrowed until artifact_refs_close. */
+struct artifact_refs_options {
+    uv_loop_t *loop;
+    const struct manager *manager;
+    const struct session *session; /* its servers have the blobs */
+    const char *node;
+    struct tls_watch *tls;
+    struct artifact_cache_options cache; /* without `list_needed` */
     void *data;
-    /* Returns the value for artifact_request.blob_urls; the caller takes ownership. */
-    char **(*blob_urls)(void *data);
     /* The result of this child's prefetch has changed. Called from the loop. */
     void (*prefetched)(const char *name, void *data);
 };
 
-struct artifact_refs;
-/* Borrows `tls` and `manager`, and copies `hooks`. `options` needs no `list_needed`. The cache is
- * opened when the first child has artifacts. */
-struct artifact_refs *artifact_refs_open(uv_loop_t *loop, struct artifact_cache_options options,
-                                         struct tls_watch *tls, const struct manager *manager,
-                                         const struct artifact_refs_hooks *hooks);
-/* Freed by the loop's next turn. */
+/* The cache is opened when the first child has artifacts. */
+struct artifact_refs *artifact_refs_open(struct artifact_refs_options options);
+/* Freed by the loop's next turn. Accepts NULL. */
 void artifact_refs_close(struct artifact_refs *refs);
 
 /* Call it when the child's assignment is new, has changed, or is gone. */

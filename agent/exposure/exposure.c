@@ -547,6 +547,7 @@ void exposure_set_address(struct exposed_ports *exposure, const char *address)
 
 void exposure_close(struct exposed_ports *exposure)
 {
+    if (exposure == NULL) return;
     g_autoptr(GList) links = g_hash_table_get_keys(exposure->links);
     EACH_LINKED (struct proxy_link, link, links)
         end_link(link);

@@ -30,7 +30,7 @@ struct exposure_options {
 
 struct exposed_ports;
 struct exposed_ports *exposure_open(const struct exposure_options *options);
-/* Ends all links, but no tunnel. Freed by the loop. */
+/* Ends all links, but no tunnel. Freed by the loop. Accepts NULL. */
 void exposure_close(struct exposed_ports *exposure);
 
 /* Copies the host at which published ports are reached. */

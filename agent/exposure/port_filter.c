@@ -1,5 +1,6 @@
 #include "agent/exposure/port_filter.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/model/spec/expose.h"
 #include <arpa/inet.h>
 #include <errno.h>
@@ -119,10 +120,9 @@ static int load_program(enum bpf_attach_type hook, int map, uint64_t network)
 static uint64_t own_network(void)
 {
     uint64_t cookie = 0;
-    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    autoclose int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) return 0;
     getsockopt(fd, SOL_SOCKET, SO_NETNS_COOKIE, &cookie, &(socklen_t){sizeof cookie});
-    close(fd);
     return cookie;
 }
 
@@ -147,12 +147,11 @@ static bool attach_programs(int cgroup, int map)
 
 static void detach_programs(const char *path)
 {
-    int cgroup = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int cgroup = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (cgroup < 0) return;
     EACH_IN (const enum bpf_attach_type, hook, hooks, G_N_ELEMENTS(hooks))
         bpf(BPF_PROG_DETACH,
             &(union bpf_attr){.target_fd = (uint32_t)cgroup, .attach_type = *hook});
-    close(cgroup);
 }
 
 /* ---------------------------------------------------------------- the ports */
@@ -175,10 +174,10 @@ static void activate(struct port_filter *filter)
     filter->map = bpf(BPF_MAP_CREATE, &create);
     EACH_HASH_KEY (const void, port, filter->counts)
         write_entry(filter->map, GPOINTER_TO_UINT(port), true);
-    int cgroup = filter->map >= 0 ? open(filter->cgroup, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    autoclose int cgroup =
+        filter->map >= 0 ? open(filter->cgroup, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     bool is_attached = cgroup >= 0 && attach_programs(cgroup, filter->map);
     if (!is_attached) g_message("cannot confine exposed ports to loopback: %s", g_strerror(errno));
-    if (cgroup >= 0) close(cgroup);
     filter->state = is_attached ? FILTER_ACTIVE : FILTER_UNAVAILABLE;
 }
 
@@ -236,6 +235,7 @@ struct port_filter *port_filter_new(void)
 
 void port_filter_free(struct port_filter *filter)
 {
+    if (filter == NULL) return;
     if (filter->map >= 0) close(filter->map);
     g_hash_table_unref(filter->ports);
     g_hash_table_unref(filter->counts);

@@ -10,7 +10,7 @@
 
 struct port_filter;
 struct port_filter *port_filter_new(void);
-/* Leaves the programs for the next agent. */
+/* Leaves the programs for the next agent. Accepts NULL. */
 void port_filter_free(struct port_filter *filter);
 
 /* Replaces the programs of the previous agent, whose children must have been added. `cgroup` is the

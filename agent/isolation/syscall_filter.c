@@ -1,5 +1,6 @@
 #include "agent/isolation/syscall_filter.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/lock_scope.h"
 #include <errno.h>
 #include <linux/falloc.h>
@@ -168,12 +169,11 @@ static scmp_filter_ctx filter_new(void)
 /* libseccomp 2.5 can export only to a file. */
 static GBytes *export_filter(scmp_filter_ctx filter)
 {
-    int file = memfd_create("syscall-filter", MFD_CLOEXEC);
+    autoclose int file = memfd_create("syscall-filter", MFD_CLOEXEC);
     if (file < 0) return NULL;
     off_t size = seccomp_export_bpf(filter, file) == 0 ? lseek(file, 0, SEEK_CUR) : -1;
     g_autofree char *bytes = size > 0 ? g_malloc((gsize)size) : NULL;
     bool is_read = bytes != NULL && pread(file, bytes, (size_t)size, 0) == size;
-    close(file);
     return is_read ? g_bytes_new(bytes, (gsize)size) : NULL;
 }
 

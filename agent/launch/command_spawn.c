@@ -1,6 +1,7 @@
 #include "agent/launch/command_spawn.h"
 #include "agent/helpers/warden/kernel/process_tag.h"
 #include "agent/helpers/warden/kernel/spawn.h"
+#include "lib/base/proc/kernel_files.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -20,11 +21,8 @@ void command_kill_cgroup(const char *cgroup)
 {
     if (cgroup == NULL) return;
     g_autofree char *path = g_build_filename(cgroup, "cgroup.kill", NULL);
-    int file = open(path, O_WRONLY | O_CLOEXEC);
-    if (file < 0) return;
-    if (write(file, "1", 1) != 1 && errno != ENODEV && errno != ENOENT)
+    if (!kernel_file_write(AT_FDCWD, path, "1") && errno != ENODEV && errno != ENOENT)
         g_warning("cannot write %s: %s", path, g_strerror(errno));
-    close(file);
 }
 
 static void reap(void)

@@ -1,4 +1,5 @@
 #include "agent/launch/notify_path.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/directory_files.h"
 #include <errno.h>
 #include <glib.h>
@@ -35,7 +36,7 @@ void notify_path_remove_stale(void)
 {
     const char *directory = find_directory();
     g_autoptr(GDir) entries = g_dir_open(directory, 0, NULL);
-    int probe = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    autoclose int probe = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (probe < 0) return;
     EACH_FILE_NAME (name, entries) {
         if (!g_str_has_prefix(name, PREFIX)) continue;
@@ -47,5 +48,4 @@ void notify_path_remove_stale(void)
         if (connect(probe, (struct sockaddr *)&address, sizeof address) == 0) continue;
         if (errno == ECONNREFUSED) unlink(address.sun_path);
     }
-    close(probe);
 }

@@ -1,6 +1,7 @@
 #include "agent/life/leftovers.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/directory_files.h"
+#include "lib/base/proc/kernel_files.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -9,16 +10,6 @@
 #define EMPTY_LIMIT_MS 5000
 #define EMPTY_STEP_MS 10
 #define CGROUP_DEPTH 16
-
-static bool kill_cgroup(const char *path)
-{
-    g_autofree char *kill_path = g_build_filename(path, "cgroup.kill", NULL);
-    int fd = open(kill_path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0) return errno == ENOENT;
-    bool written = write(fd, "1", 1) == 1;
-    close(fd);
-    return written;
-}
 
 /* Kills and removes the cgroups below `base`, to `depth` levels (the next warden does the rest).
  * Returns how many are left. */
@@ -29,7 +20,8 @@ static unsigned empty_cgroups(const char *base, unsigned depth)
     EACH_FILE_NAME (entry, directory) {
         g_autofree char *path = g_build_filename(base, entry, NULL);
         if (!g_file_test(path, G_FILE_TEST_IS_DIR)) continue;
-        kill_cgroup(path);
+        g_autofree char *kill_path = g_build_filename(path, "cgroup.kill", NULL);
+        kernel_file_write(AT_FDCWD, kill_path, "1"); /* after a failure, rmdir fails too */
         if (depth > 0) empty_cgroups(path, depth - 1);
         if (rmdir(path) != 0 && errno != ENOENT) left += 1;
     }

@@ -1,4 +1,5 @@
 #include "agent/local_data/data_directory.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/tenancy.h"
 #include "lib/model/file_name.h"
 #include <errno.h>
@@ -33,10 +34,9 @@ static void give_empty_directory(const char *path, const struct warden_start *st
 {
     struct ownership wanted = {.uid = start->uid, .gid = start->gid};
     g_strlcpy(wanted.holder, file_name_of(start->identity.name).text, sizeof wanted.holder);
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return;
     ownership_give_empty(directory, &wanted);
-    close(directory);
 }
 
 static bool fail_directory(const char *path, struct start_failure *failure)
@@ -150,11 +150,10 @@ bool data_directory_needs_owner_change(const char *path, const Brood__Assignment
         struct start_failure failure; /* data_directory_prepare reports it */
         if (!data_directory_claim_for_key(path, assignment->key_index, &failure)) return false;
     }
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
     struct ownership wanted = data_directory_ownership(assignment->spec, account);
     bool differs = ownership_differs(directory, &wanted);
-    close(directory);
     /* A token can change a workload only if it may use both users. Anyone can reuse a name. */
     return differs && (!secured || is_of_workload(path, assignment));
 }

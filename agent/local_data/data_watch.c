@@ -1,13 +1,13 @@
 #include "agent/local_data/data_watch.h"
 #include "agent/local_data/data_directory.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/directory_mark.h"
 #include "lib/base/handles.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
 #include <fcntl.h>
-#include <unistd.h>
 
 #define SWEEP_MS 2000
 #define SWEEP_CHILDREN 64 /* so that an idle agent stays idle, however many children it has */
@@ -172,11 +172,10 @@ bool data_watch_refresh_mark(struct data_watch *watch, const char *name, bool ma
         data_marks_find(status->marks, status->n_marks, data_marks_hash_of_data_dir());
     if (mark == NULL || (mark->filled && !may_be_emptied)) return false;
     g_autofree char *path = data_directory_path(watch->data_dir, name);
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
     bool filled = mark->filled;
     if (directory_has_mark(directory, mark->mark)) filled = directory_has_files(directory, ".");
-    close(directory);
     if (filled == (mark->filled != 0)) return false;
     manager_set_data_filled(watch->manager, name, filled);
     if (!filled) data_watch_forget(watch, name);

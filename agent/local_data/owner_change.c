@@ -1,7 +1,7 @@
 #include "agent/local_data/owner_change.h"
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <unistd.h>
 
 struct owner_change {
     char *path;
@@ -16,11 +16,10 @@ static void run(void *data)
 {
     struct owner_change *change = data;
     if (g_atomic_int_get(&change->cancelled)) return;
-    int directory = open(change->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int directory = open(change->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0 || !ownership_change(directory, &change->wanted))
         g_warning("cannot change the owner of all files in '%s' to uid %u: %s", change->path,
                   change->wanted.uid, g_strerror(errno));
-    if (directory >= 0) close(directory);
 }
 
 static void on_done(void *data, bool abandoned)

@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/model/spec/artifact.h"
 #include <fcntl.h>
 #include <ftw.h>
@@ -69,10 +70,9 @@ static int begin_sync(const char *path, const struct stat *status, int kind, str
 {
     (void)place;
     if (kind != FTW_F || !S_ISREG(status->st_mode)) return 0;
-    int file = open(path, SYNC_FLAGS);
+    autoclose int file = open(path, SYNC_FLAGS);
     if (file < 0) return failed("open", path);
     sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WRITE);
-    close(file);
     return 0;
 }
 
@@ -80,11 +80,9 @@ static int finish_sync(const char *path, const struct stat *status, int kind, st
 {
     (void)place;
     if (kind != FTW_NS && !S_ISREG(status->st_mode) && !S_ISDIR(status->st_mode)) return 0;
-    int file = open(path, SYNC_FLAGS);
+    autoclose int file = open(path, SYNC_FLAGS);
     if (file < 0) return failed("open", path);
-    int result = fsync(file) == 0 ? 0 : failed("sync", path);
-    close(file);
-    return result;
+    return fsync(file) == 0 ? 0 : failed("sync", path);
 }
 
 /* Two passes, so that one commit of the file system's journal covers many files. */

@@ -97,7 +97,7 @@ void child_call_attempt(struct child_call *call, const struct child_caller *call
                     call->timeout_ms);
     if (call->since_s != 0) g_string_append_printf(path, "&since_s=%u", call->since_s);
     g_autofree char *cluster =
-        g_strconcat("X-Brood-Cluster: ", session_cluster_id(caller->session), NULL);
+        g_strconcat(CLIENT_CLUSTER_HEADER ": ", session_cluster_id(caller->session), NULL);
     g_autofree char *key = NULL;
     if (call->idempotency_key != NULL)
         key = g_strconcat("Idempotency-Key: ", call->idempotency_key, NULL);

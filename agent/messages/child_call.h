@@ -5,7 +5,6 @@
 
 #include "agent/messages/channel.h"
 #include "agent/session/session.h"
-#include "lib/client/call.h"
 
 /* What all calls of a node share; borrowed. */
 struct child_caller {

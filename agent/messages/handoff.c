@@ -373,6 +373,7 @@ struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struc
 
 void handoffs_close(struct handoffs *handoffs)
 {
+    if (handoffs == NULL) return;
     g_ptr_array_unref(handoffs->requests);
     deadline_close_and_free(&handoffs->timer);
 }

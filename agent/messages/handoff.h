@@ -15,7 +15,8 @@ struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struc
                                const struct manager *manager,
                                void (*feed)(const struct manager_event *event, void *data),
                                void *data);
-/* Cancels all requests; call it before channels_close. Freed by the loop's next turn. */
+/* Cancels all requests; call it before channels_close. Freed by the loop's next turn. Accepts NULL.
+ */
 void handoffs_close(struct handoffs *handoffs);
 
 /* Carries out EFFECT_HANDOFF_REQUEST. */

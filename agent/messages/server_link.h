@@ -5,7 +5,6 @@
 
 #include "agent/messages/states.h"
 #include "agent/sleep/idle.h"
-#include "lib/httpd/call_link.h"
 #include <microhttpd.h>
 
 /* Shared by all links of an agent. */

@@ -21,6 +21,8 @@ struct states {
     uv_loop_t *loop;
     struct channels *channels;
     const struct manager *manager;
+    struct session *session;
+    struct saves *saves;
     struct states_hooks hooks;
     GHashTable *entries; /* name → struct entry */
     GQueue unsent;       /* struct entry: those that have a request, the oldest first */
@@ -211,11 +213,11 @@ static void on_files_saved(const char *error, void *data)
 
 static void begin_files_save(struct entry *entry)
 {
-    const struct states_hooks *hooks = &entry->states->hooks;
     entry->save_begun++;
     entry->files_save = g_new(struct files_save, 1);
     entry->files_save->entry = entry;
-    hooks->save_files(entry->name, entry->epoch, on_files_saved, entry->files_save, hooks->data);
+    saves_commit_now(entry->states->saves, entry->name, entry->epoch, on_files_saved,
+                     entry->files_save);
 }
 
 /* ------------------------------------------------------------------ lines to the process */
@@ -272,7 +274,7 @@ static uint64_t follow_alarm(struct entry *entry)
     uint64_t at_ms = state_writer_next_alarm_ms(entry->writer);
     if (at_ms == 0 || entry->alarm != NULL || entry->incarnation == 0) return UINT64_MAX;
     if (clock_boot_ms() < entry->alarm_retry_ms) return entry->alarm_retry_ms;
-    uint64_t date_ms = states->hooks.date_ms(states->hooks.data);
+    uint64_t date_ms = session_date_ms(states->session);
     if (date_ms < at_ms) return clock_boot_ms() + MIN(at_ms - date_ms, ALARM_REVIEW_MS);
     g_autofree char *at = g_strdup_printf("%" PRIu64, at_ms);
     struct channel_request message = {.name = entry->name,
@@ -410,8 +412,7 @@ static void update_and_report(struct entry *entry)
 {
     bool was_unsent = entry->unsent.data != NULL;
     update(entry);
-    if (!was_unsent && entry->unsent.data != NULL)
-        entry->states->hooks.report(entry->states->hooks.data);
+    if (!was_unsent && entry->unsent.data != NULL) session_report(entry->states->session, 0);
 }
 
 static void on_timer(void *data)
@@ -469,7 +470,7 @@ static struct entry *find_or_add_entry(struct states *states, const char *name, 
     *entry = (struct entry){.states = states,
                             .epoch = epoch,
                             .writer = state_writer_new(key_name_key(name) != NULL),
-                            .created_ms = states->hooks.date_ms(states->hooks.data),
+                            .created_ms = session_date_ms(states->session),
                             .retry_ms = UINT64_MAX,
                             /* The process of an earlier epoch may still reply. */
                             .line_outcome = WRITE_DISCARDED};
@@ -533,7 +534,7 @@ enum alarm_progress states_alarm_progress(const struct states *states, const cha
     const struct entry *entry = g_hash_table_lookup(states->entries, name);
     if (entry == NULL) return ALARM_NONE;
     uint64_t at_ms = state_writer_alarm_at_ms(entry->writer);
-    if (at_ms != 0 && at_ms <= states->hooks.date_ms(states->hooks.data)) return ALARM_DUE;
+    if (at_ms != 0 && at_ms <= session_date_ms(states->session)) return ALARM_DUE;
     return entry->has_handled_alarm ? ALARM_HANDLED : ALARM_NONE;
 }
 
@@ -579,7 +580,7 @@ enum admission states_admit(struct states *states, const char *name, uint64_t ep
     struct entry *entry = find_entry(states, name, epoch);
     if (entry == NULL) return ADMISSION_NOT_READY;
     arrival.now_ms = clock_boot_ms();
-    arrival.date_ms = states->hooks.date_ms(states->hooks.data);
+    arrival.date_ms = session_date_ms(states->session);
     return state_writer_admit(entry->writer, &arrival, receipt);
 }
 
@@ -660,8 +661,8 @@ static void on_lines(const struct channel_origin *origin, const GArray *lines, v
     if (has_missed_state(entry, lines)) state_writer_note_unread_state(entry->writer);
     uint64_t position = state_writer_position(entry->writer);
     enum channel_mark mark = state_writer_mark(entry->writer);
-    struct line_context context = {clock_boot_ms(), states->hooks.date_ms(states->hooks.data),
-                                   origin->epoch, origin->incarnation};
+    struct line_context context = {clock_boot_ms(), session_date_ms(states->session), origin->epoch,
+                                   origin->incarnation};
     entry->line_outcome = state_writer_take_lines(entry->writer, lines, &context);
     if (entry->is_durable && state_writer_position(entry->writer) > position) {
         require_files_save(entry);
@@ -860,20 +861,21 @@ static void begin_session(void *data)
     g_hash_table_foreach_remove(states->entries, resynchronize_or_drop, NULL);
 }
 
-struct report_writes states_report_writes(struct states *states)
-{
-    return (struct report_writes){states,     are_waiting, begin_report,
-                                  end_report, fail_report, begin_session};
-}
-
 /* ------------------------------------------------------------------ opening and closing */
 
 struct states *states_open(uv_loop_t *loop, struct channels *channels,
-                           const struct manager *manager, const struct states_hooks *hooks)
+                           const struct manager *manager, struct session *session,
+                           struct saves *saves, const struct states_hooks *hooks)
 {
     struct states *states = g_new(struct states, 1);
-    *states =
-        (struct states){.loop = loop, .channels = channels, .manager = manager, .hooks = *hooks};
+    *states = (struct states){.loop = loop,
+                              .channels = channels,
+                              .manager = manager,
+                              .session = session,
+                              .saves = saves,
+                              .hooks = *hooks};
+    session_carry_writes(session, (struct report_writes){states, are_waiting, begin_report,
+                                                         end_report, fail_report, begin_session});
     states->entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, entry_free);
     states->requests = g_ptr_array_new_with_free_func(message_free);
     deadline_open(&states->timer, loop, call_back, states);
@@ -883,6 +885,7 @@ struct states *states_open(uv_loop_t *loop, struct channels *channels,
 
 void states_close(struct states *states)
 {
+    if (states == NULL) return;
     g_hash_table_unref(states->entries);
     call_back(states); /* frees the confirmed writes */
     g_ptr_array_unref(states->requests);

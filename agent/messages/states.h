@@ -15,21 +15,19 @@
 
 struct states_hooks {
     void *data;
-    void (*report)(void *data);      /* a write is waiting for a report */
-    uint64_t (*date_ms)(void *data); /* the cluster's time of day, in ms since 1970 */
     /* Called from the loop, never from one of these functions. */
     void (*feed)(const struct manager_event *event, void *data);
     void (*report_child)(const char *name, void *data); /* likewise; see states_hold_end */
-    /* saves_commit_now. */
-    void (*save_files)(const char *name, uint64_t epoch, saves_done *done, void *done_data,
-                       void *data);
 };
 
 struct states;
-/* Borrows `channels`, whose processes and lines it observes from now on, and `manager`. */
+/* Borrows `channels`, whose processes and lines it observes from now on, and the next
+ * three arguments. The session's reports carry the changes. */
 struct states *states_open(uv_loop_t *loop, struct channels *channels,
-                           const struct manager *manager, const struct states_hooks *hooks);
-/* Call it after all waits are cancelled, and before channels_close. Freed by the loop. */
+                           const struct manager *manager, struct session *session,
+                           struct saves *saves, const struct states_hooks *hooks);
+/* Call it after all waits are cancelled, and before channels_close. Freed by the loop. Accepts
+ * NULL. */
 void states_close(struct states *states);
 
 /* Takes the states that came with assignments, and notes the trials that have ended. Call it before
@@ -125,10 +123,5 @@ bool states_is_sending(const struct states *states, const char *name);
 bool states_hold_end(struct states *states, const Brood__ChildStatus *status);
 /* See state_writer_is_backed_up. */
 bool states_outbox_is_backed_up(const struct states *states, const char *name);
-
-/* ---- reports */
-
-/* For session_open. It borrows `states`. */
-struct report_writes states_report_writes(struct states *states);
 
 #endif

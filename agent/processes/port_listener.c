@@ -1,5 +1,6 @@
 #include "agent/processes/port_listener.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/proc/proc.h"
 #include <errno.h>
 #include <linux/inet_diag.h>
@@ -9,7 +10,6 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <string.h>
-#include <unistd.h>
 
 #define LOOPBACK_INTERFACE 1
 #define RESPONSE_BYTES 32768
@@ -99,14 +99,13 @@ static GArray *find_sockets(unsigned state, unsigned port)
 {
     static const int families[] = {AF_INET, AF_INET6};
     GArray *sockets = g_array_new(FALSE, FALSE, sizeof(struct socket));
-    int diag = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
+    autoclose int diag = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
     for (size_t i = 0; diag >= 0 && i < G_N_ELEMENTS(families); i++) {
         struct inet_diag_sockid id = {.idiag_sport = htons((uint16_t)port)};
         bool more = send_request(diag, families[i], state, id, NLM_F_DUMP);
         while (more)
             more = read_response(diag, sockets);
     }
-    if (diag >= 0) close(diag);
     return sockets;
 }
 
@@ -183,11 +182,10 @@ static unsigned long look_up_inode(const struct sockaddr_storage *address)
         id.idiag_sport = six->sin6_port;
         memcpy(id.idiag_src, &six->sin6_addr, sizeof six->sin6_addr);
     }
-    int diag = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
+    autoclose int diag = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
     if (diag < 0) return 0;
     g_autoptr(GArray) sockets = g_array_new(FALSE, FALSE, sizeof(struct socket));
     if (send_request(diag, address->ss_family, TCP_LISTEN, id, 0)) read_response(diag, sockets);
-    close(diag);
     return sockets->len > 0 ? g_array_index(sockets, struct socket, 0).inode : 0;
 }
 

@@ -1,5 +1,6 @@
 #include "agent/processes/port_owner.h"
 #include "agent/processes/port_listener.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/limits.h"
 #include <errno.h>
@@ -16,13 +17,11 @@
 static int bind_there(const void *address, socklen_t size, int reuse)
 {
     int family = ((const struct sockaddr *)address)->sa_family;
-    int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    autoclose int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) return errno;
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof reuse);
     if (family == AF_INET6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &(int){1}, sizeof(int));
-    int error = bind(fd, address, size) == 0 ? 0 : errno;
-    close(fd);
-    return error;
+    return bind(fd, address, size) == 0 ? 0 : errno;
 }
 
 /* The errno of a bind, or 0. */

@@ -2,6 +2,7 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/files/small_file.h"
 #include "lib/base/random.h"
@@ -62,12 +63,9 @@ static bool print_place(const struct identity *identity, int file)
 static bool write_place(const struct identity *identity, const char *path, GError **error)
 {
     g_autofree char *new_path = g_strconcat(path, ".new", NULL);
-    int file = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    autoclose int file = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (file < 0) return fail_errno(error, "create", new_path);
-    bool written = print_place(identity, file);
-    if (!written) fail_errno(error, "write", new_path);
-    close(file);
-    if (!written) return false;
+    if (!print_place(identity, file)) return fail_errno(error, "write", new_path);
     g_autofree char *directory = g_path_get_dirname(path);
     if (rename(new_path, path) != 0) return fail_errno(error, "rename to", path);
     return new_file_sync_folder(directory, error);

@@ -1,6 +1,7 @@
 #include "agent/saves/copy_records.h"
 #include "agent/records/record_file.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
@@ -84,12 +85,9 @@ static bool append(struct copy_records *records, const char *name, const Brood__
  * meantime has flushed the record as well. */
 static bool flush(const struct copy_records *records, GError **error)
 {
-    int file = open(records->path, O_RDONLY | O_CLOEXEC);
+    autoclose int file = open(records->path, O_RDONLY | O_CLOEXEC);
     if (file < 0) return fail_errno(error, "open", records->path);
-    bool is_flushed = fsync(file) == 0;
-    if (!is_flushed) fail_errno(error, "sync", records->path);
-    close(file);
-    if (!is_flushed) return false;
+    if (fsync(file) != 0) return fail_errno(error, "sync", records->path);
     return new_file_sync_folder(records->directory, error);
 }
 

@@ -3,6 +3,7 @@
 #include "agent/saves/copy_job.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
 #include <fcntl.h>
@@ -73,7 +74,7 @@ void copy_job_check(void *data)
     struct copy_job *job = data;
     job->outcome = OUTCOME_FAILED;
     load_index(job);
-    int directory = open_directory(job, &job->error);
+    autoclose int directory = open_directory(job, &job->error);
     const Brood__FilesCopy *copy = job->record->copy;
     if (directory < 0) {
         /* The directory is created only when the process starts. */
@@ -89,7 +90,6 @@ void copy_job_check(void *data)
         const struct capture_options options = copy_job_options(job);
         is_checked = file_check(job->memory.index, directory, &options, &differs, &job->error);
     }
-    close(directory);
     if (!is_checked) return;
     if (differs) job->outcome = OUTCOME_CHANGED;
     else record_saved(job, NULL);
@@ -101,13 +101,12 @@ void copy_job_capture(void *data)
     struct copy_job *job = data;
     job->outcome = OUTCOME_FAILED;
     if (!copy_job_make_scratch(job, &job->error)) return;
-    int directory = open_directory(job, &job->error);
+    autoclose int directory = open_directory(job, &job->error);
     if (directory < 0) return;
     list_mappings(job);
     const struct capture_options options = copy_job_options(job);
     if (file_capture_take(job->memory.index, directory, &options, &job->capture, &job->error))
         job->outcome = OUTCOME_CHANGED;
-    close(directory);
 }
 
 /* Makes the next version a base. */
@@ -165,12 +164,10 @@ void copy_job_upload(void *data)
 
 static bool sync_file_system(const char *path, GError **error)
 {
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return fail_errno(error, "open", path);
-    bool is_flushed = syncfs(directory) == 0;
-    if (!is_flushed) fail_errno(error, "sync", path);
-    close(directory);
-    return is_flushed;
+    if (syncfs(directory) != 0) return fail_errno(error, "sync", path);
+    return true;
 }
 
 /* The directory may have files that the agent cannot open. While it is in use, it is not walked,

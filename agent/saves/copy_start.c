@@ -9,6 +9,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/tenancy.h"
@@ -34,12 +35,11 @@ static enum copy_directory examine(const char *path)
 /* Reads every file. False also if that fails. */
 static bool equals_index(const char *path, struct file_index *index)
 {
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
     const struct capture_options options = {.max_bytes = LIMIT_FILES_BYTES, .is_thorough = true};
     bool differs = true;
     bool is_checked = file_check(index, directory, &options, &differs, NULL);
-    close(directory);
     return is_checked && !differs;
 }
 
@@ -226,29 +226,24 @@ static struct file_index *unpack(struct copy_job *job, const char *path, int bas
                                             .owner = changes_owner ? &job->ownership : NULL,
                                             .unpacker = job->node->unpacker,
                                             .cancelled = &job->cancelled};
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) {
         fail_errno(error, "open", path);
         return NULL;
     }
-    struct file_index *index = file_restore(directory, &options, error);
-    close(directory);
-    return index;
+    return file_restore(directory, &options, error);
 }
 
 /* Returns the index of the assignment's version, which is then in `path`; or NULL. */
 static struct file_index *fill(struct copy_job *job, const char *path, GError **error)
 {
     const Brood__FilesVersion *version = job->assignment->files->version;
-    int base = download(job, version->base_id, error);
+    autoclose int base = download(job, version->base_id, error);
     if (base < 0) return NULL;
     bool has_difference = version->difference_id != 0;
-    int difference = has_difference ? download(job, version->difference_id, error) : -1;
-    struct file_index *index = NULL;
-    if (!has_difference || difference >= 0) index = unpack(job, path, base, difference, error);
-    if (difference >= 0) close(difference);
-    close(base);
-    return index;
+    autoclose int difference = has_difference ? download(job, version->difference_id, error) : -1;
+    if (has_difference && difference < 0) return NULL;
+    return unpack(job, path, base, difference, error);
 }
 
 /* ---------------------------------------------------------------- starts */

@@ -2,6 +2,7 @@
 #include "agent/saves/file_index_internal.h"
 #include "agent/saves/file_walk.h"
 #include "lib/base/error.h"
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <unistd.h>
 
@@ -227,7 +228,7 @@ static bool take_piece(struct comparison *comparison, const struct found *found,
 static bool take_blocks(struct comparison *comparison, const struct found *found, bool is_known,
                         struct indexed_file *file, GError **error)
 {
-    int opened = -1;
+    autoclose int opened = -1;
     bool ok = true;
     for (size_t at = 0, count = entry_blocks(&found->entry); ok && at < count;) {
         size_t end = at;
@@ -244,7 +245,6 @@ static bool take_blocks(struct comparison *comparison, const struct found *found
         if (ok) ok = take_piece(comparison, found, &piece, file, error);
         at = end;
     }
-    if (opened >= 0) close(opened);
     return ok;
 }
 

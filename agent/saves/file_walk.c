@@ -4,6 +4,7 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/model/limits.h"
 #include "lib/pack/entry_rules.h"
 #include <dirent.h>
@@ -328,9 +329,7 @@ bool file_walk_run(int directory, const struct file_walk *walk, GError **error)
                             .links = links,
                             .path = path};
     /* Opened again, because a listing moves the offset. */
-    int top = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int top = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (top < 0) return fail_reading(&walker, error);
-    bool done = walk_top(&walker, top, error);
-    close(top);
-    return done;
+    return walk_top(&walker, top, error);
 }

@@ -153,7 +153,7 @@ static struct curl_slist *headers_new(const struct exchange *exchange)
 {
     const struct save_request *request = exchange->request;
     g_autofree char *era = g_strdup_printf(CLIENT_ERA_HEADER ": %" PRIu64, request->era_id);
-    g_autofree char *cluster = g_strconcat("X-Brood-Cluster: ", request->cluster_id, NULL);
+    g_autofree char *cluster = g_strconcat(CLIENT_CLUSTER_HEADER ": ", request->cluster_id, NULL);
     struct curl_slist *list = curl_slist_append(NULL, ORIGIN_PROGRAM_HEADER ": 1");
     if (request->era_id != 0) list = curl_slist_append(list, era);
     if (request->cluster_id != NULL) list = curl_slist_append(list, cluster);

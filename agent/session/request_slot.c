@@ -51,8 +51,9 @@ static void on_done(struct call_response *response, void *data)
 
 struct client_call *request_slot_call(const struct request_slot *slot, struct call_request request)
 {
-    g_autofree char *cluster =
-        slot->cluster_id != NULL ? g_strconcat("X-Brood-Cluster: ", slot->cluster_id, NULL) : NULL;
+    g_autofree char *cluster = slot->cluster_id != NULL
+                                   ? g_strconcat(CLIENT_CLUSTER_HEADER ": ", slot->cluster_id, NULL)
+                                   : NULL;
     g_autofree char *path = g_strconcat("/v1/agents/", slot->node, request.path, NULL);
     if (request.server == NULL) request.server = endpoints_current(slot->endpoints);
     request.path = path;

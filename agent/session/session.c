@@ -695,15 +695,13 @@ static void session_free(void *data)
 
 struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
                              const char *node, int lease_socket, struct reports *reports,
-                             struct report_writes writes, const struct session_hooks *hooks,
-                             GError **error)
+                             const struct session_hooks *hooks, GError **error)
 {
     struct session *session = g_new0(struct session, 1);
     const struct renewer_hooks renewer_hooks = {session,    on_lease,          on_granted,
                                                 on_refused, on_renewal_failed, on_given_up};
     session->node = g_strdup(node);
     session->reports = reports;
-    session->writes = writes;
     session->hooks = *hooks;
     session->servers = endpoints_new(servers);
     session->poll_servers = endpoints_new(servers);
@@ -757,6 +755,11 @@ void session_start(struct session *session, const char *cluster_id,
 struct renewer *session_renewer(const struct session *session)
 {
     return session->renewer;
+}
+
+void session_carry_writes(struct session *session, struct report_writes writes)
+{
+    session->writes = writes;
 }
 
 uint64_t session_id(const struct session *session)

@@ -62,8 +62,9 @@ struct session;
 /* `servers`: as for endpoints_new; `lease_socket`: WARDEN_LEASE_FD, or -1. Borrows `reports`. */
 struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
                              const char *node, int lease_socket, struct reports *reports,
-                             struct report_writes writes, const struct session_hooks *hooks,
-                             GError **error);
+                             const struct session_hooks *hooks, GError **error);
+/* Call it once, before session_start. */
+void session_carry_writes(struct session *session, struct report_writes writes);
 /* 0: not registered. */
 uint64_t session_id(const struct session *session);
 /* Of the node's cluster. NULL: it has none yet. Borrowed, and constant once it is set. */

@@ -1,5 +1,6 @@
 #include "agent/status/status_socket.h"
 #include "lib/base/error.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/handles.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -24,12 +25,6 @@ struct connection {
     struct status_socket *owner; /* NULL once it is being closed */
     char *text;
 };
-
-static void close_if_open(const int *fd)
-{
-    if (*fd >= 0) close(*fd);
-}
-#define autoclose __attribute__((cleanup(close_if_open)))
 
 /* An address has at most 107 bytes, so it names the directory by a descriptor. */
 static struct sockaddr_un address_in(int directory, const char *name)

@@ -30,7 +30,9 @@ struct round {
 
 struct process_watch {
     const struct manager *manager;
-    struct process_watch_hooks hooks;
+    const struct session *session;
+    void (*changed)(const char *name, void *data);
+    void *data;
     const char *cgroup; /* interned, because a round may outlive the watch */
     struct job_pool *pool;
     uv_timer_t timer;
@@ -60,7 +62,7 @@ static void publish(struct process_watch *watch)
     if (watch->own.agent[0] != '\0') findings.agent_replaced_file = watch->own.agent;
     if (watch->own.warden[0] != '\0') findings.warden_replaced_file = watch->own.warden;
     findings.unkillable_child = watch->unkillable_child;
-    watch->hooks.findings(&findings, watch->hooks.data);
+    renewer_set_findings(session_renewer(watch->session), &findings);
 }
 
 /* ---------------------------------------------------------------- a round */
@@ -95,7 +97,7 @@ static void record(struct process_watch *watch, const struct finding *finding)
     } else {
         g_hash_table_remove(watch->outdated, name);
     }
-    watch->hooks.child_changed(name, watch->hooks.data);
+    watch->changed(name, watch->data);
 }
 
 static void on_examined(void *data, bool abandoned)
@@ -170,11 +172,14 @@ static void on_timer(uv_timer_t *timer)
 /* ---------------------------------------------------------------- opening and closing */
 
 struct process_watch *process_watch_open(uv_loop_t *loop, const struct manager *manager,
-                                         const struct process_watch_hooks *hooks)
+                                         const struct session *session,
+                                         void (*changed)(const char *name, void *data), void *data)
 {
     struct process_watch *watch = g_new0(struct process_watch, 1);
     watch->manager = manager;
-    watch->hooks = *hooks;
+    watch->session = session;
+    watch->changed = changed;
+    watch->data = data;
     watch->pool = job_pool_open(loop, 1);
     watch->outdated = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
     uv_timer_init(loop, &watch->timer);

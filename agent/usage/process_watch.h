@@ -2,26 +2,19 @@
  *
  * Every five seconds, another thread examines the agent, the warden and a share of the children, so
  * that each child has its turn within about five minutes. A dead file server can block that thread,
- * which delays nothing else. All calls and hooks run in the loop thread. */
+ * which delays nothing else. All calls, and `changed`, run in the loop thread. */
 #ifndef BROOD_AGENT_USAGE_PROCESS_WATCH_H
 #define BROOD_AGENT_USAGE_PROCESS_WATCH_H
 
 #include "agent/life/decide/manager.h"
-#include <uv.h>
-
-/* Arguments are borrowed. */
-struct process_watch_hooks {
-    void *data;
-    /* process_watch_replaced_file has a new result for this child. */
-    void (*child_changed)(const char *name, void *data);
-    /* Called periodically with the current findings, which may be empty. */
-    void (*findings)(const Brood__ProcessFindings *findings, void *data);
-};
+#include "agent/session/session.h"
 
 struct process_watch;
-/* Borrows `manager`, and copies `hooks`. */
+/* Borrows its arguments. The session's renewals carry the findings. `changed` is called when
+ * process_watch_replaced_file has a new result for a child. */
 struct process_watch *process_watch_open(uv_loop_t *loop, const struct manager *manager,
-                                         const struct process_watch_hooks *hooks);
+                                         const struct session *session,
+                                         void (*changed)(const char *name, void *data), void *data);
 /* Does not wait for a round in progress. The loop must run once more to free it. Accepts NULL. */
 void process_watch_close(struct process_watch *watch);
 

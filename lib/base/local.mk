@@ -36,6 +36,7 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/shared_string.c lib/base/shared_string.h \
 	lib/base/time_zone.c lib/base/time_zone.h \
 	lib/base/utc.h \
+	lib/base/files/autoclose.h \
 	lib/base/files/descriptor_passing.c lib/base/files/descriptor_passing.h \
 	lib/base/files/descriptor_table.h \
 	lib/base/files/disk_space.h \

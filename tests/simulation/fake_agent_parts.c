@@ -248,9 +248,10 @@ void usage_close(struct usage *usage)
 }
 
 struct process_watch *process_watch_open(uv_loop_t *loop, const struct manager *manager,
-                                         const struct process_watch_hooks *hooks)
+                                         const struct session *session,
+                                         void (*changed)(const char *name, void *data), void *data)
 {
-    (void)loop, (void)manager, (void)hooks;
+    (void)loop, (void)manager, (void)session, (void)changed, (void)data;
     return (struct process_watch *)&nothing;
 }
 

@@ -12,6 +12,7 @@
 #include "agent/helpers/runner/state_marks.h"
 #include "lib/base/decimal.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/ownership.h"
@@ -49,11 +50,10 @@ static char *path_of_key(const struct exec_context *context, const Brood__Direct
  * not prove the opposite, because any key can stamp a path that is still unused. */
 static bool is_of_other_child(const struct exec_context *context, int parent, const char *name)
 {
-    int opened = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    autoclose int opened = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (opened < 0) return false;
     char creator[FILE_NAME_SIZE + DECIMAL_SIZE] = "";
     ssize_t size = fgetxattr(opened, DIRECTORY_CHILD_ATTRIBUTE, creator, sizeof creator - 1);
-    close(opened);
     g_autofree char *own = g_strconcat(file_name_of(context->spec->name).text, "@", NULL);
     return size > 0 && !g_str_has_prefix(creator, own);
 }
@@ -63,18 +63,15 @@ static bool claim_for_key(const struct exec_context *context, const Brood__Direc
                           const char *path)
 {
     g_autofree char *name = g_path_get_basename(path);
-    int parent = directory_open_parent(context, directory, path);
+    autoclose int parent = directory_open_parent(context, directory, path);
     if (parent < 0) return errno == ENOENT;
-    if (directory_is_relocated(context, directory) && is_of_other_child(context, parent, name)) {
-        close(parent);
+    if (directory_is_relocated(context, directory) && is_of_other_child(context, parent, name))
         return true; /* check_relocated decides whether it may be shared */
-    }
     bool as_child = directory_is_left_to_user(context, directory) || file_user_is_denied(parent);
     file_user_select(context->request, as_child);
     bool claimed = tenancy_claim(parent, name, file_name_of(context->spec->name).text,
                                  context->request->key_index);
     file_user_select(context->request, false);
-    close(parent);
     return claimed;
 }
 
@@ -432,14 +429,13 @@ static bool may_remove(const struct exec_context *context, const Brood__Director
 static void remove_one(const struct exec_context *context, const Brood__Directory *directory)
 {
     g_autofree char *name = g_path_get_basename(directory->path);
-    int parent = directory_open_parent(context, directory, directory->path);
+    autoclose int parent = directory_open_parent(context, directory, directory->path);
     if (parent < 0) return;
     if (may_remove(context, directory, parent, name)) {
         if (!folder_remove_at(parent, name))
             exec_context_log("cannot remove runtime directory '%s': %s", directory->path,
                              g_strerror(errno));
     }
-    close(parent);
 }
 
 void directories_remove(const struct exec_context *context)

@@ -1,6 +1,7 @@
 #include "agent/helpers/runner/directory_paths.h"
 #include "agent/helpers/runner/file_user.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/mounts.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -99,11 +100,9 @@ static bool create_entry(const struct walk *walk, int parent, const char *name, 
 /* Whether brood has created it for a child, and not merely as a parent. True if that is unknown. */
 static bool is_of_child(int directory)
 {
-    int opened = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int opened = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (opened < 0) return true;
-    ssize_t size = fgetxattr(opened, DIRECTORY_CHILD_ATTRIBUTE, NULL, 0);
-    close(opened);
-    return size >= 0;
+    return fgetxattr(opened, DIRECTORY_CHILD_ATTRIBUTE, NULL, 0) >= 0;
 }
 
 /* Whether a relocated directory may be below this one, which must not be another user's, nor that
@@ -158,11 +157,9 @@ static int walk_to(struct walk *walk, const char *part)
 
 static int open_for_reading(struct walk *walk)
 {
-    int place = walk_to(walk, walk->directory->path);
+    autoclose int place = walk_to(walk, walk->directory->path);
     if (place < 0) return -1;
-    int opened = file_user_open_directory(walk->context->request, place, ".", O_RDONLY);
-    close(place);
-    return opened;
+    return file_user_open_directory(walk->context->request, place, ".", O_RDONLY);
 }
 
 int directory_open(const struct exec_context *context, const Brood__Directory *directory)
@@ -212,7 +209,7 @@ enum storage directory_storage(const struct exec_context *context,
                                const Brood__Directory *directory)
 {
     struct walk walk = walk_of(context, directory, MISSING_ENDS_WALK);
-    int nearest = walk_to(&walk, directory->path);
+    autoclose int nearest = walk_to(&walk, directory->path);
     if (nearest < 0) return STORAGE_UNKNOWN;
     g_autofree char *top = top_of(context, directory->type);
     g_autofree char *base = g_build_filename(top, types[directory->type].base, NULL);
@@ -220,7 +217,6 @@ enum storage directory_storage(const struct exec_context *context,
     if (mount_is_remote(nearest)) storage = STORAGE_REMOTE;
     else if (mount_is_separate(nearest, top) && mount_is_separate(nearest, base))
         storage = STORAGE_MOUNTED;
-    close(nearest);
     if (storage == STORAGE_MOUNTED && directory->shared && !names_mount_point(&walk))
         return STORAGE_SYSTEM;
     return storage;
@@ -233,13 +229,11 @@ static int64_t find_owner(const struct exec_context *context, const Brood__Direc
                           bool is_relocated)
 {
     struct walk walk = {context, directory, MISSING_FAILS, .is_relocated = is_relocated};
-    int place = walk_to(&walk, directory->path);
+    autoclose int place = walk_to(&walk, directory->path);
     if (place < 0) return -1;
     struct stat status;
-    int64_t owner = -1;
-    if (fstat(place, &status) == 0) owner = status.st_uid;
-    close(place);
-    return owner;
+    if (fstat(place, &status) != 0) return -1;
+    return status.st_uid;
 }
 
 static bool adds_name_to_base(const Brood__Directory *directory)

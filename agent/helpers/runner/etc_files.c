@@ -7,6 +7,7 @@
 #include "agent/helpers/runner/mount_calls.h"
 #include "agent/isolation/decide/resolv_conf.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/model/spec/isolation.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -50,12 +51,10 @@ static const struct etc_file {
 static bool write_new_file(const char *path, const char *text)
 {
     unlink(path);
-    int file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    autoclose int file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
     if (file < 0) return false;
     errno = ENOSPC; /* for a short write */
-    bool is_written = write(file, text, strlen(text)) == (ssize_t)strlen(text);
-    close(file);
-    return is_written;
+    return write(file, text, strlen(text)) == (ssize_t)strlen(text);
 }
 
 /* `original` is the node's file, as a path below /proc/self/fd. Returns false with errno. */
@@ -79,13 +78,13 @@ static bool cover_with_copy(const struct exec_context *context, const struct etc
 static bool cover(const struct exec_context *context, const struct etc_file *file)
 {
     struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_IN_ROOT};
-    int original = (int)syscall(SYS_openat2, context->outside.root, file->path, &how, sizeof how);
+    autoclose int original =
+        (int)syscall(SYS_openat2, context->outside.root, file->path, &how, sizeof how);
     if (original < 0) return errno == ENOENT;
     g_autofree char *path = g_strdup_printf("/proc/self/fd/%d", original);
     mode_t mask = umask(022);
     bool is_covered = cover_with_copy(context, file, path);
     umask(mask);
-    close(original);
     return is_covered;
 }
 

@@ -1,4 +1,5 @@
 #include "agent/helpers/runner/exec_context.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/model/spec/variables.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -60,10 +61,9 @@ char *exec_context_read_file(const char *path, size_t size_max)
         else errno = EINVAL;
         return NULL;
     }
-    int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    autoclose int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (file < 0) return NULL;
     g_autofree char *text = g_malloc0(size_max + 1);
     ssize_t size = read(file, text, size_max);
-    close(file);
     return size >= 0 ? g_steal_pointer(&text) : NULL;
 }

@@ -4,6 +4,7 @@
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/spec/expansion.h"
@@ -206,13 +207,12 @@ static bool set_ip4(int control, unsigned long operation, const char *interface,
 /* With `is_default`, also routes all addresses to the interface. */
 static bool add_ip6(const char *interface, const struct in6_addr *address, bool is_default)
 {
-    int control = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    autoclose int control = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (control < 0) return false;
     struct ip6_address_request request = {*address, 128, (int)if_nametoindex(interface)};
     struct in6_rtmsg route = {.rtmsg_flags = RTF_UP, .rtmsg_ifindex = request.interface};
     bool is_added = ioctl(control, SIOCSIFADDR, &request) == 0 || errno == EEXIST;
     if (is_added && is_default) is_added = ioctl(control, SIOCADDRT, &route) == 0;
-    close(control);
     return is_added;
 }
 
@@ -233,11 +233,9 @@ static bool has_ip6_route(void)
 {
     struct sockaddr_in6 address = {.sin6_family = AF_INET6, .sin6_port = htons(1)};
     inet_pton(AF_INET6, DOCUMENTATION_IP6, &address.sin6_addr);
-    int fd = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    autoclose int fd = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) return false;
-    bool has_route = connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
-    close(fd);
-    return has_route;
+    return connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
 }
 
 static bool create_tun(struct private_network *network)
@@ -272,10 +270,9 @@ static void disable_link_local_address(void)
         .mode_header = {RTA_LENGTH(1), IFLA_INET6_ADDR_GEN_MODE},
         .mode = {IN6_ADDR_GEN_MODE_NONE},
     };
-    int routing = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_ROUTE);
+    autoclose int routing = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_ROUTE);
     if (routing < 0) return;
     send(routing, &request, sizeof request, 0); /* the kernel may lack IPv6 */
-    close(routing);
 }
 
 static bool configure_tun(int control, bool with_ip6)
@@ -320,11 +317,9 @@ static bool enter_network(struct private_network *network, struct start_failure 
     bool with_ip6 = has_ip6_route();
     if (unshare(CLONE_NEWNET) != 0)
         return exec_context_fail(failure, "isolation: cannot create a network namespace");
-    int control = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    autoclose int control = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (control < 0) return exec_context_fail(failure, "isolation: cannot create a socket");
-    bool is_configured = configure(network, control, with_ip6, failure);
-    close(control);
-    return is_configured;
+    return configure(network, control, with_ip6, failure);
 }
 
 struct private_network *private_network_open(const struct exec_context *context,

@@ -4,6 +4,7 @@
  * The outer directory keeps other users out. Its runner holds a flock on it, which tells later
  * runners and systemd-tmpfiles that it is in use. */
 #include "agent/helpers/runner/exec_context.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/folder.h"
 #include "lib/model/file_name.h"
 #include <dirent.h>
@@ -35,7 +36,7 @@ static bool is_private(int directory)
 
 static void remove_if_unused(int parent, const char *name)
 {
-    int outer = openat(parent, name, DIRECTORY_FLAGS);
+    autoclose int outer = openat(parent, name, DIRECTORY_FLAGS);
     if (outer < 0) return;
     bool is_unused = false;
     if (is_private(outer)) is_unused = flock(outer, LOCK_EX | LOCK_NB) == 0;
@@ -43,7 +44,6 @@ static void remove_if_unused(int parent, const char *name)
         if (!folder_remove_at(parent, name))
             exec_context_log("cannot remove private directory '%s': %s", name, g_strerror(errno));
     }
-    close(outer);
 }
 
 /* Removes this child's directories that no runner uses, including those of one that was killed. */

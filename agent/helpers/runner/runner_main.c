@@ -16,6 +16,7 @@
 #include "agent/life/decide/exit_reason.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/message.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/own_cgroup.h"
@@ -163,16 +164,11 @@ static bool open_cleanup_file(struct runner *runner, struct start_failure *failu
     if (runner->cleanup_folder < 0)
         return exec_context_fail(failure, "cannot open the directory of clean-up record '%s'",
                                  path);
-    int file = open(path, O_RDONLY | O_CLOEXEC);
+    autoclose int file = open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0) return exec_context_fail(failure, "cannot open clean-up record '%s'", path);
-    bool synced = true;
-    if (!runner->context.request->cleanup_only) {
-        synced = fsync(file) == 0;
-        if (synced) synced = fsync(runner->cleanup_folder) == 0;
-    }
-    if (!synced) exec_context_fail(failure, "cannot write clean-up record '%s'", path);
-    close(file);
-    return synced;
+    if (runner->context.request->cleanup_only) return true;
+    if (fsync(file) == 0 && fsync(runner->cleanup_folder) == 0) return true;
+    return exec_context_fail(failure, "cannot write clean-up record '%s'", path);
 }
 
 static void remove_cleanup_file(const struct runner *runner)

@@ -5,6 +5,7 @@
 #include "agent/helpers/runner/file_user.h"
 #include "agent/helpers/runner/mount_calls.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/spec/artifact.h"
@@ -399,11 +400,9 @@ static bool mount_place(const struct exec_context *context, const struct place *
 {
     if (place->access == HIDDEN || place->access == SCRATCH) return mount_tmpfs(context, place);
     if (needs_mount_point(place) && !make_mount_point(place)) return false;
-    int target = open_exactly(place->path);
+    autoclose int target = open_exactly(place->path);
     if (target < 0) return errno == ENOENT;
-    bool good = mount_on(place, target);
-    close(target);
-    return good;
+    return mount_on(place, target);
 }
 
 static bool unshare_mounts(struct exec_context *context)

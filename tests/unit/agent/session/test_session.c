@@ -217,9 +217,10 @@ static void open_session(const char *servers)
                                   .servers = on_servers,
                                   .warden_has_read = warden_has_read,
                                   .wrong_cluster = on_wrong_cluster};
-    session = session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports,
-                           states_report_writes(states), &hooks, NULL);
+    session = session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
+    states_close(states);
+    states = states_open(&loop, channels, NULL, session, NULL, &(struct states_hooks){0});
     g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());
     session_start(session, NULL, &(struct warden_lease){.end_ms = 0}, listen, NULL);
 }
@@ -232,7 +233,6 @@ static void set_up(void)
     plane.server = fake_server_open(handle, &plane);
     reports = reports_new();
     channels = channels_open(&loop);
-    states = states_open(&loop, channels, NULL, &(struct states_hooks){.data = NULL});
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, lease_sockets), 0);
     hook_log = g_string_new(NULL);
     longest_lease_ms = lease_end_ms = first_lease_end_ms = unread = 0;
@@ -245,7 +245,7 @@ static void tear_down(void)
     stepped_clock_end();
     holds_first_report = plane.holds_renewals = plane.holds_assignments = false; /* if it failed */
     session_close(session);
-    states_close(states);
+    states_close(g_steal_pointer(&states));
     channels_close(channels);
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
@@ -703,8 +703,7 @@ START_TEST(an_invalid_server_list_is_rejected)
 {
     g_autoptr(GError) error = NULL;
     struct session_hooks hooks = {.describe = describe};
-    ck_assert_ptr_null(session_open(&loop, "nonsense", NULL, "n1", -1, reports,
-                                    states_report_writes(states), &hooks, &error));
+    ck_assert_ptr_null(session_open(&loop, "nonsense", NULL, "n1", -1, reports, &hooks, &error));
     ck_assert_ptr_nonnull(error);
     session = NULL;
 }
