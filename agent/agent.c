@@ -10,6 +10,7 @@
 #include "lib/client/endpoints.h"
 #include "lib/model/json/json.h"
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #define HTTP_DEFAULT "127.0.0.1:0"
 
@@ -411,6 +412,13 @@ static void open_status(struct agent *agent)
 
 static bool open_link(struct agent *agent, GError **error)
 {
+    /* Without a warden the descriptor is one of the loop's, which warden_link_open would close. */
+    struct stat status;
+    if (fstat(WARDEN_SOCKET_FD, &status) != 0 || !S_ISSOCK(status.st_mode))
+        return error_set(error, ERROR_INVALID,
+                         "file descriptor %d is not a warden socket: the agent must be started by "
+                         "brood-warden",
+                         WARDEN_SOCKET_FD);
     fcntl(WARDEN_LEASE_FD, F_SETFD, FD_CLOEXEC);
     struct warden_link_hooks hooks = agent_warden_hooks;
     hooks.data = agent;

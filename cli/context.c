@@ -1,6 +1,7 @@
 #include "cli/context.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
 #include "lib/model/spec/spec.h"
 #include "lib/tls/managed.h"
@@ -129,20 +130,13 @@ static bool change_file(edit_function *edit, const struct context *context, GErr
 {
     g_autofree char *path = file_path(), *directory = g_path_get_dirname(path);
     if (g_mkdir_with_parents(directory, 0700) != 0) return fail_errno(error, "create", directory);
-    int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (lock < 0) return fail_errno(error, "open", directory);
-    g_autoptr(GKeyFile) file = NULL;
-    if (flock(lock, LOCK_EX) == 0) file = read_file(error);
-    else fail_errno(error, "lock", directory);
-    bool is_written = false;
-    if (file != NULL) {
-        if (edit(file, context, error)) {
-            g_autofree char *text = g_key_file_to_data(file, NULL, NULL);
-            is_written = new_file_replace(path, text, strlen(text), error);
-        }
-    }
-    close(lock);
-    return is_written;
+    if (flock(lock, LOCK_EX) != 0) return fail_errno(error, "lock", directory);
+    g_autoptr(GKeyFile) file = read_file(error);
+    if (file == NULL || !edit(file, context, error)) return false;
+    g_autofree char *text = g_key_file_to_data(file, NULL, NULL);
+    return new_file_replace(path, text, strlen(text), error);
 }
 
 static void write_group(GKeyFile *file, const struct context *context)

@@ -77,7 +77,7 @@ const char *launch_own_user(const struct launch *launch)
 bool launch_has_dynamic_user(const struct launch *launch, const Brood__ChildSpec *spec)
 {
     if (spec->user != NULL) return false;
-    return spec_is_isolated(spec) || (launch->secured && geteuid() == 0);
+    return spec_is_isolated(spec) || data_directory_guards_owners(launch->secured);
 }
 
 bool launch_keeps_own_user(const struct launch *launch, const Brood__ChildSpec *spec)

@@ -40,7 +40,7 @@ size_t child_records_write_batch(struct child_records *records, const char *cons
     EACH_HASH_KEY (char, name, records->overdue) {
         if (overdue->len == OVERDUE_PER_BATCH) break;
         const Brood__ChildStatus *status = manager_status(records->options.manager, name);
-        /* An ended child is left to retry, which also sends its pending report. */
+        /* An ended child is left to retry(), which also sends its pending report. */
         if (status == NULL || status->ended) continue;
         g_ptr_array_add(overdue, name);
         add_record(records, name, packed);

@@ -124,6 +124,11 @@ static bool is_of_workload(const char *path, const Brood__Assignment *assignment
     return g_ascii_strtoull(text, NULL, 10) == assignment->create_index;
 }
 
+bool data_directory_guards_owners(bool secured)
+{
+    return secured && geteuid() == 0;
+}
+
 bool data_directory_is_foreign(const char *path, uint32_t uid, const Brood__Assignment *assignment)
 {
     struct stat status;

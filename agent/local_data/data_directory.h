@@ -18,6 +18,8 @@ char *data_directory_owner_mark(const char *path);
  * the child is a key. */
 bool data_directory_claim_for_key(const char *path, uint64_t key_index,
                                   struct start_failure *failure);
+/* Whether children get users of their own, and are kept from the files that others have left. */
+bool data_directory_guards_owners(bool secured);
 /* Whether it has files that another workload has left, for a child of the user `uid`. */
 bool data_directory_is_foreign(const char *path, uint32_t uid, const Brood__Assignment *assignment);
 /* Returns the required owner. */

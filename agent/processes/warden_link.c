@@ -469,10 +469,7 @@ struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warde
     int type = 0;
     socklen_t size = sizeof type;
     if (getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &size) != 0 || type != SOCK_SEQPACKET) {
-        error_set(error, ERROR_FAILED,
-                  "file descriptor %d is not a warden socket: the agent must be started by "
-                  "brood-warden",
-                  fd);
+        error_set(error, ERROR_FAILED, "file descriptor %d is not a warden socket", fd);
         if (fd >= 0) close(fd);
         return NULL;
     }

@@ -39,7 +39,7 @@ struct warden_facts {
     struct warden_link *link; /* NULL until the agent is open, and once it is closing */
     bool has_listed;          /* its processes, so that the manager knows which are alive */
     bool is_lost;             /* all that is still to do is left to the next agent */
-    char *cgroup;             /* parent of the children's cgroups; NULL: it has none */
+    char *cgroup;             /* parent of the children's cgroups; NULL: none, or no hello yet */
 };
 
 /* Takes ownership of `fd`, even on failure. */
@@ -67,8 +67,8 @@ struct launch_request {
  * the warden has died; ERROR_TOO_LARGE for too many bytes, arguments or variables. */
 bool warden_link_start(struct warden_link *link, const struct launch_request *request,
                        GError **error);
-/* Without an error to set, a message fails only if the warden has died. That is logged, and the
- * hook `lost` follows, so most callers ignore the result. */
+/* The next functions fail only if the warden has died. They log that, and the hook `lost` follows,
+ * so most callers ignore the result. */
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
                         int signal);
 bool warden_link_runner_request(struct warden_link *link, const struct warden_identity *identity,

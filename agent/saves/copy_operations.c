@@ -1,11 +1,11 @@
 /* copy_operations.c — chooses each copy's next operation, and takes it through its phases. */
+#include "agent/local_data/data_directory.h"
 #include "agent/saves/saves_internal.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include <string.h>
-#include <unistd.h>
 
 #define LARGE_BYTES (UINT64_C(16) << 20)
 #define LARGE_ENTRIES 10000
@@ -179,7 +179,7 @@ static void begin_prepare(struct copy *copy)
     job->is_local = !spec_is_saved(assignment->spec);
     job->max_size_bytes = spec_saves(assignment->spec)->max_size_bytes;
     job->ownership = copy->start->ownership;
-    job->guards_owner = saves->options.tls != NULL && geteuid() == 0;
+    job->guards_owner = data_directory_guards_owners(saves->options.tls != NULL);
     address_servers(copy, copy->start->failures.count);
     copy->start->has_job = true;
     copy->lane = lane_of(files != NULL ? files->version : NULL);

@@ -329,7 +329,7 @@ static GString *path_new(const struct save_client *client, const Brood__FilesCop
 static Brood__SaveResponse *send_save(struct save_client *client,
                                       const struct save_request *request,
                                       const struct capture_object *object, uint64_t after,
-                                      bool is_final, GError **error)
+                                      bool is_unassigned, GError **error)
 {
     const Brood__FilesCopy *copy = request->copy;
     g_autoptr(GString) path = path_new(client, copy);
@@ -338,7 +338,7 @@ static Brood__SaveResponse *send_save(struct save_client *client,
                            copy->copy_epoch, after, object->size_bytes);
     if (object->base_id != 0) g_string_append_printf(path, "&base_id=%" PRIu64, object->base_id);
     if (copy->epoch != 0) g_string_append_printf(path, "&epoch=%" PRIu64, copy->epoch);
-    if (is_final) g_string_append(path, "&final=true");
+    if (is_unassigned) g_string_append(path, "&final=true");
     struct exchange exchange = {.client = client,
                                 .request = request,
                                 .path = path->str,
@@ -361,11 +361,11 @@ static Brood__SaveResponse *send_save(struct save_client *client,
 
 Brood__SaveResponse *save_client_upload(struct save_client *client,
                                         const struct save_request *request,
-                                        const struct capture_object *object, bool is_final,
+                                        const struct capture_object *object, bool is_unassigned,
                                         GError **error)
 {
     uint64_t after = copy_version_number(request->copy->version);
-    return send_save(client, request, object, after, is_final, error);
+    return send_save(client, request, object, after, is_unassigned, error);
 }
 
 Brood__SaveResponse *save_client_ask(struct save_client *client, const struct save_request *request,

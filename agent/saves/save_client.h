@@ -25,11 +25,11 @@ struct save_request {
     const atomic_bool *cancelled; /* ends the request within about a second */
 };
 
-/* Asks the leader to commit `object` as the next version. `is_final` is as in CommitSave. Returns
- * the response, for message_free, or NULL. */
+/* Asks the leader to commit `object` as the next version. `is_unassigned` is CommitSave.is_final.
+ * Returns the response, for message_free, or NULL. */
 Brood__SaveResponse *save_client_upload(struct save_client *client,
                                         const struct save_request *request,
-                                        const struct capture_object *object, bool is_final,
+                                        const struct capture_object *object, bool is_unassigned,
                                         GError **error);
 /* Asks the leader for the newest version, and changes nothing. The result of the response is
  * FENCED or OUT_OF_SEQUENCE. */

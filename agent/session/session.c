@@ -25,7 +25,7 @@
 #define SURGE_POLL_MS 500      /* between the reports of a shutdown that waits for surge replicas */
 #define SURGE_SILENCE_MS 5000  /* it continues after this time without a response */
 
-enum leave_stage { LEAVE_NONE, LEAVE_ANNOUNCED, LEAVE_FINAL };
+enum leave_notice { NOTICE_NONE, NOTICE_ANNOUNCED, NOTICE_FINAL };
 
 struct session {
     struct client *client;
@@ -57,14 +57,14 @@ struct session {
     uint64_t handover_until_ms; /* 0: SESSION_HANDED_OVER is not awaited */
     uint64_t boot_date_ms;      /* when CLOCK_BOOTTIME was 0, by the server's clock; 0: unknown */
     uint64_t conflict_logged_ms, failure_logged_ms;
-    enum leave_stage leave;              /* the node's current stage */
-    enum leave_stage leave_sent;         /* what the last report has said */
-    enum leave_stage leave_acknowledged; /* what the leader knows */
-    bool awaits_announcement;            /* SESSION_ANNOUNCED is still to come */
-    uint64_t surge_until_ms;             /* the servers may postpone it until then */
-    bool lease_given_up;                 /* no later agent can continue it */
-    bool report_failed;                  /* the last report failed and will be retried */
-    bool partition_ended;                /* a grant came after a gap; see resend_report */
+    enum leave_notice leave;              /* the node's current stage */
+    enum leave_notice leave_sent;         /* what the last report has said */
+    enum leave_notice leave_acknowledged; /* what the leader knows */
+    bool awaits_announcement;             /* SESSION_ANNOUNCED is still to come */
+    uint64_t surge_until_ms;              /* the servers may postpone it until then */
+    bool lease_given_up;                  /* no later agent can continue it */
+    bool report_failed;                   /* the last report failed and will be retried */
+    bool partition_ended;                 /* a grant came after a gap; see resend_report */
 };
 
 /* ----------------------------------------------------------------- requests */
@@ -116,7 +116,7 @@ static void session_finish_leave(struct session *session)
     renewer_stop(session->renewer); /* a refused renewal would register the node again */
     request_slot_cancel(&session->polling);
     request_slot_cancel(&session->reporting);
-    bool is_reported = session->leave_acknowledged == LEAVE_FINAL;
+    bool is_reported = session->leave_acknowledged == NOTICE_FINAL;
     session->hooks.leave_progressed(is_reported ? SESSION_LEFT : SESSION_LEFT_UNREPORTED,
                                     session->hooks.data);
 }
@@ -216,7 +216,7 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
     } else {
         endpoints_succeeded(slot->endpoints);
         apply_assignments(session, assignments);
-        if (session->id != 0 && session->leave != LEAVE_FINAL) request_slot_schedule(slot, 0);
+        if (session->id != 0 && session->leave != NOTICE_FINAL) request_slot_schedule(slot, 0);
     }
     if (assignments == NULL) return;
     bool was_large = assignments->n_assignments > LARGE_COUNT;
@@ -273,7 +273,7 @@ static void session_poll_is_late(void *data)
  * behind. */
 static void session_record_newest(struct session *session, uint64_t index)
 {
-    if (index <= session->index || session->index == 0 || session->leave == LEAVE_FINAL) {
+    if (index <= session->index || session->index == 0 || session->leave == NOTICE_FINAL) {
         session->behind = 0;
         return;
     }
@@ -304,7 +304,7 @@ static void reported(struct session *session, const Brood__ReportResponse *resul
     if (!result->awaits_surge) session->leave_acknowledged = session->leave_sent;
     reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
     renewer_set_reports_pending(session->renewer, !reports_idle(session->reports));
-    if (!session->awaits_announcement || session->leave_sent != LEAVE_ANNOUNCED) return;
+    if (!session->awaits_announcement || session->leave_sent != NOTICE_ANNOUNCED) return;
     if (result->awaits_surge) {
         deadline_set(&session->leave_limit, clock_boot_ms() + SURGE_SILENCE_MS);
         session->hooks.leave_progressed(SESSION_AWAITS_SURGE, session->hooks.data);
@@ -317,7 +317,7 @@ static bool has_report(const struct session *session)
 {
     /* The leader assumes that a node that has left no longer vouches. That would be false if this
      * agent died after the report and the next agent inherited the lease. */
-    if (session->leave == LEAVE_FINAL && !session->lease_given_up) return false;
+    if (session->leave == NOTICE_FINAL && !session->lease_given_up) return false;
     return session->leave != session->leave_acknowledged || reports_ready(session->reports) ||
            session->writes.are_waiting(session->writes.data);
 }
@@ -345,7 +345,7 @@ static void on_reported(struct request_slot *slot, struct call_response *respons
     if (result != NULL) {
         session->writes.end_report(result, session->writes.data);
         reported(session, result);
-        if (session->leave_acknowledged == LEAVE_FINAL && reports_idle(session->reports))
+        if (session->leave_acknowledged == NOTICE_FINAL && reports_idle(session->reports))
             session_finish_leave(session);
         else if (session->writes.are_waiting(session->writes.data)) report_by(session, 0);
         else if (result->awaits_surge) report_by(session, clock_boot_ms() + SURGE_POLL_MS);
@@ -354,7 +354,7 @@ static void on_reported(struct request_slot *slot, struct call_response *respons
     }
     fail_report(session, may_be_applied(response));
     if (response->status == 409) {
-        if (session->leave_acknowledged == LEAVE_FINAL)
+        if (session->leave_acknowledged == NOTICE_FINAL)
             session_finish_leave(session); /* the final report has ended the session */
         else session_lost(session, "a server refused the agent's status report");
         return;
@@ -380,12 +380,12 @@ static void session_send_reports(void *data)
         report.children = (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(session->reports,
                                                                                 &report.n_children);
     /* The final report ends the session, so it must follow all statuses and their states. */
-    bool is_early = session->leave == LEAVE_FINAL && reports_remain(session->reports);
-    session->leave_sent = is_early ? LEAVE_ANNOUNCED : session->leave;
-    report.has_shutting_down = report.shutting_down = session->leave != LEAVE_NONE;
+    bool is_early = session->leave == NOTICE_FINAL && reports_remain(session->reports);
+    session->leave_sent = is_early ? NOTICE_ANNOUNCED : session->leave;
+    report.has_shutting_down = report.shutting_down = session->leave != NOTICE_NONE;
     if (session->awaits_announcement && clock_boot_ms() < session->surge_until_ms)
         MESSAGE_SET(&report, can_await_surge, true);
-    report.has_leaving = report.leaving = session->leave_sent == LEAVE_FINAL;
+    report.has_leaving = report.leaving = session->leave_sent == NOTICE_FINAL;
     request_slot_send(slot, "POST", "/reports", &report.base, REPORT_TIMEOUT_MS);
 }
 
@@ -400,7 +400,7 @@ void session_report(struct session *session, uint64_t wait_ms)
 
 void session_announce_leave(struct session *session, uint64_t limit_ms, uint64_t surge_ms)
 {
-    session->leave = LEAVE_ANNOUNCED;
+    session->leave = NOTICE_ANNOUNCED;
     session->awaits_announcement = true;
     session->surge_until_ms = clock_boot_ms() + surge_ms;
     deadline_set(&session->leave_limit, clock_boot_ms() + limit_ms);
@@ -432,7 +432,7 @@ void session_hand_over(struct session *session, uint64_t limit_ms)
         finish_handover(session);
         return;
     }
-    session->leave = LEAVE_ANNOUNCED;
+    session->leave = NOTICE_ANNOUNCED;
     session->handover_until_ms = clock_boot_ms() + limit_ms;
     await_handover(session);
     session_report(session, 0);
@@ -441,7 +441,7 @@ void session_hand_over(struct session *session, uint64_t limit_ms)
 void session_leave(struct session *session, uint64_t limit_ms)
 {
     g_assert(!session->awaits_announcement);
-    session->leave = LEAVE_FINAL;
+    session->leave = NOTICE_FINAL;
     request_slot_cancel(&session->polling);
     /* No child needs the lease now. And once the leader has applied the leave it refuses renewals,
      * which would make us register again. */
@@ -540,7 +540,7 @@ static void begin_renewals(void *data)
 {
     struct session *session = data;
     uint64_t now_ms = clock_boot_ms();
-    if (session->id == 0 || session->leave == LEAVE_FINAL) return;
+    if (session->id == 0 || session->leave == NOTICE_FINAL) return;
     bool waits =
         now_ms >= session->lease.end_ms && !session->hooks.warden_has_read(session->hooks.data);
     deadline_set(&session->renewals_begin, waits ? now_ms + UNREAD_RETRY_MS : UINT64_MAX);
@@ -568,7 +568,7 @@ static void apply_registration(struct session *session, const Brood__AgentRegist
     session->min_index = registered->index;
     session->behind = 0;
     session->report_sequence = 0;
-    session->leave_acknowledged = LEAVE_NONE;
+    session->leave_acknowledged = NOTICE_NONE;
     session->failure_logged_ms = 0;
     g_message("registered node=%s session=%" PRIu64 " adopt=%zu kill=%zu", session->node,
               registered->session, registered->n_adopt, registered->n_kill);
@@ -579,7 +579,7 @@ static void apply_registration(struct session *session, const Brood__AgentRegist
     session->hooks.registered(registered, session->hooks.data);
     renewer_set_servers(session->renewer, registered->servers, registered->n_servers);
     begin_renewals(session);
-    if (session->leave != LEAVE_FINAL) request_slot_schedule(&session->polling, 0);
+    if (session->leave != NOTICE_FINAL) request_slot_schedule(&session->polling, 0);
     session->report_failed = false;
     session_report(session, 0);
 }
@@ -628,7 +628,7 @@ static void send_registration(void *data)
     Brood__AgentRegistration *registration = session->hooks.describe(session->hooks.data);
     struct lease_view view = renewer_view(session->renewer);
     message_autofree Brood__LeaseNote *note = lease_note_unpack(&view.message);
-    registration->has_shutting_down = registration->shutting_down = session->leave != LEAVE_NONE;
+    registration->has_shutting_down = registration->shutting_down = session->leave != NOTICE_NONE;
     if (session->witness != NULL) registration->witness = message_copy(&session->witness->base);
     if (note != NULL && registration->past != NULL)
         registration->past->parameters = g_steal_pointer(&note->parameters);

@@ -7,6 +7,7 @@
 #include "cli/resource.h"
 #include "cli/wait/wait.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
 #include "lib/client/client.h"
 #include "lib/model/limits.h"
@@ -254,23 +255,17 @@ static int replace(struct api *api, const char *name, const struct source *sourc
 static int run_put(const struct invocation *call)
 {
     const char *path = call->arguments[1];
-    int descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    autoclose int descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (descriptor < 0)
         return command_fail(EXIT_USAGE, "cannot open '%s': %s", path, g_strerror(errno));
     struct stat status;
-    int exit_code;
-    if (fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode)) {
-        exit_code = command_fail(
+    if (fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode))
+        return command_fail(
             EXIT_USAGE, "'%s' is not a regular file; to upload a directory, archive it with tar",
             path);
-    } else if (status.st_size == 0) {
-        exit_code = command_fail(EXIT_USAGE, "'%s' is empty", path);
-    } else {
-        const struct client_file file = {descriptor, (uint64_t)status.st_size};
-        exit_code = replace(call->api, call->arguments[0], &(struct source){.file = &file});
-    }
-    close(descriptor);
-    return exit_code;
+    if (status.st_size == 0) return command_fail(EXIT_USAGE, "'%s' is empty", path);
+    const struct client_file file = {descriptor, (uint64_t)status.st_size};
+    return replace(call->api, call->arguments[0], &(struct source){.file = &file});
 }
 
 const struct command files_put_command = {

@@ -6,6 +6,7 @@
 #include "controlplane/server/removal_watch.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/new_file.h"
@@ -124,13 +125,10 @@ static void find_unsaved(const struct daemon *agent, GPtrArray *paths)
 
 bool host_erase(struct host *host, GPtrArray *unsaved, GError **error)
 {
-    int server_lock = -1;
-    int agent_lock = -1;
-    bool done = lock_daemon(&host->agent, &agent_lock, error);
-    if (done) done = lock_daemon(&host->server, &server_lock, error);
-    if (done) find_unsaved(&host->agent, unsaved);
-    if (done) done = erase_files(host, error);
-    if (server_lock >= 0) close(server_lock);
-    if (agent_lock >= 0) close(agent_lock);
-    return done;
+    autoclose int server_lock = -1;
+    autoclose int agent_lock = -1;
+    if (!lock_daemon(&host->agent, &agent_lock, error)) return false;
+    if (!lock_daemon(&host->server, &server_lock, error)) return false;
+    find_unsaved(&host->agent, unsaved);
+    return erase_files(host, error);
 }

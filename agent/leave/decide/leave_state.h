@@ -14,7 +14,7 @@ enum leave_state {
     LEAVE_STOPPING,       /* the children, and their clean-ups */
     LEAVE_SAVING,         /* their files */
     LEAVE_TIMED_OUT,      /* the agent exits with its lease, and the warden kills the rest */
-    LEAVE_HANDING_OVER,   /* the witness role. From here on, the lease is not kept */
+    LEAVE_HANDING_OVER,   /* the witness role. From here on, no later warden gets the lease */
     LEAVE_REPORTING,      /* the final report, which releases the lease */
     LEAVE_DONE,
     LEAVE_STATES

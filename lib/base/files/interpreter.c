@@ -1,4 +1,5 @@
 #include "lib/base/files/interpreter.h"
+#include "lib/base/files/autoclose.h"
 #include <fcntl.h>
 #include <glib.h>
 #include <stdbool.h>
@@ -11,14 +12,11 @@
 static int open_plain_file(const char *path)
 {
     struct stat status;
-    int place = open(path, O_PATH | O_CLOEXEC);
+    autoclose int place = open(path, O_PATH | O_CLOEXEC);
     if (place < 0) return -1;
     g_autofree char *same = g_strdup_printf("/proc/self/fd/%d", place);
-    bool plain = fstat(place, &status) == 0 && S_ISREG(status.st_mode) && status.st_size > 0;
-    int file = -1;
-    if (plain) file = open(same, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    close(place);
-    return file;
+    if (fstat(place, &status) != 0 || !S_ISREG(status.st_mode) || status.st_size == 0) return -1;
+    return open(same, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 }
 
 char *interpreter_find_missing(const char *directory, const char *command)
@@ -26,10 +24,9 @@ char *interpreter_find_missing(const char *directory, const char *command)
     char head[256];
     if (strchr(command, '/') == NULL) return NULL; /* its location in PATH is unknown */
     g_autofree char *path = g_build_filename(*command == '/' ? "/" : directory, command, NULL);
-    int fd = open_plain_file(path);
+    autoclose int fd = open_plain_file(path);
     if (fd < 0) return NULL;
     ssize_t size = read(fd, head, sizeof head - 1);
-    close(fd);
     if (size < 4) return NULL;
     head[size] = '\0';
     if (memcmp(head, "\177ELF", 4) == 0)

@@ -1,5 +1,6 @@
 #include "lib/base/files/new_file.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -76,12 +77,10 @@ const char *new_file_part(const struct new_file *file)
 
 bool new_file_sync_folder(const char *folder, GError **error)
 {
-    int descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (descriptor < 0) return fail_errno(error, "open", folder);
-    bool done = fsync(descriptor) == 0;
-    if (!done) fail_errno(error, "sync directory", folder);
-    close(descriptor);
-    return done;
+    if (fsync(descriptor) != 0) return fail_errno(error, "sync directory", folder);
+    return true;
 }
 
 static bool sync_and_rename(struct new_file *file, GError **error)

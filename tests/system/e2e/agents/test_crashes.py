@@ -510,3 +510,14 @@ def test_an_agent_leaves_although_another_process_holds_the_output_of_a_child(cl
         warden = cluster.kill("warden-n1", signal.SIGTERM)
         # It kills a hung agent after 15 s at the earliest.
         wait_until("the warden has left", lambda: not process_alive(warden), 12)
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_an_agent_without_a_warden_fails_with_an_explanation(cluster):
+    data = os.path.join(cluster.directory, "alone")
+    options = ["--name", "alone", "--servers", "127.0.0.1:1", "--data-dir", data]
+    done = subprocess.run(
+        [cluster.brood, "agent-process", *options], capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 1, str(done)
+    assert "must be started by brood-warden" in done.stderr
