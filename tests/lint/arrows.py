@@ -36,7 +36,7 @@ def folder_of(path):
 
 
 def may_use(path, other):
-    """Whether the product's file `path` may use `other`. Each is a source file or an object file."""
+    """Whether the product's file `path` may use `other`. Each is a source or an object file."""
     user, used = folder_of(path), folder_of(other)
     if user in SHARED.get(other[:-2], ()):
         return True
