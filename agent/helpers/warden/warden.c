@@ -514,6 +514,10 @@ int main(int argc, char **argv)
     cgroup_close();
     files_store_path("cgroup", "");
     files_close();
+    if (!warden.agent_agreed)
+        log_warning(
+            "no agent has completed the shutdown, so the last changes of saved files may be "
+            "only on this node");
     log_info("left");
     return EXIT_OK;
 }

@@ -256,7 +256,7 @@ END_TEST
 START_TEST(an_invalid_listen_address_is_an_error)
 {
     static const char *const addresses[] = {"nonsense", ":80", "127.0.0.1:notaport",
-                                            "203.0.113.1:0"};
+                                            "127.0.0.1:99999", "203.0.113.1:0"};
     for (size_t i = 0; i < G_N_ELEMENTS(addresses); i++) {
         g_autoptr(GError) error = NULL;
         struct agent_http_hooks hooks = {.knows = knows};
