@@ -73,9 +73,9 @@ def assert_stays(what, condition, seconds, equal_to=True, every=0.1):
         time.sleep(every)
 
 
-# Below the ephemeral ports, which a client's connection could occupy.
-FIRST_PORT = 26000
-LAST_PORT = 31000
+# Below the agents' dynamic ports and the ephemeral ones, which a child or a client could occupy.
+FIRST_PORT = 13000
+LAST_PORT = 18000
 BLOCK = 60  # ports: for a cluster, and for what a test starts beside it
 RESERVATIONS = collections.deque(maxlen=8)  # of the last blocks that this process took
 

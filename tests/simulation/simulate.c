@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -210,6 +211,14 @@ static int shrink(uint64_t seed)
 
 /* ---- */
 
+/* An agent expects its warden's socket at this descriptor; here it is never used. */
+static void open_socket(void)
+{
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) abort();
+    if (pair[0] != 3) dup2(pair[0], 3);
+}
+
 static int usage(void)
 {
     fprintf(stderr, "usage: simulate --seed N [--trace] | --seeds N [--from M] [--jobs J] "
@@ -260,6 +269,7 @@ static int run_arguments(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
+    open_socket();
     g_log_set_default_handler(on_log, NULL);
     scratch = g_dir_make_tmp("brood-simulation-XXXXXX", NULL);
     int status = run_arguments(argc, argv);
