@@ -22,7 +22,8 @@ static const char *resolve(const char *address, union endpoint *endpoint)
     const char *colon = strrchr(address, ':');
     if (colon == NULL || colon == address) return "the address must be host:port";
     /* getaddrinfo would take a larger number modulo 65536. */
-    if (g_ascii_strtoull(colon + 1, NULL, 10) > UINT16_MAX) return "the port must be at most 65535";
+    if (g_ascii_strtoull(colon + 1, NULL, 10) > G_MAXUINT16)
+        return "the port must be at most 65535";
     g_autofree char *host = address[0] == '[' && colon[-1] == ']'
                                 ? g_strndup(address + 1, (gsize)(colon - address) - 2)
                                 : g_strndup(address, (gsize)(colon - address));
