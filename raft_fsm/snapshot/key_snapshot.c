@@ -20,7 +20,6 @@
     COPY(to, from, worked_spec);                                                                   \
     COPY(to, from, exits_at_once);                                                                 \
     COPY(to, from, has_run);                                                                       \
-    COPY(to, from, copy_state);                                                                    \
     COPY(to, from, is_deleted)
 
 void key_append(GByteArray *bytes, const Brood__KeyTable *head, const struct key_record *key)
@@ -32,6 +31,7 @@ void key_append(GByteArray *bytes, const Brood__KeyTable *head, const struct key
     message.application = head->application;
     message.name = (char *)key->name;
     KEY_FIELDS(COPY_FIELD, &message, key);
+    message.copy_state = key->copy_state;
     message.stored = key->stored != NULL ? &stored : NULL;
     message.node = (char *)key->node;
     message.data = key->data;
@@ -87,6 +87,7 @@ const char *key_restore(struct state *state, Brood__SnapshotKey *message)
     if (message->has_versions && files == NULL) return "a key's versions are invalid";
     struct key_record *key = key_record_new(message->name);
     key->files = files;
+    key->copy_state = (uint8_t)message->copy_state;
     key->copy_epoch = message->copy_epoch;
     KEY_FIELDS(COPY_FIELD, key, message);
     if (message->stored != NULL) key->stored = stored_state_apply(NULL, message->stored);
