@@ -1,4 +1,5 @@
 #include "tests/simulation/canary_checks.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/worker_health.h"
 #include "tests/simulation/coverage.h"
@@ -102,7 +103,7 @@ static void check_steps(const struct state *state, const struct change *change,
 {
     const Brood__Rollout *head = change->rollout->head;
     bool is_new = head->create_index == state_index(state);
-    unsigned updates = 0;
+    unsigned updates = 0, adopted = 0;
     if (revision_count(change->to) == COUNT_ON_DEMAND)
         g_hash_table_foreach_remove(account->touched, has_given_way, (void *)state);
     g_hash_table_foreach_remove(account->touched, is_scaled_away, (void *)change);
@@ -111,6 +112,10 @@ static void check_steps(const struct state *state, const struct change *change,
         if (step->action == STEP_ACTION(DELETE)) continue;
         account->has_passed |= step->state == STEP(DONE);
         updates += step->action == STEP_ACTION(UPDATE);
+        /* After a recovery, a replica may already run this release, and then needs no canary. */
+        const struct child_record *child = state_child(state, step->name);
+        adopted += step->action == STEP_ACTION(UPDATE) && child != NULL &&
+                   state_index_is_lost(state, child->epoch);
         if (step->action != STEP_ACTION(NONE) && step->state == STEP(STARTING))
             g_hash_table_add(account->touched, g_strdup(step->name));
         /* A worker that cannot evaluate the release gives its place as a canary to another. */
@@ -119,7 +124,7 @@ static void check_steps(const struct state *state, const struct change *change,
     /* A rollout continues the trial of the one that it supersedes, whose policy may differ. */
     unsigned limit = change->update->canary;
     account->replaces |= is_new && limit > 0 && updates > 0 && head->supersedes == NULL;
-    account->needs_promotion |= is_new && account->replaces && updates > limit;
+    account->needs_promotion |= is_new && account->replaces && updates - adopted > limit;
     unsigned touched = g_hash_table_size(account->touched);
     /* Members that are down from the beginning all become canaries. */
     if (account->first_turn == 0) account->first_turn = touched;

@@ -30,6 +30,8 @@ class Launch(typing.NamedTuple):
     @staticmethod
     def draw(dice, setting):
         stalled_server = dice.choice((None, *range(setting.machines)))
+        if setting.machines == 1:
+            stalled_server = None  # the CLI would rightly say that it can reach no server
         return Launch(dice.choice(("", "", "", "", "crash")), stalled_server)
 
     def perform(self, cluster):
