@@ -50,9 +50,9 @@ static gid_t log_gid;                   /* of --log-group */
 static const struct cli_option agent_options[] = {
     {"name", 0, OPTION_TEXT(&options.name, "NAME"), "Node name (default: the host name)"},
     {"servers", 0, OPTION_TEXT(&options.servers, "URL[,URL]"), "HTTP addresses of the servers"},
-    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"),
+    {"data-dir", 0, OPTION_PATH(&options.data_dir, "DIR"),
      "Directory for the agent's state and the children's logs"},
-    {"runtime-dir", 0, OPTION_TEXT(&options.runtime_dir, "DIR"),
+    {"runtime-dir", 0, OPTION_PATH(&options.runtime_dir, "DIR"),
      "Directory for the children's API tokens, preferably in /run (default: --data-dir)"},
     {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"),
      "HTTP listen address (default: 127.0.0.1, any free port)"},
@@ -63,20 +63,20 @@ static const struct cli_option agent_options[] = {
      "Address at which clients reach the children (default: the host of --http)"},
     {"ports", 0, OPTION_TEXT(&options.ports, "FIRST-LAST"),
      "Range of the children's dynamic ports (default: 20000-31999)"},
-    {"tls-dir", 0, OPTION_TEXT(&options.tls_dir, "DIR"),
+    {"tls-dir", 0, OPTION_PATH(&options.tls_dir, "DIR"),
      "Directory of the credentials from 'brood join', which the agent renews; enables TLS"},
-    {"tls-ca", 0, OPTION_TEXT(&options.tls_ca, "FILE"),
+    {"tls-ca", 0, OPTION_PATH(&options.tls_ca, "FILE"),
      "CA certificate of your own PKI, instead of --tls-dir; enables TLS"},
-    {"tls-cert", 0, OPTION_TEXT(&options.tls_cert, "FILE"),
+    {"tls-cert", 0, OPTION_PATH(&options.tls_cert, "FILE"),
      "This node's certificate (brood cluster tls cert --agent NAME)"},
-    {"tls-key", 0, OPTION_TEXT(&options.tls_key, "FILE"), "Private key for --tls-cert"},
+    {"tls-key", 0, OPTION_PATH(&options.tls_key, "FILE"), "Private key for --tls-cert"},
     {"insecure", 0, OPTION_SWITCH(&options.insecure),
      "Allow a non-loopback --http address without TLS"},
     {"weight", 0, OPTION_NUMBER(&options.weight, "N"),
      "This node's relative share of children, 1 to 1000 (default: 1)"},
     {"label", 0, OPTION_TEXTS(&options.labels, "KEY=VALUE"),
      "Node label for placement, such as zone=a (repeatable)"},
-    {"secrets-key-file", 0, OPTION_TEXT(&options.secrets_key_file, "FILE"),
+    {"secrets-key-file", 0, OPTION_PATH(&options.secrets_key_file, "FILE"),
      "Key that encrypts the secrets in DIR; do not reuse the servers' key"},
     {"stop-within", 0, OPTION_DURATION(&options.stop_within_ms),
      "Maximum time for each child to stop, including its stop delay, when the agent shuts down "
@@ -91,19 +91,24 @@ static const struct cli_option agent_options[] = {
      "Unix group that may read the children's output in DIR/logs (for log shippers)"},
     {"watchdog", 0, OPTION_TEXT(&options.watchdog, "DEVICE"),
      "Watchdog device, such as /dev/watchdog, to reset the machine if fencing fails"},
-    {"agent-pid-file", 0, OPTION_TEXT(&options.agent_pid_file, "FILE"),
+    {"agent-pid-file", 0, OPTION_PATH(&options.agent_pid_file, "FILE"),
      "Write the agent's process id here (default: DIR/agent.pid)"},
-    {"warden-pid-file", 0, OPTION_TEXT(&options.warden_pid_file, "FILE"),
+    {"warden-pid-file", 0, OPTION_PATH(&options.warden_pid_file, "FILE"),
      "Write the warden's process id here (default: DIR/warden.pid)"},
     {0},
 };
 
-static bool listens_on_loopback(void)
+/* Returns an error message, or NULL if --http is valid. */
+static const char *find_http_fault(bool tls)
 {
-    if (options.http == NULL) return true;
+    if (options.http == NULL) return NULL;
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
     g_autofree char *address = g_strdup(options.http);
     if (g_str_has_suffix(address, ":0")) address[strlen(address) - 1] = '1'; /* any port */
-    return address_is_loopback(address);
+    if (!address_split(address, host, port)) return "--http must be HOST:PORT";
+    if (tls || options.insecure || address_host_is_loopback(host)) return NULL;
+    return "a non-loopback --http address requires --tls-ca or --insecure: without TLS, anyone on "
+           "the network can read the children's output and send them messages";
 }
 
 /* Validates --servers and the TLS options. Returns an error message, or NULL if they are valid. */
@@ -125,9 +130,7 @@ static const char *find_connection_fault(void)
         return "--tls-cert and --tls-key must be used together";
     if (options.tls_cert != NULL && !tls) return "--tls-cert requires --tls-ca";
     if (options.tls_cert == NULL && tls) return "--tls-ca requires --tls-cert and --tls-key";
-    if (tls || options.insecure || listens_on_loopback()) return NULL;
-    return "a non-loopback --http address requires --tls-ca or --insecure: without TLS, anyone on "
-           "the network can read the children's output and send them messages";
+    return find_http_fault(tls);
 }
 
 /* `*watch` stays NULL without TLS. False after an error message. */

@@ -15,7 +15,7 @@
 static char *data_dir;
 
 static const struct cli_option status_options[] = {
-    {"data-dir", 0, OPTION_TEXT(&data_dir, "DIR"),
+    {"data-dir", 0, OPTION_PATH(&data_dir, "DIR"),
      "The agent's data directory (default: " DATA_DIR_DEFAULT ")"},
     {0},
 };

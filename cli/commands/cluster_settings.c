@@ -114,7 +114,7 @@ static const struct cli_option set_options[] = {
      "How long a lost or stopped node without children or data is kept"},
     {"certificate-lifetime", 0, OPTION_DURATION(&options.certificate_ms),
      "Lifetime of the nodes' certificates, up to 365d"},
-    {"recovery-key", 0, OPTION_TEXT(&options.recovery_key, "FILE"),
+    {"recovery-key", 0, OPTION_PATH(&options.recovery_key, "FILE"),
      "Replace the recovery key for later backups; a missing FILE is created with a new key"},
     {"files-store", 0, OPTION_TEXT(&store.url, "URL"),
      "Where saved files are stored: https://HOST/BUCKET[/PREFIX], or 'servers' for their disks"},
@@ -122,7 +122,7 @@ static const struct cli_option set_options[] = {
      "Region of that bucket (default: us-east-1)"},
     {"files-access-key-id", 0, OPTION_TEXT(&store.access_key_id, "ID"),
      "Access key for that bucket (default: $AWS_ACCESS_KEY_ID)"},
-    {"files-secret-file", 0, OPTION_TEXT(&store.secret_file, "FILE"),
+    {"files-secret-file", 0, OPTION_PATH(&store.secret_file, "FILE"),
      "File with that key's secret, or - for standard input (default: $AWS_SECRET_ACCESS_KEY)"},
     {0},
 };

@@ -96,7 +96,7 @@ static const struct cli_option template_options[] = {
     {"once", 0, OPTION_FLAG(&options.once), "Write the file and exit"},
     {"check-command", 0, OPTION_TEXT(&options.check, "COMMAND"),
      "Replace FILE only if COMMAND succeeds; the new file's path is appended to COMMAND"},
-    {"pid-file", 0, OPTION_TEXT(&options.pid_file, "FILE"),
+    {"pid-file", 0, OPTION_PATH(&options.pid_file, "FILE"),
      "After each change, signal the process whose id is in this file"},
     {"signal", 0, OPTION_TEXT(&options.signal, "SIGNAL"),
      "The signal for --pid-file (default: SIGHUP)"},

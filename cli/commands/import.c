@@ -27,7 +27,7 @@ static const struct cli_option import_options[] = {
     {"strict", 0, OPTION_FLAG(&options.strict), "Fail if any setting is lost in the conversion"},
     {"check", 0, OPTION_FLAG(&options.check),
      "Start and stop each child under a temporary name, unless this test would be unsafe"},
-    {"report", 0, OPTION_TEXT(&options.report, "FILE"),
+    {"report", 0, OPTION_PATH(&options.report, "FILE"),
      "Also write the list of lost settings to FILE as JSON"},
     {"defaults", 0, OPTION_FLAG(&chosen.defaults),
      "Also import the original supervisor's minor defaults, such as its start rate limit"},

@@ -23,12 +23,12 @@ static struct restore_options restore_options;
 static const struct cli_option init_options[] = {
     {"cluster", 0, OPTION_TEXT(&restore_options.cluster, "NAME"),
      "Name of the cluster and of its context (default: the node name)"},
-    {"restore", 0, OPTION_TEXT(&restore_options.snapshot, "FILE"),
+    {"restore", 0, OPTION_PATH(&restore_options.snapshot, "FILE"),
      "Rebuild a lost cluster from this snapshot"},
-    {"recovery-key", 0, OPTION_TEXT(&restore_options.keys.recovery_key, "FILE"),
+    {"recovery-key", 0, OPTION_PATH(&restore_options.keys.recovery_key, "FILE"),
      "File with the recovery key; for a new cluster, a missing one is created instead of printing "
      "the key"},
-    {"secrets-key", 0, OPTION_TEXT(&restore_options.keys.secrets_key, "FILE"),
+    {"secrets-key", 0, OPTION_PATH(&restore_options.keys.secrets_key, "FILE"),
      "With --restore, if the recovery key is lost: the secrets.key of one of the cluster's "
      "servers"},
     {"copy", 0, OPTION_FLAG(&restore_options.is_copy),

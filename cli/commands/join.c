@@ -28,7 +28,7 @@ static const struct cli_option join_options[] = {
     {"server", 0, OPTION_FLAG(&options.server), "Join as a server as well as a node"},
     {"force", 0, OPTION_FLAG(&options.force),
      "Join a restored cluster even if the original still has a leader, which then stops for good"},
-    {"token-file", 0, OPTION_TEXT(&options.token_file, "FILE"),
+    {"token-file", 0, OPTION_PATH(&options.token_file, "FILE"),
      "File with the join token (default: standard input, or a prompt)"},
     {0},
 };

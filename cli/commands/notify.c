@@ -29,7 +29,7 @@ static struct {
 } options = {.report_after_ms = 30000, .resolve_after_ms = 60000, .timeout_ms = 10000};
 
 static const struct cli_option notify_options[] = {
-    {"webhook-file", 0, OPTION_TEXT(&options.webhook_file, "FILE"),
+    {"webhook-file", 0, OPTION_PATH(&options.webhook_file, "FILE"),
      "Read the webhook's URL from this file (default: $" URL_VARIABLE ")"},
     {"report-after", 0, OPTION_DURATION(&options.report_after_ms),
      "How long a problem must last to be reported (default: 30s)"},

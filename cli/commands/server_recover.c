@@ -16,7 +16,7 @@ static struct {
 } options;
 
 static const struct cli_option recover_options[] = {
-    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"), "The server's data directory"},
+    {"data-dir", 0, OPTION_PATH(&options.data_dir, "DIR"), "The server's data directory"},
     {"show", 0, OPTION_FLAG(&options.show), "Describe the log without changing anything"},
     {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"),
      "New advertised API address (default: unchanged)"},

@@ -113,9 +113,9 @@ static void warn_skipped(const char *sum, const char *cause)
 }
 
 static const struct cli_option key_options[] = {
-    {"recovery-key", 0, OPTION_TEXT(&options.keys.recovery_key, "FILE"),
+    {"recovery-key", 0, OPTION_PATH(&options.keys.recovery_key, "FILE"),
      "File with the cluster's recovery key"},
-    {"secrets-key", 0, OPTION_TEXT(&options.keys.secrets_key, "FILE"),
+    {"secrets-key", 0, OPTION_PATH(&options.keys.secrets_key, "FILE"),
      "If that is lost: the secrets.key of one of the cluster's servers"},
     {0},
 };
@@ -346,7 +346,7 @@ const struct command snapshot_save_command = {
 /* ------------------------------------------------------------------ restoring */
 
 static const struct cli_option restore_options[] = {
-    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"),
+    {"data-dir", 0, OPTION_PATH(&options.data_dir, "DIR"),
      "Data directory to create; must be empty if it exists"},
     {"id", 0, OPTION_NUMBER(&options.id, "N"), "Id of the new server"},
     {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"),

@@ -51,7 +51,7 @@ static bool write_pair(const struct tls_pair *pair, const char *stem, GError **e
 /* ---------------------------------------------------------------- ca */
 
 static const struct cli_option ca_options[] = {
-    {"dir", 0, OPTION_TEXT(&options.dir, "DIR"),
+    {"dir", 0, OPTION_PATH(&options.dir, "DIR"),
      "Directory for the files (default: the current one)"},
     {"days", 0, OPTION_NUMBER(&options.ca_days, "N"), "Validity in days (default: 3650)"},
     {0},
@@ -105,7 +105,7 @@ static const struct cli_option cert_options[] = {
      "Create a certificate for a person or a program"},
     {"host", 0, OPTION_TEXTS(&options.hosts, "HOST"),
      "Address or DNS name at which the server is reached, besides localhost (repeatable)"},
-    {"dir", 0, OPTION_TEXT(&options.dir, "DIR"),
+    {"dir", 0, OPTION_PATH(&options.dir, "DIR"),
      "Directory of ca.pem, ca.key and the new files (default: the current one)"},
     {"days", 0, OPTION_NUMBER(&options.days, "N"), "Validity in days (default: 365)"},
     {0},
@@ -204,7 +204,7 @@ const struct command tls_cert_command = {
 /* ---------------------------------------------------------------- metrics */
 
 static const struct cli_option metrics_options[] = {
-    {"dir", 0, OPTION_TEXT(&options.dir, "DIR"),
+    {"dir", 0, OPTION_PATH(&options.dir, "DIR"),
      "Directory for the files (default: the current one)"},
     {0},
 };

@@ -18,7 +18,7 @@ static struct {
 } options = {.ttl_ms = -1};
 
 static const struct cli_option file_options[] = {
-    {"file", 'f', OPTION_TEXT(&options.file, "FILE"),
+    {"file", 'f', OPTION_PATH(&options.file, "FILE"),
      "Write the secret to this new file, with mode 0600, instead of printing it"},
     {0},
 };
@@ -353,7 +353,7 @@ const struct command token_generate_command = {
 };
 
 static const struct cli_option recover_options[] = {
-    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"),
+    {"data-dir", 0, OPTION_PATH(&options.data_dir, "DIR"),
      "Data directory of a server that runs on this machine"},
     {0},
 };

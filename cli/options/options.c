@@ -31,6 +31,12 @@ bool option_parse_text(const struct cli_option *option, const char *text, GError
     return true;
 }
 
+bool option_parse_path(const struct cli_option *option, const char *text, GError **error)
+{
+    if (*text == '\0') return option_invalid(option, text, "a path", error);
+    return option_parse_text(option, text, error);
+}
+
 bool option_parse_texts(const struct cli_option *option, const char *text, GError **error)
 {
     (void)error;

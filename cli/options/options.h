@@ -50,6 +50,8 @@ struct cli_option {
     {.parse = option_parse_flag, .target = OPTION_TARGET(bool, pointer), .syntax = OPTION_OPTIONAL}
 /* The last use counts. The target is NULL or a string for g_free. */
 #define OPTION_TEXT(pointer, word) OPTION(option_parse_text, OPTION_TARGET(char *, pointer), word)
+/* The same, but not empty: that is an unset shell variable, and not the current directory. */
+#define OPTION_PATH(pointer, word) OPTION(option_parse_path, OPTION_TARGET(char *, pointer), word)
 /* Repeatable. The target is NULL or a vector for g_strfreev. */
 #define OPTION_TEXTS(pointer, word)                                                                \
     OPTION(option_parse_texts, OPTION_TARGET(char **, pointer), word)
@@ -68,8 +70,9 @@ struct cli_option {
     OPTION(option_parse_size, _Generic((pointer), int64_t *: (pointer), uint64_t *: (pointer)),    \
            "SIZE")
 
-option_parser option_parse_flag, option_parse_text, option_parse_texts, option_parse_int,
-    option_parse_int64, option_parse_uint64, option_parse_duration, option_parse_size;
+option_parser option_parse_flag, option_parse_text, option_parse_path, option_parse_texts,
+    option_parse_int, option_parse_int64, option_parse_uint64, option_parse_duration,
+    option_parse_size;
 
 /* For parsers: sets the error "--NAME: 'TEXT' is not EXPECTED", and returns false. */
 bool option_invalid(const struct cli_option *option, const char *text, const char *expected,

@@ -135,6 +135,8 @@ def test_exit_codes_say_what_went_wrong(cluster):
     key = os.path.join(cluster.directory, "secrets.key")
     for code, command in (
         (USAGE, 'exec "$0" server check --data-dir "$1" --index 0'),
+        (USAGE, 'exec "$0" agent --servers localhost:1 --data-dir ""'),
+        (USAGE, 'exec "$0" agent --servers localhost:1 --data-dir "$1" --http 4702 --insecure'),
         (FAILED, 'trap "" XFSZ; ulimit -f 0; exec "$0" secret key "$1"'),
         (DONE, 'exec "$0" secret key "$1"'),  # the failed write has left no file
         (FAILED, 'exec "$0" secret key "$1"'),
