@@ -6,11 +6,11 @@
 
 #define ANNOUNCE_MS 1000     /* how long the stops wait for a server at most */
 #define SLACK_MS 1000        /* added to the children's time limits, for the final kills */
-#define SAVES_MS 45000       /* after the last process has ended */
+#define SAVES_MS 45000       /* after the stops */
 #define SAVES_FLUSH_MS 10000 /* then, for the copies that could not be saved */
-#define NOTICE_MS 2000
-#define HANDOVER_MS 8000 /* up to three renewals and four commits; the warden waits 15 s in all */
-#define REPORT_MS 3000   /* for the last report to reach a server */
+#define NOTICE_MS 1000
+#define HANDOVER_MS 8000       /* up to three renewals and four commits */
+#define REPORT_MS 3000         /* for the last report to reach a server */
 #define REPORT_STATES_MS 10000 /* the same, if states would be lost: enough for an election */
 #define FLUSH_MS 50            /* for the last message to reach the warden */
 /* A service manager may signal all our processes at once: wait for the warden's request to leave.
@@ -34,50 +34,42 @@ static void enter(struct leave *leave, enum leave_state next)
 static void finish(struct leave *leave, enum leave_state last)
 {
     enter(leave, last);
-    warden_link_shutdown(leave->options.warden->link);
+    warden_link_leave(leave->options.warden->link, WARDEN_SHUTDOWN);
     deadline_set(&leave->exit, clock_boot_ms() + FLUSH_MS);
 }
 
 /* ---------------------------------------------------------------- stopping and saving */
 
-/* Returns false if the saves are complete, or have had their time. */
-static bool await_saves(struct leave *leave)
+/* A process that outlasts its kill may yet end, and must not cost the others their saves. */
+static bool awaits_saves(const struct leave *leave)
 {
-    if (saves_are_complete(leave->options.saves)) return false;
-    if (leave->state != LEAVE_SAVING) enter(leave, LEAVE_SAVING);
-    if (clock_boot_ms() >= leave->since_ms + SAVES_MS + SAVES_FLUSH_MS) return false;
-    if (leave->notice.due_ms == UINT64_MAX) {
-        warden_link_delay_leave(leave->options.warden->link, NOTICE_MS);
-        deadline_set(&leave->notice, clock_boot_ms() + NOTICE_MS);
-    }
-    return true;
-}
-
-static bool awaits_children(const struct leave *leave)
-{
-    return leave->state == LEAVE_STOPPING || leave->state == LEAVE_SAVING;
+    return !saves_are_complete(leave->options.saves) &&
+           clock_boot_ms() < leave->since_ms + SAVES_MS + SAVES_FLUSH_MS;
 }
 
 void leave_review(struct leave *leave)
 {
     const struct leave_options *options = &leave->options;
-    if (leave->state < LEAVE_REQUESTED) return;
-    /* Without a sign of progress, the warden would stop the waiting children itself. */
-    if (manager_awaits_dependents(options->manager))
-        warden_link_delay_leave(options->warden->link, 0);
-    if (!awaits_children(leave) || manager_any_alive(options->manager) ||
-        cleanups_are_running(options->cleanups))
+    if (leave->state < LEAVE_STOPPING || cleanups_are_running(options->cleanups)) return;
+    bool any_alive = manager_any_alive(options->manager);
+    if (leave->state == LEAVE_STOPPING && !any_alive) enter(leave, LEAVE_SAVING);
+    if (leave->state != LEAVE_SAVING || awaits_saves(leave)) return;
+    if (any_alive) {
+        g_warning("some children did not stop in time; the warden will kill them");
+        finish(leave, LEAVE_TIMED_OUT);
         return;
-    if (await_saves(leave)) return;
+    }
     enter(leave, LEAVE_HANDING_OVER);
-    deadline_set(&leave->stop_limit, UINT64_MAX);
     session_hand_over(options->session, HANDOVER_MS);
 }
 
+/* Every state has a time limit of its own, so the warden only needs to know that the loop runs. */
 static void on_notice(void *data)
 {
     struct leave *leave = data;
-    if (leave->state != LEAVE_SAVING || saves_are_complete(leave->options.saves)) return;
+    warden_link_leave(leave->options.warden->link, WARDEN_LEAVING);
+    deadline_set(&leave->notice, clock_boot_ms() + NOTICE_MS);
+    if (leave->state != LEAVE_SAVING) return;
     if (clock_boot_ms() >= leave->since_ms + SAVES_MS) saves_cut_off(leave->options.saves);
     leave_review(leave);
 }
@@ -86,16 +78,12 @@ static void on_stop_limit(void *data)
 {
     struct leave *leave = data;
     const struct leave_options *options = &leave->options;
-    if (!awaits_children(leave)) return;
-    /* All have time limits of their own. */
-    if (cleanups_are_running(options->cleanups) || manager_awaits_dependents(options->manager) ||
-        !manager_any_alive(options->manager)) {
-        leave_review(leave);
-        if (awaits_children(leave)) deadline_set(&leave->stop_limit, clock_boot_ms() + SLACK_MS);
-        return;
-    }
-    g_warning("some children did not stop in time; the warden will kill them");
-    finish(leave, LEAVE_TIMED_OUT);
+    if (leave->state != LEAVE_STOPPING) return;
+    /* Both have time limits of their own. */
+    if (cleanups_are_running(options->cleanups) || manager_awaits_dependents(options->manager))
+        deadline_set(&leave->stop_limit, clock_boot_ms() + SLACK_MS);
+    else enter(leave, LEAVE_SAVING);
+    leave_review(leave);
 }
 
 /* That of a stop includes hooks.after_stop. */
@@ -111,12 +99,9 @@ static int64_t duration_ms(const struct leave_options *options, const struct man
 
 void leave_await(struct leave *leave, const struct manager_effect *effect)
 {
-    if (!awaits_children(leave)) return;
+    if (leave->state != LEAVE_STOPPING) return;
     uint64_t end_ms = clock_boot_ms() + (uint64_t)duration_ms(&leave->options, effect) + SLACK_MS;
     if (end_ms > leave->stop_limit.due_ms) deadline_set(&leave->stop_limit, end_ms);
-    /* The manager times a delay, so the warden must be told of it. */
-    if (effect->kind == EFFECT_DELAY)
-        warden_link_delay_leave(leave->options.warden->link, effect->delay_ms);
 }
 
 /* At least half of the time limit remains for the stops. */
@@ -140,11 +125,9 @@ static void stop_children(struct leave *leave)
 
 static void await_surge(struct leave *leave)
 {
-    if (leave->state != LEAVE_AWAITING_SURGE) {
-        g_message("waiting for surge replicas on other nodes before stopping the children");
-        enter(leave, LEAVE_AWAITING_SURGE);
-    }
-    warden_link_delay_leave(leave->options.warden->link, 0);
+    if (leave->state == LEAVE_AWAITING_SURGE) return;
+    g_message("waiting for surge replicas on other nodes before stopping the children");
+    enter(leave, LEAVE_AWAITING_SURGE);
 }
 
 static void report(struct leave *leave)
@@ -153,8 +136,17 @@ static void report(struct leave *leave)
     enter(leave, LEAVE_REPORTING);
     g_message("all children have stopped; releasing the lease");
     bool has_states = states_are_busy(options->states);
-    bool waits = has_states && warden_link_delay_leave(options->warden->link, REPORT_STATES_MS);
-    session_leave(options->session, waits ? REPORT_STATES_MS : REPORT_MS);
+    session_leave(options->session, has_states ? REPORT_STATES_MS : REPORT_MS);
+}
+
+static void conclude(struct leave *leave, bool is_reported)
+{
+    const struct leave_options *options = &leave->options;
+    bool has_states = states_are_busy(options->states);
+    if (has_states) g_warning("the last changes of some stored states were not committed");
+    bool has_files = saves_log_unsaved(options->saves);
+    g_message("left node=%s reported=%d", options->node, is_reported);
+    finish(leave, has_states || has_files ? LEAVE_UNSAVED : LEAVE_DONE);
 }
 
 void leave_on_session(struct leave *leave, enum session_progress progress)
@@ -164,10 +156,7 @@ void leave_on_session(struct leave *leave, enum session_progress progress)
     case SESSION_ANNOUNCED: stop_children(leave); break;
     case SESSION_HANDED_OVER: report(leave); break;
     case SESSION_LEFT:
-    case SESSION_LEFT_UNREPORTED:
-        g_message("left node=%s reported=%d", leave->options.node, progress == SESSION_LEFT);
-        finish(leave, LEAVE_DONE);
-        break;
+    case SESSION_LEFT_UNREPORTED: conclude(leave, progress == SESSION_LEFT); break;
     }
 }
 
@@ -192,6 +181,8 @@ void leave_on_signal(bool from_warden, void *data)
     if (from_warden && leave->state < LEAVE_REQUESTED) {
         enter(leave, LEAVE_REQUESTED);
         deadline_set(&leave->exit, UINT64_MAX);
+        deadline_set(&leave->notice, clock_boot_ms());
+        saves_on_leave(leave->options.saves);
         g_message("leaving node=%s children=%zu", leave->options.node,
                   manager_count(leave->options.manager));
         leave_begin_if_requested(leave);

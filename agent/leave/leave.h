@@ -30,7 +30,7 @@ struct leave {
     enum leave_state state;
     uint64_t since_ms;          /* when that was entered */
     struct deadline stop_limit; /* for the children to stop */
-    struct deadline notice;     /* in LEAVE_SAVING: the next sign of progress for the warden */
+    struct deadline notice;     /* the next WARDEN_LEAVING */
     struct deadline exit;
 };
 

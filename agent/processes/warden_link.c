@@ -407,16 +407,9 @@ bool warden_link_forget(struct warden_link *link, const struct warden_identity *
     return send_or_log(link, &message, sizeof message, false);
 }
 
-bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms)
+bool warden_link_leave(struct warden_link *link, enum warden_message_kind kind)
 {
-    struct warden_delay_leave message = {
-        .header = warden_header(WARDEN_DELAY_LEAVE, sizeof message), .delay_ms = delay_ms};
-    return send_or_log(link, &message, sizeof message, false);
-}
-
-bool warden_link_shutdown(struct warden_link *link)
-{
-    struct warden_header message = warden_header(WARDEN_SHUTDOWN, sizeof message);
+    struct warden_header message = warden_header(kind, sizeof message);
     return send_or_log(link, &message, sizeof message, false);
 }
 

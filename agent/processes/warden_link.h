@@ -85,9 +85,8 @@ bool warden_link_lease(struct warden_link *link, const struct warden_lease *leas
 /* Tells the warden that this child's exit has been handled (reported and accepted). Otherwise the
  * warden sends the exit to each new agent until the name is started again. */
 bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity);
-/* During a leave: the last stop will be sent in `delay_ms`, and the warden must wait until then. */
-bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms);
-bool warden_link_shutdown(struct warden_link *link);
+/* `kind` is WARDEN_LEAVING or WARDEN_SHUTDOWN. */
+bool warden_link_leave(struct warden_link *link, enum warden_message_kind kind);
 /* Tells the warden that the agent has started successfully. */
 bool warden_link_serving(struct warden_link *link, GError **error);
 /* Whether messages wait because the warden has a dozen or more still to read. */

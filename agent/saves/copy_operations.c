@@ -125,6 +125,7 @@ static void keep_set_aside(struct copy *copy, struct copy_job *job)
     copy_set_record(aside, g_steal_pointer(&job->aside_record));
     aside->removal = COPY_KEEP;
     sweep_add(aside);
+    saves->has_set_aside = true;
     string_set(&copy->set_aside, job->aside_name);
     const Brood__FilesAssignment *files = job->assignment->files;
     copy->hides_aside = files != NULL && files->files_id != aside->record->copy->files_id;

@@ -191,6 +191,11 @@ static void on_timer(void *data)
 
 /* ---------------------------------------------------------------- a leave */
 
+void saves_on_leave(struct saves *saves)
+{
+    saves->has_set_aside = false;
+}
+
 bool saves_are_complete(const struct saves *saves)
 {
     return saves->in_use == 0;
@@ -206,6 +211,17 @@ void saves_cut_off(struct saves *saves)
         copy_interrupt(copy);
         if (copy_is_unsaved(copy)) copy_wake(copy);
     }
+}
+
+bool saves_log_unsaved(const struct saves *saves)
+{
+    bool has_any = saves->has_set_aside; /* that has been logged */
+    EACH_HASH_VALUE (const struct copy, copy, saves->copies) {
+        if (!copy_is_unsaved(copy)) continue;
+        g_warning("the last changes of its files are not saved name=%s", copy->name);
+        has_any = true;
+    }
+    return has_any;
 }
 
 /* ---------------------------------------------------------------- metrics */

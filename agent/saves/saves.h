@@ -80,10 +80,15 @@ Brood__FilesAssignment *saves_describe(const struct saves *saves,
 /* The manager has forgotten the child. */
 void saves_forget_child(struct saves *saves, const char *name);
 
+/* The node begins to leave. */
+void saves_on_leave(struct saves *saves);
 /* Whether no copy needs a final save, or has a failure of that save to record. */
 bool saves_are_complete(const struct saves *saves);
 /* For a leave that has waited too long: from now on, copies are only flushed to the disk. */
 void saves_cut_off(struct saves *saves);
+/* Logs each copy that may have changes which no version has, and returns whether there is one. Of
+ * those that are set aside, it counts only the ones since saves_on_leave. Cost: O(copies). */
+bool saves_log_unsaved(const struct saves *saves);
 
 /* ---------------------------------------------------------------- copies that are not in use */
 

@@ -95,6 +95,7 @@ struct saves {
     GSList *refused;    /* struct save_waiter for whom there is no copy */
     size_t in_use;      /* copies that a leave waits for */
     unsigned removals;  /* in progress */
+    bool has_set_aside; /* a copy, since saves_on_leave */
     struct deadline timer;
     /* While the timer fires: the earliest time to set it to. Set to now, it starves the loop. */
     uint64_t next_turn_ms;

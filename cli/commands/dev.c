@@ -168,6 +168,10 @@ static void unit_ended(struct unit *unit, int status)
     struct dev *dev = unit->dev;
     g_autofree char *how = end_text(status);
     unit->pid = 0;
+    if (dev->phase == PHASE_AGENTS_LEAVE && unit->kind == DEV_AGENT && WEXITSTATUS(status) != 0) {
+        dev->exit_code = command_fail(EXIT_FAILED, "%s did not shut down cleanly", unit->name);
+        print_log_end(unit);
+    }
     if (dev->phase != PHASE_UP) return;
     if (unit->kind == DEV_AGENT) {
         /* A worker that outlives its warden becomes the new warden. */
@@ -376,7 +380,7 @@ static const struct cli_option dev_options[] = {
     {"servers", 0, OPTION_NUMBER(&options.servers, "N"), "Number of servers (default: 1)"},
     {"agents", 0, OPTION_NUMBER(&options.agents, "N"),
      "Number of agents, named n1, n2, ... (default: 1)"},
-    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"),
+    {"data-dir", 0, OPTION_PATH(&options.data_dir, "DIR"),
      "Keep data here between runs (default: a temporary directory, removed on exit)"},
     {"http-port", 0, OPTION_NUMBER(&options.http_port, "PORT"),
      "HTTP port of the first server; the others use PORT+10, PORT+20, ... (default: 4700)"},

@@ -480,8 +480,8 @@ START_TEST(the_last_messages_of_a_dead_agent_are_carried_out)
     }
     struct warden_header shutdown = {WARDEN_SHUTDOWN, sizeof shutdown};
     rig_send(rig, &shutdown, sizeof shutdown);
-    rig_lose_agent(rig); /* without reading what the warden answers */
-    ck_assert_int_eq(rig_await_exit(rig), 0);
+    rig_lose_agent(rig);                      /* without reading what the warden answers */
+    ck_assert_int_eq(rig_await_exit(rig), 1); /* it has not said that all is saved */
     rig_free(rig);
 }
 END_TEST
@@ -494,6 +494,28 @@ START_TEST(without_an_agent_a_leave_stops_all)
     rig_lose_agent(rig);
     kill(rig->warden, SIGTERM);
     ck_assert_int_eq(rig_await_exit(rig), 0);
+    ck_assert(!rig_is_alive(web));
+    rig_free(rig);
+}
+END_TEST
+
+START_TEST(a_leave_that_no_agent_completes_fails)
+{
+    struct rig *rig = rig_open();
+    struct warden_header serving = {WARDEN_SERVING, sizeof serving};
+    rig_send(rig, &serving, sizeof serving);
+    rig_start_script(rig, "web", "sleep 1000");
+    pid_t web = rig_expect(rig, WARDEN_STARTED, "web").started.pid;
+    kill(rig->warden, SIGTERM);
+    char text[2];
+    rig_read(rig->relay_line, text, sizeof text); /* the agent was told to leave */
+    for (int replacements = 0; replacements < 3; replacements++) {
+        rig_lose_agent(rig);
+        rig_await_ready(rig);
+        ck_assert_msg(rig_is_alive(web), "the next agent decides when it stops");
+    }
+    rig_lose_agent(rig);
+    ck_assert_int_eq(rig_await_exit(rig), 1);
     ck_assert(!rig_is_alive(web));
     rig_free(rig);
 }
@@ -564,6 +586,7 @@ TCase *test_warden_loss(void)
     tcase_add_test(loss, sigterm_is_a_clean_leave_by_way_of_the_agent);
     tcase_add_test(loss, the_last_messages_of_a_dead_agent_are_carried_out);
     tcase_add_test(loss, without_an_agent_a_leave_stops_all);
+    tcase_add_test(loss, a_leave_that_no_agent_completes_fails);
     tcase_add_test(loss, the_warden_never_allocates_heap_memory);
     return loss;
 }

@@ -125,6 +125,18 @@ void copies_ended(const struct task *task)
     if (directory == directory_of_task(task)) write_sometimes(directory, task);
 }
 
+void copies_check_saved(unsigned node)
+{
+    EACH_HASH_VALUE (const struct directory, directory, copies.directories[node]) {
+        const Brood__CopyRecord *record = directory->record;
+        if (record == NULL || record->is_local || record->copy->set_aside ||
+            record->state == COPY_STATE(RESTORING))
+            continue;
+        if (directory->contents != objects_contents(record->copy->version))
+            world_fail("n%u has left successfully without saving %s", node, record->copy->name);
+    }
+}
+
 void copies_power_off(unsigned node)
 {
     EACH_HASH_VALUE (struct directory, directory, copies.directories[node]) {

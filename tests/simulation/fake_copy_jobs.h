@@ -18,6 +18,8 @@ void copy_jobs_begin_failures(moment until);
 void copies_executed(const struct state *state, const struct task *task);
 /* A process ends, and may write just before that. */
 void copies_ended(const struct task *task);
+/* The node claims to have left with all its files saved. */
+void copies_check_saved(unsigned node);
 /* The node loses some of the writes that were not flushed. */
 void copies_power_off(unsigned node);
 /* A recovered cluster, which has `state`, learns of the node's copy. */

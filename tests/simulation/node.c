@@ -8,7 +8,8 @@
 #define DELAY_MIN_MS 100 /* as in agent/helpers/warden/agent_process.c */
 #define DELAY_MAX_MS 2000
 #define LIVED_MS 10000
-#define LEAVE_LIMIT_MS 15000
+#define LEAVE_SILENCE (15 * SECOND) /* as in agent/helpers/warden/warden.c */
+#define LEAVE_REPLACEMENTS 3
 #define CLEAR_POLL (5 * MILLISECOND)
 
 static struct {
@@ -75,22 +76,41 @@ static void end_agent(struct agent_node *node)
 
 static void warden_maybe_left(struct agent_node *node)
 {
-    if (!node->leaving || node->agent.alive || node->core->live_count() > 0) return;
+    if (!node->leaving || node->has_agent || node->core->live_count() > 0) return;
     trace("n%u has left", node->number);
     process_end(&node->warden);
     /* It was asked to come back while it was leaving. */
     if (!node->away) world_in(CLEAR_POLL, NULL, start_warden, NULL, node);
 }
 
+static void begin_agent(struct agent_node *node);
+
+static void signal_agent_to_leave(struct agent_node *node)
+{
+    node->hangs_at = world_now() + LEAVE_SILENCE;
+    loop_signal(&node->running->loop, SIGTERM);
+}
+
+static void leave_without_agent(struct agent_node *node)
+{
+    if (node->core->shutdown_was_requested() || node->replacements++ >= LEAVE_REPLACEMENTS) {
+        node->core->stop_all();
+        return;
+    }
+    begin_agent(node);
+    signal_agent_to_leave(node);
+}
+
 /* The warden sees that its agent has ended. */
 static void on_agent_end(void *data)
 {
     struct agent_node *node = data;
+    node->has_agent = false;
     kernel_deliver_leases(node->kernel);
     agent_disconnected(node);
     kernel_forget_messages(node->kernel);
     if (node->core->shutdown_was_requested() || node->leaving) {
-        if (!node->core->shutdown_was_requested()) node->core->stop_all();
+        leave_without_agent(node);
         warden_maybe_left(node);
         return;
     }
@@ -106,6 +126,8 @@ static void on_agent_stopped(void *data)
     struct agent_node *node = data;
     bool lost = node->running->warden.is_lost;
     if (lost) agent_outlive_warden(node->running);
+    if (node->running->leave.state == LEAVE_DONE && !node->disk.has_lost_power)
+        copies_check_saved(node->number);
     end_agent(node);
     if (lost) world_in(10 * MILLISECOND, NULL, start_warden, NULL, node);
     else if (node->warden.alive) world_in(50, &node->warden, on_agent_end, NULL, node);
@@ -127,11 +149,10 @@ static void open_agent(void *data)
 }
 
 /* In the warden's name. */
-static void start_agent(void *data)
+static void begin_agent(struct agent_node *node)
 {
-    struct agent_node *node = data;
-    if (node->agent.alive || node->leaving) return;
     process_begin(&node->agent, &node->machine, node->machine.name);
+    node->has_agent = true;
     moment runs_since = node->renewer.runs_since;
     process_begin(&node->renewer, &node->machine, node->machine.name);
     if (node->restarts_promptly) node->renewer.runs_since = runs_since;
@@ -140,6 +161,12 @@ static void start_agent(void *data)
     trace("an agent starts");
     world_as(&node->agent, open_agent, node);
     node->core->agent_connected(node->agent_starts++);
+}
+
+static void start_agent(void *data)
+{
+    struct agent_node *node = data;
+    if (!node->agent.alive && !node->leaving) begin_agent(node);
 }
 
 /* ---- the warden */
@@ -157,7 +184,7 @@ static void start_warden(void *data)
     process_begin(&node->warden, &node->machine, node->machine.name);
     node->core = kernel_load_warden(node->kernel);
     node->agent_starts = 0;
-    node->leaving = false;
+    node->leaving = node->has_agent = false;
     node->restart_delay_ms = DELAY_MIN_MS;
     trace("n%u: a warden starts", node->number);
     world_as(&node->warden, start_agent, node);
@@ -234,31 +261,30 @@ void node_reboot(unsigned number, moment away)
     world_in(away, NULL, boot_again, NULL, node);
 }
 
-static void leave_limit(void *data)
+static void kill_hung_agent(struct agent_node *node)
 {
-    struct agent_node *node = data;
-    if (!node->leaving) return;
+    if (node->notices != node->core->notice_count()) node->hangs_at = world_now() + LEAVE_SILENCE;
+    node->notices = node->core->notice_count();
+    if (!node->agent.alive || world_now() < node->hangs_at) return;
     node->core->stop_all();
-    if (node->agent.alive) {
-        end_agent(node);
-        on_agent_end(node);
-    }
-    warden_maybe_left(node);
+    end_agent(node);
+    on_agent_end(node);
 }
 
 static void begin_leave(void *data)
 {
     struct agent_node *node = data;
     node->core->leave();
-    world_in(LEAVE_LIMIT_MS * MILLISECOND, &node->warden, leave_limit, NULL, node);
-    if (node->agent.alive) loop_signal(&node->running->loop, SIGTERM);
-    else node->core->stop_all();
+    node->replacements = 0;
+    if (node->agent.alive) signal_agent_to_leave(node);
+    else if (!node->has_agent) leave_without_agent(node);
 }
 
 /* A leaving warden exits after its last child. */
 static void poll_left(void *data)
 {
     struct agent_node *node = data;
+    kill_hung_agent(node);
     warden_maybe_left(node);
     if (node->warden.alive) world_in(50 * MILLISECOND, &node->warden, poll_left, NULL, node);
 }

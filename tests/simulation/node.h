@@ -37,11 +37,15 @@ struct agent_node {
     const struct warden_core *core;
     struct agent_options options;
     struct agent *running; /* NULL: no agent is alive */
+    bool has_agent;        /* which may be dead, but the warden has not seen that yet */
     unsigned agent_starts;
     uint64_t restart_delay_ms;
     moment agent_since;
     bool restarts_promptly; /* its healthy agent was killed, and is restarted at once */
     bool leaving, away;     /* it was asked to leave, so it is not restarted */
+    unsigned replacements;  /* of its agent, during the leave */
+    uint64_t notices;       /* of that leave, when the warden last looked */
+    moment hangs_at;        /* unless another arrives */
     const struct warden_link_hooks *hooks; /* of its agent */
     struct warden_link_hooks hooks_copy;
     struct stop_listener *stop_listener;   /* of its agent */

@@ -28,6 +28,7 @@
 
 static struct warden_kernel kernel;
 static bool shutdown_asked;
+static uint64_t notices;
 static int last_outcome = -1; /* of the child that is being cloned */
 
 /* ---- system calls */
@@ -347,7 +348,9 @@ static void core_begin(const struct warden_kernel *given, uint64_t lease_ms)
 
 static void carry_out(void *message, size_t size)
 {
-    if (dispatch(message, size) != WARDEN_SHUTDOWN) return;
+    uint32_t kind = dispatch(message, size);
+    if (kind == WARDEN_LEAVING) notices++;
+    if (kind != WARDEN_SHUTDOWN) return;
     shutdown_asked = true;
     start_refuse_all();
 }
@@ -401,6 +404,11 @@ static bool core_shutdown_was_requested(void)
     return shutdown_asked;
 }
 
+static uint64_t core_notice_count(void)
+{
+    return notices;
+}
+
 const struct warden_core warden_core = {
     .begin = core_begin,
     .tick = core_tick,
@@ -416,4 +424,5 @@ const struct warden_core warden_core = {
     .stop_all = stop_all,
     .live_count = process_live_count,
     .shutdown_was_requested = core_shutdown_was_requested,
+    .notice_count = core_notice_count,
 };

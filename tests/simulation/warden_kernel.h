@@ -67,6 +67,7 @@ struct warden_core {
     void (*stop_all)(void);
     unsigned (*live_count)(void);
     bool (*shutdown_was_requested)(void);
+    uint64_t (*notice_count)(void); /* of WARDEN_LEAVING */
 };
 extern const struct warden_core warden_core;
 

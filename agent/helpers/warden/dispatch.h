@@ -5,8 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Checks the message (request_check.h), carries it out and returns its kind; WARDEN_SERVING and
- * WARDEN_SHUTDOWN are left to the caller. A malformed one is logged, and 0 returned. */
+/* Checks the message (request_check.h), carries it out and returns its kind; WARDEN_SERVING,
+ * WARDEN_LEAVING and WARDEN_SHUTDOWN are left to the caller. Logs a malformed one and returns 0. */
 uint32_t dispatch(void *message, size_t size);
 
 #endif

@@ -76,8 +76,8 @@ enum warden_message_kind {
     WARDEN_SIGNAL,    /* struct warden_signal: to the main process */
     WARDEN_STOP,      /* struct warden_stop: signal now, kill what is left after a time */
     WARDEN_LEASE,     /* struct warden_lease */
-    WARDEN_SHUTDOWN,  /* struct warden_header: the agent is leaving; exit once no child is left,
-                       * without restarting the agent */
+    WARDEN_SHUTDOWN, /* struct warden_header: the agent exits next, with 0 if the leave is complete.
+                      * Do not restart it, and exit once no child is left */
     /* warden → agent */
     WARDEN_HELLO,       /* struct warden_hello: the first message after each start of the agent */
     WARDEN_CHILD,       /* struct warden_child + descriptors (SCM_RIGHTS): the read ends of its
@@ -110,7 +110,7 @@ enum warden_message_kind {
     WARDEN_START_RUNNER,   /* as WARDEN_START, and a uint32_t behind the strings: the milliseconds
                               that the runner has for cleaning up after RUNNER_KILL */
     WARDEN_RUNNER_REQUEST, /* struct warden_runner_request */
-    WARDEN_DELAY_LEAVE,    /* struct warden_delay_leave */
+    WARDEN_LEAVING, /* struct warden_header: repeated during a leave; the agent has not hung */
     /* warden → agent */
     WARDEN_WATCHDOG, /* struct warden_watchdog: after HELLO, and whenever it changes */
     /* agent → warden */
@@ -233,12 +233,6 @@ struct warden_runner_request {
     struct warden_identity identity;
     uint32_t request; /* RUNNER_READY or RUNNER_RELOAD */
     int32_t value;
-};
-
-/* During a leave: the agent waits this long before it stops a child, and has not hung. */
-struct warden_delay_leave {
-    struct warden_header header;
-    uint32_t delay_ms;
 };
 
 /* The signal goes to the main process first. The others get it when that has ended.

@@ -114,7 +114,7 @@ const char *request_check(void *message, size_t size, struct request_strings *st
         name = ((const struct warden_freeze *)message)->name;
         break;
     case WARDEN_LEASE: size_wanted = sizeof(struct warden_lease); break;
-    case WARDEN_DELAY_LEAVE: size_wanted = sizeof(struct warden_delay_leave); break;
+    case WARDEN_LEAVING:
     case WARDEN_GRANTED:
     case WARDEN_HANGING:
     case WARDEN_SHUTDOWN:

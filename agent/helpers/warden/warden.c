@@ -16,10 +16,10 @@
  * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
  * - Children die with it (guardian.c), and a new warden first kills any leftovers (cgroup.c).
  *
- * SIGTERM is a clean leave: the agent stops all children and sends WARDEN_SHUTDOWN. After 15
- * seconds and any delay that the agent has announced, or if the agent dies, the warden stops the
- * rest itself, each with its own time limit. SIGUSR1 replaces the agent by the program now
- * installed, and touches no child (reload.c). */
+ * SIGTERM begins a leave: the agent stops all children, saves their files and sends
+ * WARDEN_SHUTDOWN. An agent that dies or hangs meanwhile is replaced; if none is left, the warden
+ * stops the children itself. The exit code is 0 only if an agent has completed the leave. SIGUSR1
+ * replaces the agent by the program now installed, and touches no child (reload.c). */
 #include "agent/helpers/warden/agent_process.h"
 #include "agent/helpers/warden/channel_socket.h"
 #include "agent/helpers/warden/dispatch.h"
@@ -57,7 +57,8 @@
 
 #define EXTEND_EVERY_MS 5000
 #define EXTEND_NOTICE "EXTEND_TIMEOUT_USEC=30000000"
-#define LEAVE_AGENT_MS 15000 /* for the agent to begin the stops, and again to exit after them */
+#define LEAVE_SILENCE_MS 15000 /* without WARDEN_LEAVING, after which the agent has hung */
+#define LEAVE_REPLACEMENTS 3   /* bounds a leave that makes every agent fail */
 #define REAPS_PER_BATCH 64
 #define LEFTOVER_WARNING_POLLS 5
 #define MESSAGES_PER_TURN 16 /* then signals and the timer have their turn again */
@@ -70,23 +71,29 @@ struct options {
     char *const *agent;
 };
 
+/* What an agent has yet to do before this warden may exit with 0. */
+enum duty {
+    DUTY_NONE,  /* no agent has served, so no child has run; or the leave is complete */
+    DUTY_LEAVE, /* only an agent can save files and notify the servers */
+    DUTY_EXIT,  /* it has sent WARDEN_SHUTDOWN, and its exit code tells whether all is saved */
+};
+
 static struct {
     int signals;
-    bool agent_agreed;  /* it sent WARDEN_SHUTDOWN, so it has stopped the children */
-    bool may_retry;     /* an agent has worked before, so a leave may start one more */
-    bool leaving;       /* asked to by a signal or by the agent */
-    bool childless;     /* no process was live at the last deadline */
-    uint64_t extend_ms; /* when to extend the service manager's timeout again */
-    uint64_t leave_ms;  /* the next deadline of the leave, or NEVER_MS */
-} warden = {.signals = -1, .leave_ms = NEVER_MS};
+    enum duty duty;
+    bool leaving;          /* asked to by a signal or by the agent */
+    unsigned replacements; /* of the agent, during the leave */
+    uint64_t extend_ms;    /* when to extend the service manager's timeout again */
+    uint64_t hang_ms;      /* during a leave: when the agent counts as hung, or NEVER_MS */
+} warden = {.signals = -1, .hang_ms = NEVER_MS};
 
 /* ---- leaving ---- */
 
-/* Only an agent can notify the servers, which otherwise wait for the lease to end. */
 static void leave_without_agent(void)
 {
-    if (warden.may_retry) agent_process_start();
-    warden.may_retry = false;
+    if (warden.duty == DUTY_LEAVE && warden.replacements++ < LEAVE_REPLACEMENTS)
+        agent_process_start();
+    warden.hang_ms = agent_process_is_alive() ? clock_boot_ms() + LEAVE_SILENCE_MS : NEVER_MS;
     if (!agent_process_is_alive()) stop_all();
 }
 
@@ -94,6 +101,7 @@ static void leave_without_agent(void)
 static void signal_agent_to_leave(void)
 {
     agent_process_signal(SIGINT);
+    agent_process_signal(SIGCONT); /* as a service manager does, in case it is suspended */
 }
 
 static void leave(const char *why)
@@ -102,8 +110,7 @@ static void leave(const char *why)
     log_info("leaving: %s", why);
     brood_notify("STOPPING=1");
     warden.leaving = true;
-    warden.childless = process_live_count() == 0;
-    warden.leave_ms = clock_boot_ms() + LEAVE_AGENT_MS;
+    warden.hang_ms = clock_boot_ms() + LEAVE_SILENCE_MS;
     loop_wake_at(clock_boot_ms());
     reload_close();
     agent_process_retire();
@@ -116,25 +123,17 @@ static bool has_left(void)
     return warden.leaving && !agent_process_is_alive() && process_live_count() == 0;
 }
 
-static void on_leave_limit(uint64_t now_ms)
+/* The children cannot wait for its successor, because it may be stuck in the kernel. */
+static void kill_hung_agent(uint64_t now_ms)
 {
-    if (warden.leave_ms == NEVER_MS) return;
-    if (now_ms < warden.leave_ms) {
-        loop_wake_at(warden.leave_ms);
+    if (now_ms < warden.hang_ms) {
+        if (warden.hang_ms != NEVER_MS) loop_wake_at(warden.hang_ms);
         return;
     }
-    bool childless = process_live_count() == 0;
-    if (childless && warden.childless) {
-        log_warning("the agent did not exit in time; killing it");
-        warden.leave_ms = NEVER_MS;
-        warden.may_retry = false;
-        agent_process_signal(SIGKILL);
-        return;
-    }
-    if (!childless) stop_all();
-    warden.childless = childless;
-    warden.leave_ms = now_ms + LEAVE_AGENT_MS;
-    loop_wake_at(warden.leave_ms);
+    log_warning("the agent has stopped responding during the shutdown; killing it");
+    warden.hang_ms = NEVER_MS;
+    agent_process_signal(SIGKILL);
+    stop_all();
 }
 
 /* False once only processes that survive SIGKILL are left. */
@@ -142,7 +141,7 @@ static bool leave_can_progress(void)
 {
     TABLE_EACH (process)
         if (process_is_live(process) && !process->kill_sent) return true;
-    return process_live_count() == 0 && warden.leave_ms != NEVER_MS;
+    return warden.hang_ms != NEVER_MS;
 }
 
 /* systemd waits three times TimeoutStopSec= for an unkillable process. So the unit has a short one,
@@ -163,16 +162,16 @@ static void on_message(void *message, size_t size)
 {
     uint32_t kind = dispatch(message, size);
     if (kind == WARDEN_SHUTDOWN) {
-        warden.agent_agreed = true;
+        warden.duty = DUTY_EXIT;
         leave("requested by the agent");
-    } else if (kind == WARDEN_DELAY_LEAVE) {
-        const struct warden_delay_leave *delay = message;
-        uint64_t leave_ms = clock_boot_ms() + delay->delay_ms + LEAVE_AGENT_MS;
-        if (leave_ms > warden.leave_ms) warden.leave_ms = leave_ms;
-    } else if (kind == WARDEN_SERVING && warden.leaving) {
-        signal_agent_to_leave();
+    } else if (kind == WARDEN_LEAVING && warden.leaving) {
+        warden.hang_ms = clock_boot_ms() + LEAVE_SILENCE_MS;
     } else if (kind == WARDEN_SERVING) {
-        warden.may_retry = true;
+        warden.duty = DUTY_LEAVE;
+        if (warden.leaving) {
+            signal_agent_to_leave();
+            return;
+        }
         agent_process_on_serving();
         if (!reload_is_replacing()) agent_process_keep_program();
         brood_notify("READY=1\nSTATUS=");
@@ -220,7 +219,8 @@ static void on_end(const siginfo_t *ended)
     link_flush();
     receive(UINT32_MAX); /* WARDEN_SHUTDOWN may still be unread */
     if (!agent_process_on_end(code, signal)) reload_on_agent_end(code, signal);
-    if (warden.leaving && !warden.agent_agreed) leave_without_agent();
+    if (warden.duty == DUTY_EXIT && code == 0) warden.duty = DUTY_NONE;
+    if (warden.leaving) leave_without_agent();
 }
 
 /* In batches, each of which needs only one search for orphans. */
@@ -330,7 +330,7 @@ static void on_event(const struct epoll_event *event)
         agent_process_on_tick(now_ms);
         reload_on_tick(now_ms);
         guardian_on_tick(now_ms);
-        on_leave_limit(now_ms);
+        kill_hung_agent(now_ms);
         extend_stop_timeout(now_ms);
         tend_watchdog(now_ms);
         if (link_is_blocked()) link_flush();
@@ -514,10 +514,11 @@ int main(int argc, char **argv)
     cgroup_close();
     files_store_path("cgroup", "");
     files_close();
-    if (!warden.agent_agreed)
-        log_warning(
-            "no agent has completed the shutdown, so the last changes of saved files may be "
-            "only on this node");
+    if (warden.duty != DUTY_NONE) {
+        log_error("the children have stopped, but the shutdown is incomplete: their last changes "
+                  "may be only on this node; start the agent again to save them");
+        return EXIT_FAILED;
+    }
     log_info("left");
     return EXIT_OK;
 }

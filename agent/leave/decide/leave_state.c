@@ -11,10 +11,10 @@ bool leave_state_may_follow(enum leave_state from, enum leave_state to)
         [LEAVE_REQUESTED] = TO(ANNOUNCING) | TO(STOPPING),
         [LEAVE_ANNOUNCING] = TO(AWAITING_SURGE) | TO(STOPPING),
         [LEAVE_AWAITING_SURGE] = TO(STOPPING),
-        [LEAVE_STOPPING] = TO(SAVING) | TO(TIMED_OUT) | TO(HANDING_OVER),
-        [LEAVE_SAVING] = TO(HANDING_OVER),
+        [LEAVE_STOPPING] = TO(SAVING),
+        [LEAVE_SAVING] = TO(TIMED_OUT) | TO(HANDING_OVER),
         [LEAVE_HANDING_OVER] = TO(REPORTING),
-        [LEAVE_REPORTING] = TO(DONE),
+        [LEAVE_REPORTING] = TO(UNSAVED) | TO(DONE),
     };
     return (successors[from] & 1u << to) != 0;
 }
@@ -23,5 +23,5 @@ bool leave_state_is_possible(enum leave_state state, bool has_listed, bool any_a
 {
     if (state > LEAVE_REQUESTED && !has_listed) return false;
     /* The servers start a child elsewhere as soon as the lease is released. */
-    return !any_alive || state <= LEAVE_STOPPING || state == LEAVE_TIMED_OUT;
+    return !any_alive || state < LEAVE_HANDING_OVER;
 }

@@ -12,10 +12,11 @@ enum leave_state {
     LEAVE_ANNOUNCING,     /* the servers remove the children from discovery */
     LEAVE_AWAITING_SURGE, /* and start surge replicas on other nodes */
     LEAVE_STOPPING,       /* the children, and their clean-ups */
-    LEAVE_SAVING,         /* their files */
+    LEAVE_SAVING,         /* their files; a killed process may still be exiting */
     LEAVE_TIMED_OUT,      /* the agent exits with its lease, and the warden kills the rest */
     LEAVE_HANDING_OVER,   /* the witness role. From here on, no later warden gets the lease */
     LEAVE_REPORTING,      /* the final report, which releases the lease */
+    LEAVE_UNSAVED,        /* as the next, but the servers lack some files or stored states */
     LEAVE_DONE,
     LEAVE_STATES
 };

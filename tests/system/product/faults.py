@@ -9,7 +9,7 @@ import time
 
 from tests.lib.harness import assert_stays, call, process_alive, wait_until
 from tests.system.product.files import FilesDriver
-from tests.system.product.fleet import Credentials
+from tests.system.product.fleet import COMMAND_S, Credentials
 from tests.system.product.model import COUNTER, NOTES, WEB, instance_of
 from tests.system.product.users import HOPELESS_S, NAMES, PAUSE_S, PROXY_PORT, host_header
 
@@ -140,6 +140,28 @@ class FaultDriver(FilesDriver):
 
     def stop_unit(self, kind, name):
         self.fleet[name].stop(kind)
+
+    def shut_down_node(self, name, agent_kills):
+        """Unless a fault prevents it, the servers then have all files and states."""
+        machine = self.fleet[name]
+        unit, agent = machine.units["agent"], machine.pid("agent")
+        path = machine.hardware / "agent-pid-file"
+
+        def successor():
+            with contextlib.suppress(OSError, ValueError):
+                return int(path.read_text()) != agent and int(path.read_text())
+            return None
+
+        machine.note("systemctl stop brood-agent")
+        unit.terminate()
+        for _ in range(agent_kills):
+            machine.signal("the agent", agent)
+            agent = wait_until("it is replaced", lambda: successor() or unit.poll() is not None)
+            if agent is True:
+                break
+        code = unit.wait(COMMAND_S)
+        # An agent that is killed just before its exit cannot confirm anything.
+        assert code == 0 or agent_kills or self.model.faults, f"its shutdown exits with {code}"
 
     def start_units(self, name):
         self.fleet[name].start_units()

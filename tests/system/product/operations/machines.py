@@ -186,7 +186,9 @@ def drain_for_a_while(model, dice, node, operations):
 def shut_down_a_node(model, dice):
     node = dice.choice(model.nodes)
     model.vacant[node] = "shut down"
-    yield work(call("stop_unit", "agent", node), budgeted=False)
+    agent_kills = model.serial % 3 if Kind.CRASH in dice.allowed else 0
+    step = fault if agent_kills else work
+    yield step(call("shut_down_node", node, agent_kills), budgeted=False)
     yield from meanwhile(model, dice, WITH_TWO_MACHINES, 0.7)
     del model.vacant[node]
     yield work(call("start_units", node), AWAIT_MACHINES)

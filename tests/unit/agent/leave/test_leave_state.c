@@ -17,7 +17,8 @@ START_TEST(a_leave_only_moves_forward_and_can_always_end)
     for (enum leave_state earlier = LEAVE_STAYING; earlier <= state; earlier++)
         ck_assert(!leave_state_may_follow(state, earlier));
     ck_assert(reaches(LEAVE_STAYING, state, LEAVE_STATES));
-    ck_assert(state == LEAVE_TIMED_OUT || reaches(state, LEAVE_DONE, LEAVE_STATES));
+    bool has_failed = state == LEAVE_TIMED_OUT || state == LEAVE_UNSAVED;
+    ck_assert(has_failed || reaches(state, LEAVE_DONE, LEAVE_STATES));
 }
 END_TEST
 
@@ -25,6 +26,8 @@ START_TEST(the_lease_is_released_only_after_the_children_have_stopped)
 {
     ck_assert(!reaches(LEAVE_STAYING, LEAVE_REPORTING, LEAVE_STOPPING));
     ck_assert(!reaches(LEAVE_STAYING, LEAVE_REPORTING, LEAVE_HANDING_OVER));
+    ck_assert(!reaches(LEAVE_STAYING, LEAVE_REPORTING, LEAVE_SAVING));
+    ck_assert(!reaches(LEAVE_STAYING, LEAVE_TIMED_OUT, LEAVE_SAVING));
     ck_assert(!reaches(LEAVE_TIMED_OUT, LEAVE_REPORTING, LEAVE_STATES));
     ck_assert(leave_state_is_possible(LEAVE_REPORTING, true, false));
     ck_assert(!leave_state_is_possible(LEAVE_REPORTING, true, true));
