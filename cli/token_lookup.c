@@ -19,11 +19,10 @@ bool token_parse(const char *text, const char *source, char **secret)
     return true;
 }
 
-bool token_read_file(const char *path, bool required, char **secret)
+static bool read_file(const char *path, char **secret)
 {
     g_autofree char *text = NULL;
     g_autoptr(GError) error = NULL;
-    if (!required && !g_file_test(path, G_FILE_TEST_EXISTS)) return true;
     if (g_file_get_contents(path, &text, NULL, &error)) return token_parse(text, path, secret);
     return command_reject(EXIT_DENIED, "cannot read the token: %s", error->message);
 }
@@ -35,7 +34,7 @@ bool token_find(char **secret, char **path)
     if (file == NULL && text != NULL) return token_parse(text, "BROOD_TOKEN", secret);
     *path = g_strdup(file != NULL ? file : command_setting(NULL, "BROOD_TOKEN_FILE"));
     if (*path == NULL) return true;
-    return token_read_file(*path, true, secret);
+    return read_file(*path, secret);
 }
 
 char *token_reread(const char *path)

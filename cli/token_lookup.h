@@ -12,8 +12,6 @@ bool token_find(char **secret, char **path);
 /* The token that the file has now, for g_free. NULL, without a message, if it has none: it may be
  * in the middle of being replaced. */
 char *token_reread(const char *path);
-/* A file that is missing leaves `*secret` as it is, unless it is `required`. */
-bool token_read_file(const char *path, bool required, char **secret);
 /* Copies `text` without the space around it, if it can be a token. `source` is for the message. */
 bool token_parse(const char *text, const char *source, char **secret);
 /* A new secret, for g_free. Unless `path` is NULL it is also stored there, with mode 0600. */

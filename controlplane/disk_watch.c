@@ -2,6 +2,7 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "lib/base/clock.h"
 
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib.h>
@@ -36,12 +37,9 @@ static int time_flush(const char *data_dir)
 {
     g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
     uint64_t began_ms = clock_boot_ms();
-    int file = open(path, O_WRONLY | O_CLOEXEC);
-    if (file < 0) return -1;
-    bool flushed = futimens(file, NULL) == 0;
-    if (flushed) flushed = fsync(file) == 0;
-    close(file);
-    return flushed ? (int)(clock_boot_ms() - began_ms) : -1;
+    autoclose int file = open(path, O_WRONLY | O_CLOEXEC);
+    if (file < 0 || futimens(file, NULL) != 0 || fsync(file) != 0) return -1;
+    return (int)(clock_boot_ms() - began_ms);
 }
 
 static void log_level(const struct disk_state *state, enum disk_level before)

@@ -1,6 +1,7 @@
 #include "controlplane/key_file.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/lock_scope.h"
 #include "lib/model/limits.h"
@@ -155,9 +156,7 @@ static bool update(struct key_file *file, int descriptor, const char *line, bool
 
 bool key_file_store(struct key_file *file, const char *line, bool as_first, GError **error)
 {
-    int descriptor = open(file->path, O_WRONLY | O_CLOEXEC | O_NONBLOCK);
+    autoclose int descriptor = open(file->path, O_WRONLY | O_CLOEXEC | O_NONBLOCK);
     if (descriptor < 0) return fail_errno(error, "open", file->path);
-    bool is_stored = update(file, descriptor, line, as_first, error);
-    close(descriptor);
-    return is_stored;
+    return update(file, descriptor, line, as_first, error);
 }

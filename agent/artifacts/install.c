@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/small_file.h"
 #include "lib/model/limits.h"
@@ -96,18 +97,15 @@ static bool unpack(const struct install *install, const Brood__Artifact *artifac
     g_autofree char *target = artifact_target(artifact);
     g_autofree char *reserve = g_strdup_printf("%" G_GUINT64_FORMAT, reserve_bytes(install));
     const char *arguments[] = {install->unpacker, target, reserve, NULL}, *environment[] = {NULL};
-    int archive = open(file, O_RDONLY | O_CLOEXEC), output;
+    autoclose int archive = open(file, O_RDONLY | O_CLOEXEC), output = -1;
     if (archive < 0) return fail_errno(error, "open", file);
     GPid pid;
     bool started = g_spawn_async_with_pipes_and_fds(
         install->root, arguments, environment,
         G_SPAWN_DO_NOT_REAP_CHILD | G_SPAWN_STDOUT_TO_DEV_NULL | G_SPAWN_CLOEXEC_PIPES, NULL, NULL,
         archive, -1, -1, NULL, NULL, 0, &pid, NULL, NULL, &output, error);
-    close(archive);
     if (!started) return false;
-    bool done = await_unpacker(install, pid, output, error);
-    close(output);
-    return done;
+    return await_unpacker(install, pid, output, error);
 }
 
 static bool place_file(const struct install *install, const Brood__Artifact *artifact,

@@ -9,6 +9,7 @@
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
 
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib/gstdio.h>
@@ -51,14 +52,11 @@ static bool copy_data(int from, int to)
 
 static bool copy_file(const char *source, const char *target, GError **error)
 {
-    int from = open(source, O_RDONLY | O_CLOEXEC);
+    autoclose int from = open(source, O_RDONLY | O_CLOEXEC);
     if (from < 0) return fail_errno(error, "read", source);
-    int to = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    bool done = to >= 0 && copy_data(from, to);
-    if (!done) fail_errno(error, "copy", source);
-    close(from);
-    if (to >= 0) close(to);
-    return done;
+    autoclose int to = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (to < 0 || !copy_data(from, to)) return fail_errno(error, "copy", source);
+    return true;
 }
 
 static bool copy_files(const char *source, const char *target, GError **error)

@@ -8,6 +8,7 @@
 #include "lib/base/files/new_file.h"
 #include "lib/model/spec/artifact.h"
 
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -164,18 +165,15 @@ static bool read_item(const struct blob_source *source, const struct item *item,
     if (source->download != NULL) return source->download(item->name, to, source->data, error);
     g_autofree char *path = g_build_filename(source->folder, item->name, NULL);
     g_autofree char *piece = g_malloc(PIECE_BYTES);
-    int from = open(path, O_RDONLY | O_CLOEXEC);
+    autoclose int from = open(path, O_RDONLY | O_CLOEXEC);
     if (from < 0) return fail_errno(error, "open", path);
-    bool good = true;
-    while (good) {
+    for (;;) {
         ssize_t size = read(from, piece, PIECE_BYTES);
-        if (size == 0) break;
-        if (size < 0) good = fail_errno(error, "read", path);
-        if (good) good = may_continue(source, error);
-        if (good) good = summed_file_append(to, piece, (size_t)size, error);
+        if (size == 0) return true;
+        if (size < 0) return fail_errno(error, "read", path);
+        if (!may_continue(source, error)) return false;
+        if (!summed_file_append(to, piece, (size_t)size, error)) return false;
     }
-    close(from);
-    return good;
 }
 
 /* The file gets its name once it is verified and durable. Returns its checksum, for g_free; or
@@ -391,7 +389,7 @@ static void decrypt_object(struct backup_blobs *blobs, const struct object_name 
                            GError **error)
 {
     g_autofree char *path = g_build_filename(blobs->folder, object_text_of(name).text, NULL);
-    int file = open(path, O_RDONLY | O_CLOEXEC);
+    autoclose int file = open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0) {
         fail_errno(error, "open", path);
         return;
@@ -399,7 +397,6 @@ static void decrypt_object(struct backup_blobs *blobs, const struct object_name 
     struct object_reader *reader = object_reader_open(file, blobs->object_key, name, error);
     if (reader != NULL) read_to_end(reader, error);
     object_reader_close(reader);
-    close(file);
 }
 
 bool backup_blobs_decrypt(struct backup_blobs *blobs, const char *object_key, GError **error)

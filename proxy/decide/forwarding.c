@@ -94,7 +94,8 @@ static bool has_unusual_body(const struct http_reader *request)
            !has_method(request, "PUT") && !has_method(request, "PATCH");
 }
 
-bool forwarding_offers_upgrade(const struct http_reader *request)
+/* The protocol h2c is left out, because it would carry further requests past our checks. */
+static bool offers_upgrade(const struct http_reader *request)
 {
     if (!request->upgrades || request->minor_version == 0 || has_unusual_body(request))
         return false;
@@ -106,7 +107,7 @@ bool forwarding_accepts_upgrade(const struct http_reader *request,
                                 const struct http_reader *response)
 {
     g_autofree char *protocols = allowed_protocols(response);
-    return protocols != NULL && forwarding_offers_upgrade(request);
+    return protocols != NULL && offers_upgrade(request);
 }
 
 bool forwarding_may_repeat(const struct http_reader *request)
@@ -213,7 +214,7 @@ void forwarding_write_request(const struct http_reader *request,
             write_header(output, header->name, header->value);
     write_origin(request, peer, is_trusted, output);
     if (request->framing == FRAMING_CHUNKED) write_header(output, "Transfer-Encoding", "chunked");
-    if (forwarding_offers_upgrade(request)) write_upgrade(request, output);
+    if (offers_upgrade(request)) write_upgrade(request, output);
     else if (has_unusual_body(request)) write_header(output, "Connection", "close");
     g_string_append(output, "\r\n");
 }

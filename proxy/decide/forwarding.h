@@ -18,9 +18,6 @@ struct destination {
 bool forwarding_read_destination(const struct http_reader *request, const char *key_header,
                                  struct destination *destination);
 
-/* Whether the request's Upgrade header is forwarded. The protocol h2c is left out, because it would
- * carry further requests past the proxy's checks. */
-bool forwarding_offers_upgrade(const struct http_reader *request);
 /* Whether a response with status 101 is acceptable. */
 bool forwarding_accepts_upgrade(const struct http_reader *request,
                                 const struct http_reader *response);

@@ -311,11 +311,6 @@ void checks_warden_died(unsigned node)
     (void)node;
 }
 
-void checks_node_leaves(unsigned node)
-{
-    (void)node;
-}
-
 bool checks_is_running(const char *name, uint64_t *epoch, unsigned *node)
 {
     for (guint i = 0; i < checks.live->len; i++) {

@@ -26,7 +26,6 @@ void checks_lease_ended(unsigned node, bool fence_suspended);
 void checks_exempt(unsigned node, bool exempt);
 bool checks_is_exempt(unsigned node);
 void checks_warden_died(unsigned node);
-void checks_node_leaves(unsigned node);
 /* Whether a process of this name is alive, and its epoch. */
 bool checks_is_running(const char *name, uint64_t *epoch, unsigned *node);
 

@@ -294,7 +294,6 @@ void node_leave(unsigned number)
     struct agent_node *node = node_get(number);
     if (!node->warden.alive || node->leaving) return;
     node->leaving = node->away = true;
-    checks_node_leaves(number);
     world_as(&node->warden, begin_leave, node);
     world_in(50 * MILLISECOND, &node->warden, poll_left, NULL, node);
 }

@@ -1,4 +1,5 @@
 #include "lib/base/files/descriptor_passing.h"
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -15,17 +16,14 @@ union control {
 /* An address has at most 107 bytes, so it names the directory by a descriptor. */
 static int open_socket(const char *directory, const char *name, bool binds)
 {
-    int parent = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    autoclose int parent = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (parent < 0) return -1;
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", parent, name);
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), result = -1;
     if (fd >= 0 && binds) result = bind(fd, (struct sockaddr *)&address, sizeof address);
     else if (fd >= 0) result = connect(fd, (struct sockaddr *)&address, sizeof address);
-    int former_errno = errno;
-    close(parent);
-    if (result != 0 && fd >= 0) close(fd);
-    errno = former_errno;
+    if (result != 0) close_if_open(&fd);
     return result == 0 ? fd : -1;
 }
 

@@ -1,4 +1,5 @@
 #include "lib/base/proc/kernel_files.h"
+#include "lib/base/files/autoclose.h"
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -42,10 +43,9 @@ void kernel_tree_each_link(int at, bool (*visit)(int at, const char *name, void 
 bool kernel_tree_each_at(int at, const char *path,
                          bool (*visit)(int at, const char *name, void *data), void *data)
 {
-    int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    autoclose int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
     kernel_tree_each_directory(directory, visit, data);
-    close(directory);
     return true;
 }
 
@@ -95,23 +95,18 @@ bool kernel_tree_make_fresh(int at, const char *path)
 
 bool kernel_file_read(int at, const char *path, char *text, size_t size)
 {
-    int file = openat(at, path, O_RDONLY | O_CLOEXEC);
+    autoclose int file = openat(at, path, O_RDONLY | O_CLOEXEC);
     if (file < 0) return false;
     ssize_t got = read(file, text, size - 1);
     text[got > 0 ? got : 0] = '\0';
-    close(file);
     return got > 0;
 }
 
 bool kernel_file_write(int at, const char *path, const char *text)
 {
-    int file = openat(at, path, O_WRONLY | O_CLOEXEC);
+    autoclose int file = openat(at, path, O_WRONLY | O_CLOEXEC);
     if (file < 0) return false;
-    bool done = write(file, text, strlen(text)) == (ssize_t)strlen(text);
-    int former_errno = errno;
-    close(file);
-    errno = former_errno;
-    return done;
+    return write(file, text, strlen(text)) == (ssize_t)strlen(text);
 }
 
 bool lines_open(struct lines *lines, int at, const char *path)
