@@ -109,7 +109,6 @@ int agent_main(const struct agent_options *options)
     if (agent.warden.is_lost) agent_outlive_warden(&agent);
     if (clean) unlink(agent.pid_file);
     if (agent.warden.is_lost && !is_leaving && options->warden_argv != NULL) become_warden(&agent);
-    int code = clean && agent.leave.state == LEAVE_DONE ? 0 : 1;
     agent_close(&agent);
-    return code;
+    return clean && agent.leave.state == LEAVE_DONE ? 0 : 1;
 }

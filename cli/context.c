@@ -8,7 +8,6 @@
 #include "lib/tls/server_token.h"
 #include <fcntl.h>
 #include <sys/file.h>
-#include <unistd.h>
 
 /* The file has a group for each context, with these keys. One group may also have CURRENT. */
 static const struct {

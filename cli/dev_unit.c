@@ -1,5 +1,6 @@
 #include "cli/dev_unit.h"
 #include "lib/base/error.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/proc/proc.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -144,8 +145,8 @@ static void become(char *const *arguments, int input, int output, pid_t parent)
 pid_t dev_process_start(char *const *arguments, const char *log, GError **error)
 {
     pid_t pid = -1, parent = getpid();
-    int input = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    int output = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    autoclose int input = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    autoclose int output = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (input >= 0 && output >= 0) {
         pid = fork_blocked();
         if (pid == 0) become(arguments, input, output, parent);
@@ -154,8 +155,6 @@ pid_t dev_process_start(char *const *arguments, const char *log, GError **error)
         error_set(error, error_code_from_errno(errno), "cannot start %s with log file %s: %s",
                   arguments[1], log, g_strerror(errno));
     }
-    if (input >= 0) close(input);
-    if (output >= 0) close(output);
     return pid;
 }
 

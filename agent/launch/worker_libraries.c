@@ -3,7 +3,6 @@
 #include "lib/model/spec/artifact.h"
 #include <errno.h>
 #include <glib.h>
-#include <string.h>
 #include <sys/stat.h>
 
 /* agent/local.mk generates these from lib/python/ and lib/javascript/. */

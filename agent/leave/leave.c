@@ -142,7 +142,7 @@ static void report(struct leave *leave)
 static void conclude(struct leave *leave, bool is_reported)
 {
     const struct leave_options *options = &leave->options;
-    bool has_states = states_are_busy(options->states);
+    bool has_states = !states_are_committed(options->states);
     if (has_states) g_warning("the last changes of some stored states were not committed");
     bool has_files = saves_log_unsaved(options->saves);
     g_message("left node=%s reported=%d", options->node, is_reported);
@@ -183,6 +183,7 @@ void leave_on_signal(bool from_warden, void *data)
         deadline_set(&leave->exit, UINT64_MAX);
         deadline_set(&leave->notice, clock_boot_ms());
         saves_on_leave(leave->options.saves);
+        states_on_leave(leave->options.states);
         g_message("leaving node=%s children=%zu", leave->options.node,
                   manager_count(leave->options.manager));
         leave_begin_if_requested(leave);

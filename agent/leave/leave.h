@@ -16,7 +16,7 @@ struct leave_options {
     struct session *session;
     const struct cleanups *cleanups;
     struct saves *saves;
-    const struct states *states;
+    struct states *states;
     const char *node;
     int64_t stop_within_ms; /* how long a child may take to stop */
     void *data;

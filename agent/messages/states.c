@@ -28,6 +28,7 @@ struct states {
     GQueue unsent;       /* struct entry: those that have a request, the oldest first */
     GPtrArray *requests; /* Brood__StateRequest, of the report in flight */
     bool has_leader;     /* the last report or registration has succeeded */
+    bool has_dropped;    /* changes, since states_on_leave */
     GQueue finished;     /* struct commit_wait, to be called back by `timer` */
     struct deadline timer;
     states_sender send;
@@ -347,6 +348,7 @@ static uint64_t follow_timeout(struct entry *entry)
     uint64_t timeout_ms = state_writer_timeout_ms(entry->writer);
     if (clock_boot_ms() < timeout_ms) return timeout_ms;
     enum write_outcome outcome = state_writer_time_out(entry->writer);
+    if (outcome == WRITE_NO_QUORUM) entry->states->has_dropped = true;
     if (outcome != WRITE_PENDING)
         finish_waits(entry, state_writer_committed(entry->writer), outcome);
     return UINT64_MAX;
@@ -447,6 +449,7 @@ static void entry_free(void *data)
 {
     struct entry *entry = data;
     cancel_calls(entry);
+    if (has_pending_changes(entry)) entry->states->has_dropped = true;
     finish_waits(entry, UINT64_MAX, WRITE_UNKNOWN);
     set_unsent(entry, false);
     if (entry->files_save != NULL) entry->files_save->entry = NULL;
@@ -570,6 +573,18 @@ bool states_are_busy(const struct states *states)
             state_writer_owes_service(entry->writer))
             return true;
     return states->finished.length > 0;
+}
+
+void states_on_leave(struct states *states)
+{
+    states->has_dropped = false;
+}
+
+bool states_are_committed(const struct states *states)
+{
+    EACH_HASH_VALUE (const struct entry, entry, states->entries)
+        if (has_pending_changes(entry)) return false;
+    return !states->has_dropped;
 }
 
 /* ------------------------------------------------------------------ calls, and the channel */
@@ -834,7 +849,10 @@ static void end_report(const Brood__ReportResponse *response, void *data)
     for (guint i = 0; i < states->requests->len; i++) {
         struct entry *entry = end_flight(states, states->requests->pdata[i]);
         if (entry == NULL) continue;
+        bool had_changes = has_pending_changes(entry);
         enum write_outcome outcome = state_writer_end_request(entry->writer, response->states[i]);
+        if (outcome > WRITE_PENDING && had_changes && !has_pending_changes(entry))
+            states->has_dropped = true;
         if (outcome > WRITE_PENDING && state_writer_has_request(entry->writer))
             entry->retry_ms = clock_boot_ms() + REFUSED_RETRY_MS;
         if (outcome != WRITE_PENDING)

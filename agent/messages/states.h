@@ -53,6 +53,10 @@ bool states_come_with_replies(const struct states *states, const char *name);
 void states_record_message(struct states *states, const char *name, uint64_t epoch);
 /* Whether any change is uncommitted, or any wait has yet to be called back. Cost: O(children). */
 bool states_are_busy(const struct states *states);
+/* The node begins to leave. */
+void states_on_leave(struct states *states);
+/* Whether no change is pending, and none has been dropped since then. Cost: O(children). */
+bool states_are_committed(const struct states *states);
 
 enum alarm_progress states_alarm_progress(const struct states *states, const char *name);
 

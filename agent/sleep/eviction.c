@@ -8,7 +8,6 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/parameters.h"
-#include <string.h>
 
 /* The request that has woken a worker may take this long to reach it. Without this protection, two
  * keys could displace each other for ever. */

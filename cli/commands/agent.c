@@ -89,7 +89,7 @@ static const struct cli_option agent_options[] = {
      "Also send the children's output to the systemd journal"},
     {"log-group", 0, OPTION_TEXT(&options.log_group, "GROUP"),
      "Unix group that may read the children's output in DIR/logs (for log shippers)"},
-    {"watchdog", 0, OPTION_TEXT(&options.watchdog, "DEVICE"),
+    {"watchdog", 0, OPTION_PATH(&options.watchdog, "DEVICE"),
      "Watchdog device, such as /dev/watchdog, to reset the machine if fencing fails"},
     {"agent-pid-file", 0, OPTION_PATH(&options.agent_pid_file, "FILE"),
      "Write the agent's process id here (default: DIR/agent.pid)"},

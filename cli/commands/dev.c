@@ -168,7 +168,9 @@ static void unit_ended(struct unit *unit, int status)
     struct dev *dev = unit->dev;
     g_autofree char *how = end_text(status);
     unit->pid = 0;
-    if (dev->phase == PHASE_AGENTS_LEAVE && unit->kind == DEV_AGENT && WEXITSTATUS(status) != 0) {
+    /* SIGTERM itself ends only a process that has not become the warden yet. */
+    bool has_failed = status != 0 && WTERMSIG(status) != SIGTERM;
+    if (dev->phase == PHASE_AGENTS_LEAVE && unit->kind == DEV_AGENT && has_failed) {
         dev->exit_code = command_fail(EXIT_FAILED, "%s did not shut down cleanly", unit->name);
         print_log_end(unit);
     }

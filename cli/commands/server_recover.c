@@ -6,6 +6,7 @@
 #include "controlplane/consensus/raft_recovery.h"
 #include "controlplane/server/config.h"
 #include "controlplane/server/identity_file.h"
+#include "lib/base/files/autoclose.h"
 #include <glib.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -137,11 +138,9 @@ static int run_server_recover(const struct invocation *call)
         if (!raft_directory_check_owner(options.data_dir, &error))
             return command_fail(EXIT_FAILED, "%s", error->message);
     }
-    int lock = raft_directory_lock(options.data_dir, &error);
+    autoclose int lock = raft_directory_lock(options.data_dir, &error);
     if (lock < 0) return command_fail(EXIT_FAILED, "stop the server first: %s", error->message);
-    int exit_code = inspect_and_recover();
-    close(lock);
-    return exit_code;
+    return inspect_and_recover();
 }
 
 const struct command server_recover_command = {

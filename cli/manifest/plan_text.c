@@ -1,5 +1,4 @@
 #include "cli/manifest/plan_text.h"
-#include "cli/output/show.h"
 #include "lib/model/json/json_tree.h"
 #include <string.h>
 

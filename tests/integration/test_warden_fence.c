@@ -401,7 +401,7 @@ START_TEST(a_leave_disarms_a_starved_watchdog_if_the_process_ends_after_all)
         rig_send(rig, &shutdown, sizeof shutdown);
         rig_lose_agent(rig);
         ck_assert_int_eq(waitpid(pid, NULL, __WALL), pid);
-        ck_assert_int_eq(rig_await_exit(rig), 0);
+        ck_assert_int_eq(rig_await_exit(rig), 1); /* its agent was killed */
         bool stopped;
         count_feeds(device, &stopped);
         ck_assert(stopped);

@@ -486,7 +486,7 @@ START_TEST(the_last_messages_of_a_dead_agent_are_carried_out)
 }
 END_TEST
 
-START_TEST(without_an_agent_a_leave_stops_all)
+START_TEST(a_leave_stops_what_the_agent_has_not)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", "trap '' TERM; sleep 1000; sleep 1000");
@@ -502,8 +502,6 @@ END_TEST
 START_TEST(a_leave_that_no_agent_completes_fails)
 {
     struct rig *rig = rig_open();
-    struct warden_header serving = {WARDEN_SERVING, sizeof serving};
-    rig_send(rig, &serving, sizeof serving);
     rig_start_script(rig, "web", "sleep 1000");
     pid_t web = rig_expect(rig, WARDEN_STARTED, "web").started.pid;
     kill(rig->warden, SIGTERM);
@@ -585,7 +583,7 @@ TCase *test_warden_loss(void)
     tcase_add_test(loss, a_data_directory_has_one_warden);
     tcase_add_test(loss, sigterm_is_a_clean_leave_by_way_of_the_agent);
     tcase_add_test(loss, the_last_messages_of_a_dead_agent_are_carried_out);
-    tcase_add_test(loss, without_an_agent_a_leave_stops_all);
+    tcase_add_test(loss, a_leave_stops_what_the_agent_has_not);
     tcase_add_test(loss, a_leave_that_no_agent_completes_fails);
     tcase_add_test(loss, the_warden_never_allocates_heap_memory);
     return loss;

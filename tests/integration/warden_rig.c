@@ -65,6 +65,10 @@ static void send_socket(int line, int socket)
 void rig_main(int argc, char **argv)
 {
     if (argc != 3 || strcmp(argv[1], "--relay") != 0) return;
+    sigset_t leave; /* its report must not precede the sockets */
+    sigemptyset(&leave);
+    sigaddset(&leave, SIGINT);
+    sigprocmask(SIG_BLOCK, &leave, NULL);
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     snprintf(address.sun_path, sizeof address.sun_path, "%s", argv[2]);
     relay_line = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -72,6 +76,7 @@ void rig_main(int argc, char **argv)
     signal(SIGINT, report_leave);
     send_socket(relay_line, WARDEN_SOCKET_FD);
     send_socket(relay_line, WARDEN_LEASE_FD);
+    sigprocmask(SIG_UNBLOCK, &leave, NULL);
     char byte;
     while (read(relay_line, &byte, 1) < 0 && errno == EINTR) {}
     _exit(0);
@@ -176,7 +181,7 @@ void rig_leave(struct rig *rig)
 {
     if (rig->warden > 0) {
         kill(rig->warden, SIGTERM);
-        close_agent(rig); /* ends the relay, without which the warden kills all */
+        close_agent(rig); /* ends the relay, so that rig_await_exit takes its place */
         ck_assert_int_eq(rig_await_exit(rig), 0);
     }
     if (rig->hello.cgroup[0] != '\0') ck_assert_int_ne(access(rig->hello.cgroup, F_OK), 0);
@@ -196,12 +201,26 @@ void rig_free(struct rig *rig)
     free(rig);
 }
 
+static void await_relay(struct rig *rig);
+
+/* Plays an agent that has nothing to save, if the warden has started another one. */
+static void complete_leave(struct rig *rig)
+{
+    struct pollfd polled = {.fd = rig->listener, .events = POLLIN};
+    if (rig->relay_line >= 0 || poll(&polled, 1, 0) != 1) return;
+    await_relay(rig);
+    struct warden_header shutdown = warden_header(WARDEN_SHUTDOWN, sizeof shutdown);
+    send(rig->socket, &shutdown, sizeof shutdown, MSG_NOSIGNAL); /* the warden may be dead */
+    close_agent(rig);
+}
+
 int rig_await_exit(struct rig *rig)
 {
     int status = 0;
     uint64_t deadline_ms = rig_now_ms() + 2 * TEST_TIMEOUT_MS;
     while (waitpid(rig->warden, &status, WNOHANG) == 0) {
         ck_assert_msg(rig_now_ms() < deadline_ms, "the warden does not end");
+        complete_leave(rig);
         pause_ms(2);
     }
     rig->warden = 0;

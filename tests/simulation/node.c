@@ -266,7 +266,6 @@ static void kill_hung_agent(struct agent_node *node)
     if (node->notices != node->core->notice_count()) node->hangs_at = world_now() + LEAVE_SILENCE;
     node->notices = node->core->notice_count();
     if (!node->agent.alive || world_now() < node->hangs_at) return;
-    node->core->stop_all();
     end_agent(node);
     on_agent_end(node);
 }

@@ -6,6 +6,7 @@
 #include "agent/helpers/warden/request_check.h"
 #include "agent/helpers/warden/warden_log.h"
 #include "lib/base/exit_text.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/proc/proc.h"
 #include <alloca.h>
 #include <errno.h>
@@ -183,10 +184,8 @@ static bool open_sockets(int pair[2], int lease_pair[2])
 {
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return false;
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, lease_pair) == 0) return true;
-    int cause = errno;
-    close(pair[0]);
-    close(pair[1]);
-    errno = cause;
+    close_if_open(&pair[0]);
+    close_if_open(&pair[1]);
     return false;
 }
 

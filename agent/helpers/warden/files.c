@@ -1,5 +1,6 @@
 #include "agent/helpers/warden/files.h"
 #include "agent/helpers/warden/warden_log.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/hash.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -110,7 +111,7 @@ bool files_make_public_directory(const char *name)
 int files_listen(const char *name, mode_t mode)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    int directory = open(data_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    autoclose int directory = open(data_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return -1;
     /* An address has at most 107 bytes, so it names the directory by a descriptor. */
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", directory, name);
@@ -120,10 +121,7 @@ int files_listen(const char *name, mode_t mode)
     if (listens) listens = bind(listener, (struct sockaddr *)&address, sizeof address) == 0;
     if (listens) listens = fchmodat(directory, name, mode, 0) == 0;
     if (listens) listens = listen(listener, SOMAXCONN) == 0;
-    int cause = errno;
-    close(directory);
-    if (!listens && listener >= 0) close(listener);
-    errno = cause;
+    if (!listens) close_if_open(&listener);
     return listens ? listener : -1;
 }
 

@@ -7,6 +7,7 @@
 #include "agent/helpers/warden/process.h"
 #include "agent/helpers/warden/warden_log.h"
 #include "lib/base/exit_text.h"
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -82,10 +83,8 @@ static bool start_check(void)
     if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return false;
     reload.check = agent_process_start_check(ends[1]);
     reload.output = ends[0];
-    int cause = errno;
-    close(ends[1]);
-    if (reload.check < 0) close(ends[0]);
-    errno = cause;
+    close_if_open(&ends[1]);
+    if (reload.check < 0) close_if_open(&ends[0]);
     return reload.check > 0;
 }
 

@@ -58,6 +58,7 @@
 #define EXTEND_EVERY_MS 5000
 #define EXTEND_NOTICE "EXTEND_TIMEOUT_USEC=30000000"
 #define LEAVE_SILENCE_MS 15000 /* without WARDEN_LEAVING, after which the agent has hung */
+#define LEAVE_KILL_MS 2000     /* for a hung agent to die */
 #define LEAVE_REPLACEMENTS 3   /* bounds a leave that makes every agent fail */
 #define REAPS_PER_BATCH 64
 #define LEFTOVER_WARNING_POLLS 5
@@ -71,11 +72,12 @@ struct options {
     char *const *agent;
 };
 
-/* What an agent has yet to do before this warden may exit with 0. */
+/* What an agent has yet to do before this warden may exit with 0. Even a warden that has started no
+ * child needs one, because an earlier run may have left unsaved files. */
 enum duty {
-    DUTY_NONE,  /* no agent has served, so no child has run; or the leave is complete */
     DUTY_LEAVE, /* only an agent can save files and notify the servers */
     DUTY_EXIT,  /* it has sent WARDEN_SHUTDOWN, and its exit code tells whether all is saved */
+    DUTY_DONE,
 };
 
 static struct {
@@ -85,7 +87,8 @@ static struct {
     unsigned replacements; /* of the agent, during the leave */
     uint64_t extend_ms;    /* when to extend the service manager's timeout again */
     uint64_t hang_ms;      /* during a leave: when the agent counts as hung, or NEVER_MS */
-} warden = {.signals = -1, .hang_ms = NEVER_MS};
+    uint64_t stuck_ms;     /* when a hung agent counts as unkillable, or NEVER_MS */
+} warden = {.signals = -1, .hang_ms = NEVER_MS, .stuck_ms = NEVER_MS};
 
 /* ---- leaving ---- */
 
@@ -94,6 +97,7 @@ static void leave_without_agent(void)
     if (warden.duty == DUTY_LEAVE && warden.replacements++ < LEAVE_REPLACEMENTS)
         agent_process_start();
     warden.hang_ms = agent_process_is_alive() ? clock_boot_ms() + LEAVE_SILENCE_MS : NEVER_MS;
+    warden.stuck_ms = NEVER_MS;
     if (!agent_process_is_alive()) stop_all();
 }
 
@@ -123,17 +127,19 @@ static bool has_left(void)
     return warden.leaving && !agent_process_is_alive() && process_live_count() == 0;
 }
 
-/* The children cannot wait for its successor, because it may be stuck in the kernel. */
-static void kill_hung_agent(uint64_t now_ms)
+static void watch_leaving_agent(uint64_t now_ms)
 {
-    if (now_ms < warden.hang_ms) {
-        if (warden.hang_ms != NEVER_MS) loop_wake_at(warden.hang_ms);
-        return;
+    if (now_ms >= warden.hang_ms) {
+        log_warning("the agent has stopped responding during the shutdown; killing it");
+        agent_process_signal(SIGKILL);
+        warden.hang_ms = NEVER_MS;
+        warden.stuck_ms = now_ms + LEAVE_KILL_MS;
+    } else if (now_ms >= warden.stuck_ms) {
+        warden.stuck_ms = NEVER_MS;
+        stop_all(); /* it cannot be replaced while it is stuck in the kernel */
     }
-    log_warning("the agent has stopped responding during the shutdown; killing it");
-    warden.hang_ms = NEVER_MS;
-    agent_process_signal(SIGKILL);
-    stop_all();
+    loop_wake_at(warden.hang_ms);
+    loop_wake_at(warden.stuck_ms);
 }
 
 /* False once only processes that survive SIGKILL are left. */
@@ -167,12 +173,11 @@ static void on_message(void *message, size_t size)
     } else if (kind == WARDEN_LEAVING && warden.leaving) {
         warden.hang_ms = clock_boot_ms() + LEAVE_SILENCE_MS;
     } else if (kind == WARDEN_SERVING) {
-        warden.duty = DUTY_LEAVE;
+        agent_process_on_serving();
         if (warden.leaving) {
             signal_agent_to_leave();
             return;
         }
-        agent_process_on_serving();
         if (!reload_is_replacing()) agent_process_keep_program();
         brood_notify("READY=1\nSTATUS=");
     }
@@ -219,7 +224,7 @@ static void on_end(const siginfo_t *ended)
     link_flush();
     receive(UINT32_MAX); /* WARDEN_SHUTDOWN may still be unread */
     if (!agent_process_on_end(code, signal)) reload_on_agent_end(code, signal);
-    if (warden.duty == DUTY_EXIT && code == 0) warden.duty = DUTY_NONE;
+    if (warden.duty == DUTY_EXIT && code == 0) warden.duty = DUTY_DONE;
     if (warden.leaving) leave_without_agent();
 }
 
@@ -330,7 +335,7 @@ static void on_event(const struct epoll_event *event)
         agent_process_on_tick(now_ms);
         reload_on_tick(now_ms);
         guardian_on_tick(now_ms);
-        kill_hung_agent(now_ms);
+        watch_leaving_agent(now_ms);
         extend_stop_timeout(now_ms);
         tend_watchdog(now_ms);
         if (link_is_blocked()) link_flush();
@@ -514,9 +519,9 @@ int main(int argc, char **argv)
     cgroup_close();
     files_store_path("cgroup", "");
     files_close();
-    if (warden.duty != DUTY_NONE) {
-        log_error("the children have stopped, but the shutdown is incomplete: their last changes "
-                  "may be only on this node; start the agent again to save them");
+    if (warden.duty != DUTY_DONE) {
+        log_error("the children have stopped, but the shutdown is incomplete: the servers may "
+                  "lack their last changes; keep this node's data, and start the agent again");
         return EXIT_FAILED;
     }
     log_info("left");

@@ -1,6 +1,6 @@
 #include "lib/base/files/memory_file.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
-#include <errno.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -9,9 +9,7 @@ int memory_file_open(const char *name, const void *bytes, size_t size)
     int descriptor = memfd_create(name, MFD_CLOEXEC);
     if (descriptor < 0) return -1;
     if (memory_file_replace(descriptor, bytes, size)) return descriptor;
-    int former_errno = errno;
-    close(descriptor);
-    errno = former_errno;
+    close_if_open(&descriptor);
     return -1;
 }
 

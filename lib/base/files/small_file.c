@@ -1,5 +1,6 @@
 #include "lib/base/files/small_file.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -16,9 +17,7 @@ static bool write_and_close(int fd, const void *bytes, size_t size)
 {
     errno = ENOSPC; /* what a short write means */
     if (write(fd, bytes, size) == (ssize_t)size) return close(fd) == 0;
-    int cause = errno;
-    close(fd);
-    errno = cause;
+    close_if_open(&fd);
     return false;
 }
 

@@ -1,4 +1,5 @@
 #include "lib/base/proc/proc.h"
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -152,10 +153,9 @@ static bool visit_children_of_thread(int threads, const char *thread, void *data
     const struct pid_visitor *visitor = data;
     char path[PATH_SIZE];
     snprintf(path, sizeof path, "%s/children", thread);
-    int list = openat(threads, path, O_RDONLY | O_CLOEXEC);
+    autoclose int list = openat(threads, path, O_RDONLY | O_CLOEXEC);
     if (list < 0) return true;
     proc_each_listed(list, visitor->visit, visitor->data);
-    close(list);
     return true;
 }
 
@@ -193,11 +193,10 @@ static bool visit_descriptor(int directory, const char *name, void *data)
 
 int proc_each_descriptor(pid_t pid, bool (*visit)(unsigned long socket, void *data), void *data)
 {
-    int directory = proc_open(pid, "fd", O_RDONLY | O_DIRECTORY);
+    autoclose int directory = proc_open(pid, "fd", O_RDONLY | O_DIRECTORY);
     if (directory < 0) return errno;
     struct descriptor_visitor visitor = {.visit = visit, .data = data};
     kernel_tree_each_link(directory, visit_descriptor, &visitor);
-    close(directory);
     return visitor.error;
 }
 

@@ -1,4 +1,5 @@
 #include "agent/helpers/warden/kernel/notify_bind.h"
+#include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -27,9 +28,7 @@ int notify_bind(const char *path)
     int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (descriptor < 0) return -1;
     if (!bind_for_all_users(descriptor, &address)) {
-        int cause = errno;
-        close(descriptor);
-        errno = cause;
+        close_if_open(&descriptor);
         return -1;
     }
     return descriptor;

@@ -196,7 +196,7 @@ def test_default_wait_timeouts_include_the_stop_and_readiness_timeouts(cluster):
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
 def test_node_shutdown_waits_for_long_stops_and_stop_delays(cluster):
-    """A stop of 13 s, and a stop delay that exceeds the 15 s that the warden allows an agent."""
+    """A stop of 13 s, and a stop delay of more than the 15 s for which an agent may be silent."""
     left, left_note = worker(cluster, "left", 13)
     put_working(cluster, "left", left, shutdown_ms=100000)
     delayed, delayed_note = worker(cluster, "delayed", 0)

@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import shutil
 import signal
 
 import pytest
@@ -19,6 +20,13 @@ trap ': >"$1/stopping"; until [ -e "$1/go" ]; do sleep 0.02; done; echo last >>n
 echo "start on $BROOD_NODE" >>notes
 : >"$1/armed"
 while :; do sleep 0.05; done
+"""
+WRITES_ITS_STATE_AT_THE_STOP = """
+import os, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+print("armed", flush=True)
+signal.sigwait([signal.SIGTERM])
+os.write(3, b'{"type": "save", "state": 1, "id": 1}\\n')
 """
 INCOMPLETE = "the shutdown is incomplete"
 
@@ -139,6 +147,36 @@ def test_a_shutdown_without_a_server_succeeds_if_nothing_is_unsaved(cluster):
     cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
     cluster.server(1).end()
     assert cluster.programs["agent-n1"].stop() == 0
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_shutdown_fails_if_no_agent_can_start(cluster):
+    """It cannot know what an earlier run has left unsaved."""
+    program = cluster.programs["agent-n1"]
+    assert program.stop() == 0
+    logs = cluster.agent_directory("n1") / "logs"
+    shutil.rmtree(logs)
+    logs.touch()
+    program.start()
+    wait_until("the agent has failed", lambda: "cannot start the agent" in program.log_text())
+    assert program.stop() == 1
+
+
+@pytest.mark.parametrize("returns", (True, False))
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1, server_flags=["--lease-ms", "60000"])
+def test_the_exit_code_tells_whether_the_last_state_was_committed(cluster, returns):
+    """The server is suspended until the final report, or for longer."""
+    command = ["/usr/bin/python3", "-Sc", WRITES_ITS_STATE_AT_THE_STOP]
+    cluster.put({"name": "counter", "command": command, "channel": True})
+    wait_until("it handles its signal", lambda: "armed" in cluster.run("logs", "counter").stdout)
+    program = cluster.programs["agent-n1"]
+    cluster.server(1).freeze()
+    program.process.terminate()
+    wait_until("it has stopped", lambda: "releasing the lease" in program.log_text())
+    if returns:
+        cluster.server(1).thaw()
+    assert program.process.wait(60 * cluster.slow) == (0 if returns else 1)
+    assert ("stored states were not committed" in program.log_text()) != returns
 
 
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
