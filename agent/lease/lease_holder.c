@@ -245,7 +245,7 @@ bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGra
     if (holder->in_outage) g_message("a leader is renewing the lease again");
     holder->in_outage = false;
     publish(holder);
-    if (is_first) warden_send_granted(holder->options.warden);
+    if (is_first) warden_send_header(holder->options.warden, WARDEN_GRANTED);
     tick(holder);
     return true;
 }

@@ -432,20 +432,10 @@ bool warden_has_read_lease(int socket)
     return ioctl(socket, SIOCOUTQ, &unread) == 0 && unread == 0 && !warden_is_gone(socket);
 }
 
-static void send_header(int socket, enum warden_message_kind kind)
+void warden_send_header(int socket, enum warden_message_kind kind)
 {
     struct warden_header message = warden_header(kind, sizeof message);
     send(socket, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
-}
-
-void warden_send_granted(int socket)
-{
-    send_header(socket, WARDEN_GRANTED);
-}
-
-void warden_send_hanging(int socket)
-{
-    send_header(socket, WARDEN_HANGING);
 }
 
 /* ---- opening and closing ---- */

@@ -97,13 +97,10 @@ bool warden_link_is_read(const struct warden_link *link);
 /* For the renewer's thread, over WARDEN_LEASE_FD. Never blocks: if the socket is full the message
  * is dropped, the result is false, and the next renewal replaces it. */
 bool warden_send_lease(int socket, const struct warden_lease *lease);
-/* Tells the warden that the last lease was the first grant of a session, which completes a reload.
- */
-void warden_send_granted(int socket);
+/* The same for WARDEN_GRANTED and WARDEN_HANGING, which have no further fields. */
+void warden_send_header(int socket, enum warden_message_kind kind);
 /* Whether the warden has read all lease messages. It may not have acted on the last one yet. */
 bool warden_has_read_lease(int socket);
-/* Asks the warden to kill and restart this agent, whose main loop hangs. */
-void warden_send_hanging(int socket);
 
 /* Has the warden closed its end of `socket`? Needs no link, and never blocks. */
 bool warden_is_gone(int socket);

@@ -263,7 +263,8 @@ static void add_pulse(struct renewer *renewer, Brood__LeaseRequest *request)
     uv_async_send(&renewer->notified);
     request->has_stalled_ms = silent_ms >= REPORTED_STALL_MS;
     request->stalled_ms = (int64_t)silent_ms;
-    if (has_stopped && !waits_any_uninterruptible()) warden_send_hanging(renewer->socket);
+    if (has_stopped && !waits_any_uninterruptible())
+        warden_send_header(renewer->socket, WARDEN_HANGING);
 }
 
 /* For g_free; NULL if there is none. It quotes paths, which need not be UTF-8 as JSON must. */

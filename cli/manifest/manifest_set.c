@@ -5,6 +5,7 @@
 #include "cli/manifest/manifest_search.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/options/field_options.h"
+#include "cli/output/show.h"
 #include "lib/base/each.h"
 #include "lib/client/call.h"
 #include "lib/model/manifest/documents.h"

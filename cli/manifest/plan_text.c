@@ -1,4 +1,5 @@
 #include "cli/manifest/plan_text.h"
+#include "cli/output/show.h"
 #include "lib/model/json/json_tree.h"
 #include <string.h>
 

@@ -18,7 +18,8 @@ bool stragglers_include(const struct stragglers *stragglers, const char *node)
     return (stragglers->bits[tag / 8] & 1u << tag % 8) != 0;
 }
 
-uint64_t clock_drift_min_ms(uint64_t duration_ms)
+/* The least time that passes on one clock while `duration_ms` pass on another. */
+static uint64_t clock_drift_min_ms(uint64_t duration_ms)
 {
     return duration_ms - duration_ms / 50;
 }

@@ -28,9 +28,7 @@ struct stragglers stragglers_of(const Brood__LeaseRequest *request);
 /* Whether `node` may be one of them. NULL stands for a node whose name is unknown. */
 bool stragglers_include(const struct stragglers *stragglers, const char *node);
 
-/* The least time that passes on one clock while `duration_ms` pass on another. */
-uint64_t clock_drift_min_ms(uint64_t duration_ms);
-/* The most. */
+/* The most time that passes on one clock while `duration_ms` pass on another. */
 uint64_t clock_drift_max_ms(uint64_t duration_ms);
 
 /* The period that a report proves. It must carry a stamp of this leader, and has arrived by

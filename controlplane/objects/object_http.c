@@ -5,6 +5,7 @@
 #include "lib/client/call.h"
 #include "lib/client/curl_tls.h"
 #include "lib/client/easy.h"
+#include "lib/model/json/json_tree.h"
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <unistd.h>

@@ -593,13 +593,9 @@ static void kill_hanging(void *data)
     node_kill_agent(((struct agent_node *)data)->number);
 }
 
-void warden_send_granted(int socket)
+void warden_send_header(int socket, enum warden_message_kind kind)
 {
-    (void)socket; /* only a reload waits for it */
-}
-
-void warden_send_hanging(int socket)
-{
+    if (kind == WARDEN_GRANTED) return; /* only a reload waits for it */
     struct agent_node *node = node_of_socket(socket);
     world_in(60, &node->warden, kill_hanging, NULL, node);
 }

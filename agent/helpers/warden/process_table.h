@@ -65,8 +65,9 @@ struct process {
     bool fenced : 1;          /* it was stopped or killed because the lease ended */
     bool outlived_lease : 1;  /* it should have ended with a lease, and lived at its end */
     bool stopping : 1, exec_done : 1, kill_sent : 1, unkillable : 1;
-    bool is_runner : 1;               /* its main process is a runner */
-    bool is_job : 1;                  /* see WARDEN_START_JOB */
+    bool is_runner : 1; /* its main process is a runner */
+    bool is_job : 1;    /* see WARDEN_START_JOB */
+    bool had_channel : 1;
     bool last_call_sent : 1;          /* its runner got RUNNER_LAST_CALL */
     bool cgroup_emptied : 1;          /* only escaped processes can be left */
     uint8_t failed_step;              /* enum warden_step, or 0 */

@@ -218,6 +218,7 @@ void start_child(const struct warden_start *start, const struct request_strings 
     process->shutdown_ms = start->shutdown_ms;
     process->is_runner = start->header.kind == WARDEN_START_RUNNER;
     process->is_job = start->header.kind == WARDEN_START_JOB;
+    process->had_channel = start->channel != 0;
     process->cleanup_ms = strings->cleanup_ms;
     fence_watch(process);
     if (!loop_add(process->outcome, EPOLLIN, SOURCE_OUTCOME, process->identity.slot)) {

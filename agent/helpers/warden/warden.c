@@ -85,6 +85,7 @@ static struct {
     enum duty duty;
     bool leaving;          /* asked to by a signal or by the agent */
     unsigned replacements; /* of the agent, during the leave */
+    bool may_lack_states;  /* one has died, and with it any uncommitted changes of stored states */
     uint64_t extend_ms;    /* when to extend the service manager's timeout again */
     uint64_t hang_ms;      /* during a leave: when the agent counts as hung, or NEVER_MS */
     uint64_t stuck_ms;     /* when a hung agent counts as unkillable, or NEVER_MS */
@@ -94,8 +95,11 @@ static struct {
 
 static void leave_without_agent(void)
 {
-    if (warden.duty == DUTY_LEAVE && warden.replacements++ < LEAVE_REPLACEMENTS)
-        agent_process_start();
+    if (warden.duty == DUTY_LEAVE) {
+        TABLE_EACH (process)
+            if (process->had_channel) warden.may_lack_states = true;
+        if (warden.replacements++ < LEAVE_REPLACEMENTS) agent_process_start();
+    }
     warden.hang_ms = agent_process_is_alive() ? clock_boot_ms() + LEAVE_SILENCE_MS : NEVER_MS;
     warden.stuck_ms = NEVER_MS;
     if (!agent_process_is_alive()) stop_all();
@@ -519,7 +523,10 @@ int main(int argc, char **argv)
     cgroup_close();
     files_store_path("cgroup", "");
     files_close();
-    if (warden.duty != DUTY_DONE) {
+    if (warden.may_lack_states)
+        log_error("an agent has failed during the shutdown, so unconfirmed changes of stored "
+                  "states may be lost");
+    if (warden.duty != DUTY_DONE || warden.may_lack_states) {
         log_error("the children have stopped, but the shutdown is incomplete: the servers may "
                   "lack their last changes; keep this node's data, and start the agent again");
         return EXIT_FAILED;

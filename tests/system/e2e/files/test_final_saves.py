@@ -34,11 +34,11 @@ INCOMPLETE = "the shutdown is incomplete"
 class Node:
     """The node of the child `db`, which has been saved once."""
 
-    def __init__(self, cluster, program=None):
+    def __init__(self, cluster, program=None, **fields):
         self.cluster, self.marks = cluster, pathlib.Path(cluster.directory)
         command = ["/bin/sh", "-c", SCRIPT, "db", str(self.marks)]
         spec = {"name": "db", "command": command, "files": "saved", "saves": NEVER}
-        self.name = cluster.put(spec | {"shutdown_ms": 60000})["node"]
+        self.name = cluster.put(spec | {"shutdown_ms": 60000} | fields)["node"]
         self.program = cluster.programs[program or f"agent-{self.name}"]
         wait_until("it handles its signal", (self.marks / "armed").exists)
         wait_until("it has a version", lambda: files(cluster, "db")["versions"])
@@ -177,6 +177,16 @@ def test_the_exit_code_tells_whether_the_last_state_was_committed(cluster, retur
         cluster.server(1).thaw()
     assert program.process.wait(60 * cluster.slow) == (0 if returns else 1)
     assert ("stored states were not committed" in program.log_text()) != returns
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_shutdown_fails_if_an_agent_may_have_died_with_a_state(cluster):
+    node = Node(cluster, channel=True)
+    node.begin_shutdown()
+    node.kill_agent()
+    assert node.finish_shutdown() == 1
+    assert "stored states may be lost" in node.program.log_text()
+    assert "files are not saved" not in node.program.log_text()
 
 
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
