@@ -18,7 +18,7 @@ const char *http_method_name(enum http_method method);
 
 /* Which server runs the handler. */
 enum route_where {
-    HERE = 1,   /* the one that received the request, without asking the leader */
+    HERE = 1,   /* the one that received the request, even without a leader */
     ANY_SERVER, /* the same, for a read of the replicated state: see reading.h */
     ON_LEADER,  /* a follower forwards the request, unless it is a read with ?stale */
 };

@@ -182,6 +182,23 @@ static bool admit_write(struct request *request)
                             "the request was read");
 }
 
+/* Logs and the like must be readable without a quorum, so a failure is ignored. */
+static void on_caught_up(struct request *request, struct operation *operation)
+{
+    (void)operation;
+    request->route->handle(request);
+}
+
+/* The client may just have created through another server what it now asks for. */
+static void handle_here(struct request *request)
+{
+    const struct server_status *status = http_thread_status(request->thread);
+    bool follows = status->leader_id != 0 && !status->leads;
+    if (request->route->right == RIGHT_READ && follows && !request->thread->read_probe.is_behind)
+        request_barrier(request, on_caught_up);
+    else request->route->handle(request);
+}
+
 void request_dispatch(struct request *request)
 {
     const struct route *route = request->route;
@@ -191,7 +208,7 @@ void request_dispatch(struct request *request)
     if (request->thread->closing) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the server is stopping");
     } else if (route->where == HERE && route->interest == NULL) {
-        route->handle(request);
+        handle_here(request);
     } else if (request->method == HTTP_GET) {
         reading_begin(request);
     } else if (admit_write(request)) {

@@ -73,6 +73,21 @@ def check_whole(lines, fences, what):
         ), f"{what}: the lines of {fence}"
 
 
+@pytest.mark.cluster(servers=3, agents=0)
+def test_a_follower_that_is_behind_does_not_deny_that_a_child_exists(cluster):
+    leader = cluster.wait_leader()
+    follower = leader % 3 + 1
+    for name in ("one", "two", "three"):
+        pid = cluster.kill(f"server-{follower}", signal.SIGSTOP)
+        spec = talker(name, placement={"require": ["zone == nowhere"]})
+        cluster.api("PUT", f"/v1/children/{name}", spec, 201, server=leader)
+        connection = http.client.HTTPConnection(cluster.address(follower), timeout=DEADLINE_S)
+        connection.request("GET", f"/v1/children/{name}/logs")
+        os.kill(pid, signal.SIGCONT)
+        assert b"has no output" in connection.getresponse().read()
+        connection.close()
+
+
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=3, agents=2)
 def test_following_logs_continues_across_moves_until_the_child_is_removed(cluster):
