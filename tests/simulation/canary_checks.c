@@ -107,6 +107,7 @@ static void check_steps(const struct state *state, const struct change *change,
     if (revision_count(change->to) == COUNT_ON_DEMAND)
         g_hash_table_foreach_remove(account->touched, has_given_way, (void *)state);
     g_hash_table_foreach_remove(account->touched, is_scaled_away, (void *)change);
+    if (g_hash_table_size(account->touched) == 0) account->first_turn = 0;
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = &change->rollout->steps[change->first_step + i];
         if (step->action == STEP_ACTION(DELETE)) continue;
@@ -126,7 +127,7 @@ static void check_steps(const struct state *state, const struct change *change,
     account->replaces |= is_new && limit > 0 && updates > 0 && head->supersedes == NULL;
     account->needs_promotion |= is_new && account->replaces && updates - adopted > limit;
     unsigned touched = g_hash_table_size(account->touched);
-    /* Members that are down from the beginning all become canaries. */
+    /* Members that are down before the release has reached any all become canaries. */
     if (account->first_turn == 0) account->first_turn = touched;
     if (change->to->spec->bound) limit = MAX(limit, account->first_turn);
     if (account->replaces && !head->promoted && touched > limit)

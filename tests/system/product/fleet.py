@@ -40,7 +40,7 @@ CRASH = re.compile(r"unit: exit code 1(?!37)\d\d|trace of .* on SIG|internal err
 # $0 is the file with the boot id, and $1 the unit's cgroup.
 UNIT = """mount --bind "$0" /proc/sys/kernel/random/boot_id && echo $$ >"$1/cgroup.procs" || exit
     shift
-    trap 'kill $!; wait; exit' TERM
+    trap 'kill $!; wait $!; exit $?' TERM
     while :; do "$@" & wait $!; status=$?; echo "unit: exit code $status"
         case $status in 0 | 2 | 78) exit $status ;; esac; sleep 1; done"""
 

@@ -599,7 +599,7 @@ def test_secured_servers_exchange_versions_while_one_is_dead(cluster):
 def test_a_machine_that_leaves_its_cluster_names_its_unsaved_files(cluster):
     deploy(cluster, saves={"max_size_bytes": 4096}, placement={"require": ["node == n2"]})
     run(cluster, "head -c 20000 /dev/zero >large")
-    assert cluster.programs["agent-n2"].stop() == 0
+    assert cluster.programs["agent-n2"].stop() == 1
     done = cluster.on(2, "leave", "--dir", str(cluster.home(2)))
     assert done.returncode == 0, done.stderr
     assert f"'{directory(cluster, 'n2')}' may have the only copy" in done.stderr
