@@ -88,7 +88,7 @@ int agent_main(const struct agent_options *options)
     log_start("agent");
     uv_loop_init(&agent.loop);
     bool opened = agent_open(&agent, options, &error);
-    if (opened && warden_link_serving(agent.warden.link, &error)) {
+    if (opened && warden_link_announce(agent.warden.link, WARDEN_SERVING, &error)) {
         g_message("agent started node=%s http=%s", options->name, agent_http_address(agent.http));
         heap_trim_open(&trim, &agent.loop);
         uv_run(&agent.loop, UV_RUN_DEFAULT);

@@ -34,7 +34,7 @@ static void enter(struct leave *leave, enum leave_state next)
 static void finish(struct leave *leave, enum leave_state last)
 {
     enter(leave, last);
-    warden_link_leave(leave->options.warden->link, WARDEN_SHUTDOWN);
+    warden_link_announce(leave->options.warden->link, WARDEN_SHUTDOWN, NULL);
     deadline_set(&leave->exit, clock_boot_ms() + FLUSH_MS);
 }
 
@@ -67,7 +67,7 @@ void leave_review(struct leave *leave)
 static void on_notice(void *data)
 {
     struct leave *leave = data;
-    warden_link_leave(leave->options.warden->link, WARDEN_LEAVING);
+    warden_link_announce(leave->options.warden->link, WARDEN_LEAVING, NULL);
     deadline_set(&leave->notice, clock_boot_ms() + NOTICE_MS);
     if (leave->state != LEAVE_SAVING) return;
     if (clock_boot_ms() >= leave->since_ms + SAVES_MS) saves_cut_off(leave->options.saves);

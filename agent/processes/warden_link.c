@@ -407,15 +407,9 @@ bool warden_link_forget(struct warden_link *link, const struct warden_identity *
     return send_or_log(link, &message, sizeof message, false);
 }
 
-bool warden_link_leave(struct warden_link *link, enum warden_message_kind kind)
+bool warden_link_announce(struct warden_link *link, enum warden_message_kind kind, GError **error)
 {
     struct warden_header message = warden_header(kind, sizeof message);
-    return send_or_log(link, &message, sizeof message, false);
-}
-
-bool warden_link_serving(struct warden_link *link, GError **error)
-{
-    struct warden_header message = warden_header(WARDEN_SERVING, sizeof message);
     return send_message(link, &message, sizeof message, false, error);
 }
 

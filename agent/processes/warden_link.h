@@ -85,10 +85,8 @@ bool warden_link_lease(struct warden_link *link, const struct warden_lease *leas
 /* Tells the warden that this child's exit has been handled (reported and accepted). Otherwise the
  * warden sends the exit to each new agent until the name is started again. */
 bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity);
-/* `kind` is WARDEN_LEAVING or WARDEN_SHUTDOWN. */
-bool warden_link_leave(struct warden_link *link, enum warden_message_kind kind);
-/* Tells the warden that the agent has started successfully. */
-bool warden_link_serving(struct warden_link *link, GError **error);
+/* `kind` is WARDEN_SERVING, WARDEN_LEAVING or WARDEN_SHUTDOWN. */
+bool warden_link_announce(struct warden_link *link, enum warden_message_kind kind, GError **error);
 /* Whether messages wait because the warden has a dozen or more still to read. */
 bool warden_link_is_behind(const struct warden_link *link);
 /* Whether no message waits, here or in the socket. */

@@ -4,6 +4,7 @@
 #include "cli/output/show.h"
 #include "cli/rollout_request.h"
 #include "cli/secret_input.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
 #include <errno.h>
@@ -206,21 +207,15 @@ const struct command secret_remove_command = {
 
 static int run_secret_key(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
     const char *path = call->arguments[0];
     g_autoptr(GError) error = NULL;
     g_autofree char *text = secret_generate_key(&error);
     if (text == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     /* Never overwrite a key: all secrets sealed with it would be lost. */
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    bool is_written = false;
-    if (fd >= 0) is_written = new_file_write_all(fd, text, strlen(text));
-    if (is_written) is_written = fsync(fd) == 0;
-    if (!is_written)
-        exit_code = command_fail(EXIT_FAILED, "cannot create '%s': %s", path, g_strerror(errno));
-    if (fd < 0) return exit_code;
-    close(fd);
-    if (exit_code != EXIT_DONE) unlink(path); /* a partial key would make the retry fail */
+    autoclose int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd >= 0 && new_file_write_all(fd, text, strlen(text)) && fsync(fd) == 0) return EXIT_DONE;
+    int exit_code = command_fail(EXIT_FAILED, "cannot create '%s': %s", path, g_strerror(errno));
+    if (fd >= 0) unlink(path); /* a partial key would make the retry fail */
     return exit_code;
 }
 

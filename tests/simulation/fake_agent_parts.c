@@ -607,17 +607,10 @@ bool warden_link_forget(struct warden_link *link, const struct warden_identity *
     return send_message(link, &message, sizeof message, NULL);
 }
 
-bool warden_link_serving(struct warden_link *link, GError **error)
-{
-    (void)link;
-    (void)error;
-    return true; /* nobody waits for it here */
-}
-
-bool warden_link_leave(struct warden_link *link, enum warden_message_kind kind)
+bool warden_link_announce(struct warden_link *link, enum warden_message_kind kind, GError **error)
 {
     struct warden_header message = warden_header(kind, sizeof message);
-    return send_message(link, &message, sizeof message, NULL);
+    return send_message(link, &message, sizeof message, error);
 }
 
 /* ---- agent/helpers/warden/kernel/node_memory.h */

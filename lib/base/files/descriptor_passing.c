@@ -1,12 +1,10 @@
 #include "lib/base/files/descriptor_passing.h"
 #include "lib/base/files/autoclose.h"
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <unistd.h>
 
 union control {
     struct cmsghdr header;

@@ -27,11 +27,9 @@ int notify_bind(const char *path)
     if (path[0] == '@') address.sun_path[0] = '\0';
     int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (descriptor < 0) return -1;
-    if (!bind_for_all_users(descriptor, &address)) {
-        close_if_open(&descriptor);
-        return -1;
-    }
-    return descriptor;
+    if (bind_for_all_users(descriptor, &address)) return descriptor;
+    close_if_open(&descriptor);
+    return -1;
 }
 
 ssize_t notify_receive(int descriptor, char *bytes, size_t size_max, int flags, pid_t *sender)

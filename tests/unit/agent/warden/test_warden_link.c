@@ -230,7 +230,7 @@ START_TEST(each_message_reaches_its_hook)
     }
     ck_assert(!warden_link_lease(test.link, &lease));
     GError *error = NULL;
-    ck_assert(!warden_link_serving(test.link, &error));
+    ck_assert(!warden_link_announce(test.link, WARDEN_SERVING, &error));
     ck_assert(error_is(error, ERROR_DISCONNECTED));
     g_error_free(error);
 }
@@ -350,7 +350,7 @@ START_TEST(encoded_requests_pass_the_validation_of_the_warden)
     ck_assert(warden_link_stop(test.link, &example.message.identity, 15, -1));
     ck_assert(warden_link_signal(test.link, &example.message.identity, 1));
     ck_assert(warden_link_lease(test.link, &lease));
-    ck_assert(warden_link_leave(test.link, WARDEN_SHUTDOWN));
+    ck_assert(warden_link_announce(test.link, WARDEN_SHUTDOWN, NULL));
     for (int i = 0; i < 5; i++) {
         size = recv(test.warden, bytes, sizeof bytes, 0);
         fault = request_check(bytes, (size_t)size, &strings);
