@@ -83,6 +83,9 @@ START_TEST(a_channel_outlives_the_agent)
     rig_expect(rig, WARDEN_EXITED, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");
     ck_assert_int_eq(read(child.channel, text, sizeof text), 0); /* nobody else has it */
+    kill(rig->warden, SIGTERM);
+    rig_lose_agent(rig);
+    ck_assert_int_eq(rig_await_exit(rig), 1); /* its last state may have died with that agent */
     rig_free(rig);
 }
 END_TEST
