@@ -614,14 +614,17 @@ static void check_replica(const Brood__Rollout *head, const struct workload *ser
     }
 }
 
-/* A worker on a lost node does not hold up the others. It is replaced if the node returns. Nor does
- * a rollout wait for the stop of one that has lost its place, even if it has got another since: see
- * worker_step_is_futile. */
-static bool is_not_awaited(const struct state *state, const struct child_record *worker)
+/* A worker on a lost node does not hold up the others. It is replaced if the node returns, which
+ * may be just before the end. Nor does a rollout wait for the stop of one that has lost its place,
+ * even if it has got another since: see worker_step_is_futile. */
+static bool is_not_awaited(const struct state *state, const Brood__Rollout *head,
+                           const struct child_record *worker)
 {
     bool has_queued = worker->rare->woken_index > worker->epoch;
     bool was_displaced = worker->rare->worker_failure != NULL;
-    return is_on_lost_node(state, worker) || has_queued || was_displaced;
+    bool has_returned =
+        worker->node != NULL && state_node(state, worker->node)->session > head->create_index;
+    return is_on_lost_node(state, worker) || has_returned || has_queued || was_displaced;
 }
 
 /* A release may succeed although a few keys have failed. It then lists them. */
@@ -655,7 +658,7 @@ static void check_target(const struct state *state, const Brood__Rollout *head,
     EACH_POINTER (const struct child_record, replica, replicas) {
         bool is_excused =
             replica->is_worker && replica->want_down &&
-            (is_not_awaited(state, replica) || is_listed_as_failed(head, replica->name)) &&
+            (is_not_awaited(state, head, replica) || is_listed_as_failed(head, replica->name)) &&
             is_same_spec(replica->spec, service->wanted->spec);
         if (!is_excused) check_replica(head, service, replica);
         if (head->kind == ROLLOUT_KIND(SCALE)) check_added(state, head, replica);

@@ -58,7 +58,7 @@ def test_the_worker_that_has_been_unused_longest_on_any_node_gives_way(cluster):
     deploy_workers(cluster, on_demand={"max_running": 4})
     for key in "abcdcab":
         call(cluster, key)
-        time.sleep(0.5)  # nodes report ages, which are as inexact as the reports are late
+        time.sleep(0.5 * cluster.slow)  # reported ages are as inexact as the reports are late
     for key, awake in ("e", "abce"), ("f", "abef"), ("d", "bdef"):
         call(cluster, key)
         expect_awake(cluster, awake)
