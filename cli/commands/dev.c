@@ -97,7 +97,8 @@ static void dev_move_on(struct dev *dev)
 static void dev_end(struct dev *dev, int exit_code)
 {
     if (dev->phase != PHASE_UP) {
-        dev->forced = true; /* a second signal */
+        dev->forced = true; /* a second signal, which may cut the final saves short */
+        if (dev->phase == PHASE_AGENTS_LEAVE) dev->exit_code = EXIT_FAILED;
         dev_move_on(dev);
         return;
     }

@@ -9,7 +9,6 @@
 #include "lib/base/files/autoclose.h"
 #include <glib.h>
 #include <stdio.h>
-#include <unistd.h>
 
 static struct {
     char *data_dir, *http, *raft;

@@ -196,3 +196,10 @@ def test_the_trial_cluster_reports_a_failed_shutdown(cluster):
     node.begin_shutdown()
     assert node.finish_shutdown() == 1
     assert "are not saved name=db" in node.program.log_text()
+
+
+@pytest.mark.cluster(servers=1, agents=1, restart=False)
+def test_the_trial_cluster_fails_if_a_second_signal_cuts_the_shutdown_short(cluster):
+    node = Node(cluster, "dev")
+    node.begin_shutdown()
+    assert node.program.stop() == 1
