@@ -118,14 +118,17 @@ agent_libagent_a_SOURCES = \
 	agent/saves/copy_table.c \
 	agent/saves/file_capture.c agent/saves/file_capture.h \
 	agent/saves/file_changes.c agent/saves/file_changes.h \
+	agent/saves/file_clone.c agent/saves/file_clone.h \
 	agent/saves/file_index.c agent/saves/file_index.h \
 	agent/saves/file_index_internal.h \
 	agent/saves/file_restore.c agent/saves/file_restore.h \
 	agent/saves/file_spool.c agent/saves/file_spool.h \
 	agent/saves/file_walk.c agent/saves/file_walk.h \
+	agent/saves/file_watch.c agent/saves/file_watch.h \
 	agent/saves/freeze.c agent/saves/freeze.h \
 	agent/saves/key_directories.c \
 	agent/saves/save_client.c agent/saves/save_client.h \
+	agent/saves/save_slots.c agent/saves/save_slots.h \
 	agent/saves/saves.c agent/saves/saves.h \
 	agent/saves/saves_internal.h \
 	agent/saves/decide/copy_rules.c agent/saves/decide/copy_rules.h \

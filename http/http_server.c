@@ -34,6 +34,7 @@ static void open_stores(struct http_server *server, const struct http_options *o
         .data_dir = options->data_dir,
         .server_id = options->server_id,
         .pass_ms = CLAMP(options->blob_grace_ms, OBJECT_PASS_MIN_MS, OBJECT_PASS_MAX_MS),
+        .unpacker = server->options.unpacker,
         .tls = options->tls,
         .secret_keys = options->secret_keys};
     server->blobs = blob_store_open(&blobs, server->plane);

@@ -13,6 +13,7 @@ static void node_clear(void *data)
     struct copy_node *node = data;
     copy_records_close(node->records);
     save_client_free(node->client);
+    file_watcher_free(node->watcher);
     g_free(node->data_dir);
     g_free(node->boot_id);
     g_free(node->unpacker);
@@ -40,7 +41,9 @@ void copy_node_clean(void *data)
 void copy_memory_clear(struct copy_memory *memory)
 {
     file_index_free(memory->index);
-    if (memory->mapped != NULL) g_array_unref(memory->mapped);
+    file_watch_free(memory->watch);
+    g_clear_pointer(&memory->held.open, g_array_unref);
+    g_clear_pointer(&memory->held.mapped, g_array_unref);
     *memory = (struct copy_memory){.index = NULL};
 }
 
@@ -61,6 +64,7 @@ void copy_job_free(struct copy_job *job)
     copy_memory_clear(&job->memory);
     message_free(job->record);
     message_free(job->assignment);
+    message_free(job->saves);
     message_free(job->aside_record);
     g_clear_error(&job->error);
     g_strfreev(job->servers);
@@ -118,14 +122,13 @@ bool copy_job_make_scratch(const struct copy_job *job, GError **error)
     return fail_errno(error, "create directory", scratch);
 }
 
-void copy_job_store_index(struct copy_job *job)
+void copy_job_store_index(const struct copy_job *job)
 {
-    if (!job->memory.has_unstored_index) return;
+    if (file_index_content(job->memory.index) == 0) return;
     g_autofree char *path = copy_job_index_path(job);
     g_autoptr(GError) error = NULL;
     /* Each later save tries again: a copy without an index cannot be verified after a reboot. */
-    if (file_index_write(job->memory.index, path, &error)) job->memory.has_unstored_index = false;
-    else if (job->is_final)
+    if (!file_index_store(job->memory.index, path, job->is_final, &error) && job->is_final)
         g_warning("cannot store the index of saved files name=%s error=%s", job->name,
                   error->message);
 }
@@ -142,15 +145,18 @@ struct save_request copy_job_request(const struct copy_job *job, const Brood__Fi
 
 struct capture_options copy_job_options(const struct copy_job *job)
 {
-    const GArray *mapped = job->memory.mapped;
+    static const Brood__Saves defaults = BROOD__SAVES__INIT;
+    const struct copy_memory *memory = &job->memory;
+    const Brood__Saves *saves = job->record->saves != NULL ? job->record->saves : &defaults;
     return (struct capture_options){
-        .max_bytes = job->record->max_size_bytes,
-        .is_thorough = job->is_final || job->memory.hides_mappings,
+        .max_bytes = saves->max_size_bytes,
+        .excluded = saves->exclude,
+        .excluded_count = saves->n_exclude,
+        .is_thorough = job->is_final || memory->hides_files,
         .is_forced = job->record->copy->unsaved,
-        .mapped_inodes = mapped != NULL ? (const void *)mapped->data : NULL,
-        .mapped_count = mapped != NULL ? mapped->len : 0,
+        .watch = memory->watch,
+        .held = memory->held.open != NULL ? &memory->held : NULL,
         .scratch = job->node->scratch,
-        .unpacker = job->node->unpacker,
         .cancelled = &job->cancelled,
     };
 }

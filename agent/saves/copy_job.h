@@ -11,14 +11,17 @@
 #include "agent/saves/decide/copy_rules.h"
 #include "agent/saves/freeze.h"
 #include "agent/saves/save_client.h"
+#include "agent/saves/save_slots.h"
 #include "lib/base/files/ownership.h"
 
-/* What all jobs share. It is constant, and counted by g_atomic_rc_box_acquire. */
+/* What all jobs share. Its fields are constant, and it is counted by g_atomic_rc_box_acquire. */
 struct copy_node {
     char *data_dir, *boot_id, *unpacker;
     char *scratch; /* this agent's own directory in data/.scratch; created when it is needed */
     struct copy_records *records;
     struct save_client *client;
+    struct file_watcher *watcher;
+    struct save_slots slots;
 };
 void copy_node_unref(struct copy_node *node);
 /* A job's step: removes what earlier agents have left in data/.scratch. */
@@ -27,10 +30,10 @@ void copy_node_clean(void *node);
 /* What the agent remembers of a copy in use, from one job to the next. */
 struct copy_memory {
     struct file_index *index; /* NULL: it has not been read yet */
-    bool has_unstored_index;  /* the file is older */
-    size_t entry_count;       /* of the index, as of the last check */
-    GArray *mapped;           /* uint64_t inode numbers, or NULL */
-    bool hides_mappings;      /* any file may be mapped */
+    struct file_watch *watch; /* for that index; NULL until the first check */
+    struct held_files held;   /* as of the last step; its arrays are NULL before the first */
+    bool hides_files;         /* its processes may hold any file */
+    uint64_t check_us;        /* that the last check took; 0: there was none */
 };
 void copy_memory_clear(struct copy_memory *memory);
 
@@ -38,6 +41,7 @@ enum copy_outcome {
     OUTCOME_FAILED, /* see `error` */
     OUTCOME_DONE,
     OUTCOME_CHANGED, /* a check or a capture has found changes */
+    OUTCOME_CROWDED, /* a capture needs a slot of `wanted_size`, and none was free */
     OUTCOME_FENCED,
 };
 
@@ -57,15 +61,16 @@ struct copy_job {
     /* For starts, and for copy_job_settle and copy_job_dispose. */
     Brood__Assignment *assignment; /* only `files`, the epoch and what describes the key */
     bool is_restart, is_local;
-    uint64_t max_size_bytes;
+    Brood__Saves *saves;
     struct ownership ownership;
     bool guards_owner; /* files of other users are neither used nor moved */
 
     /* For saves. */
-    struct child_processes *processes; /* whose mappings to list, or NULL */
+    struct child_processes *processes; /* whose files to list, or NULL */
     bool is_final;                     /* no process can write to the copy any more */
     bool is_unassigned;
-    bool is_urgent;              /* somebody is waiting */
+    bool has_new_saves; /* the record's `saves` have changed since the last job */
+    enum save_size slot, wanted_size;
     uint64_t freeze_ms, thaw_ms; /* when it was frozen, if it was */
     struct file_capture *capture;
 
@@ -122,8 +127,8 @@ char *copy_job_index_path(const struct copy_job *job);
 bool copy_job_replace_record(struct copy_job *job, Brood__CopyRecord *record, GError **error);
 /* Creates node->scratch unless it exists. */
 bool copy_job_make_scratch(const struct copy_job *job, GError **error);
-/* Writes the index unless its file is current. A failure costs only a larger save. */
-void copy_job_store_index(struct copy_job *job);
+/* Brings the index's file up to date. A failure costs only a larger save. */
+void copy_job_store_index(const struct copy_job *job);
 /* Both borrow from the job. */
 struct save_request copy_job_request(const struct copy_job *job, const Brood__FilesCopy *copy);
 struct capture_options copy_job_options(const struct copy_job *job);

@@ -8,40 +8,31 @@
 #include <string.h>
 
 #define LARGE_BYTES (UINT64_C(16) << 20)
-#define LARGE_ENTRIES 10000
+#define SLOW_CHECK_US 20000
 #define POSTPONE_MS 200 /* while other processes or threads may still use the directory */
 #define REMOVAL_RETRY_MS 60000
-/* Writes through a mapping may leave no trace in a file's times. Listing the mappings costs more
- * than a check, so that of a quiet child does it only now and then. */
-#define CHECKS_PER_LISTING 8
 #define PAUSE_PER_FREEZE 4 /* bounds the share of its time that failing saves take from a child */
 #define ERROR_CHARACTERS_MAX 400
 #define FENCED_TEXT "its files were replaced, or belong to another node now"
 #define CUT_OFF_TEXT "the node shut down before its files were saved"
 
-static const unsigned saving_max[LANES] = {[LANE_SMALL] = 16, [LANE_LARGE] = 2};
-
 static void on_step_done(void *job, bool abandoned);
-static void admit_queued(struct saves *saves, enum copy_lane lane);
+static void admit_queued(struct saves *saves);
 
 /* ---------------------------------------------------------------- phases and jobs */
-
-static bool is_saving(enum copy_phase phase)
-{
-    return phase >= COPY_FREEZING && phase <= COPY_UPLOADING;
-}
 
 static void enter(struct copy *copy, enum copy_phase next)
 {
     g_assert(copy_phase_may_follow(copy->phase, next));
     struct saves *saves = copy->saves;
-    struct save_lane *lane = &saves->lanes[copy->lane];
-    if (copy->phase == COPY_QUEUED) g_queue_unlink(&lane->queued, &copy->queue_link);
-    if (is_saving(copy->phase)) lane->saving--;
+    if (copy->phase == COPY_QUEUED)
+        g_queue_unlink(&saves->queued[copy->job->wanted_size], &copy->queue_link);
     if (copy->phase == COPY_REMOVING) saves->removals--;
     copy->phase = next;
-    if (next == COPY_QUEUED) g_queue_push_tail_link(&lane->queued, &copy->queue_link);
-    if (is_saving(next)) lane->saving++;
+    if (next == COPY_IDLE || next == COPY_QUEUED)
+        save_slots_exchange(&saves->node->slots, &copy->job->slot, SAVE_NONE);
+    if (next == COPY_QUEUED)
+        g_queue_push_tail_link(&saves->queued[copy->job->wanted_size], &copy->queue_link);
     if (next == COPY_REMOVING) saves->removals++;
 }
 
@@ -134,8 +125,8 @@ static void keep_set_aside(struct copy *copy, struct copy_job *job)
 /* Takes the record and the index back, and leaves the copy idle. */
 static void end_job(struct copy *copy)
 {
-    struct copy_job *job = g_steal_pointer(&copy->job);
     enter(copy, COPY_IDLE);
+    struct copy_job *job = g_steal_pointer(&copy->job);
     if (job->aside_name != NULL) keep_set_aside(copy, job);
     copy_set_record(copy, g_steal_pointer(&job->record));
     if (copy->record == NULL || copy->record->is_local) copy->needs_doubt = false;
@@ -144,7 +135,7 @@ static void end_job(struct copy *copy)
         job->memory = (struct copy_memory){.index = NULL};
     }
     copy_job_free(job);
-    admit_queued(copy->saves, copy->lane);
+    admit_queued(copy->saves);
 }
 
 /* Call it last: it passes control to other parts of the agent. */
@@ -178,7 +169,7 @@ static void begin_prepare(struct copy *copy)
     job->assignment = assignment_for_job(assignment);
     job->is_restart = manager_status(manager, copy->name)->incarnation > 1;
     job->is_local = !spec_is_saved(assignment->spec);
-    job->max_size_bytes = spec_saves(assignment->spec)->max_size_bytes;
+    job->saves = message_copy(&spec_saves(assignment->spec)->base);
     job->ownership = copy->start->ownership;
     job->guards_owner = data_directory_guards_owners(saves->options.tls != NULL);
     address_servers(copy, copy->start->failures.count);
@@ -373,6 +364,25 @@ static void begin_upload(struct copy *copy)
     run_step(copy, COPY_UPLOADING, copy->saves->uploads, copy_job_upload);
 }
 
+/* Until a slot for a save of this size is free. */
+static void queue_capture(struct copy *copy)
+{
+    if (copy->job->cancelled) {
+        fail(copy, "the save was interrupted", true);
+        return;
+    }
+    g_clear_error(&copy->job->error);
+    enter(copy, COPY_QUEUED);
+    admit_queued(copy->saves);
+}
+
+static void follow_capture(struct copy *copy)
+{
+    if (copy->job->outcome == OUTCOME_FAILED) end_save(copy);
+    else if (copy->job->outcome == OUTCOME_CROWDED) queue_capture(copy);
+    else begin_upload(copy);
+}
+
 static void on_thawed(const char *error, void *data)
 {
     struct copy *copy = data;
@@ -381,18 +391,19 @@ static void on_thawed(const char *error, void *data)
     if (saves->stage == SAVES_CLOSED) return;
     copy->job->thaw_ms = clock_boot_ms();
     if (error != NULL) fail(copy, error, true);
-    else if (copy->job->outcome == OUTCOME_FAILED) end_save(copy);
-    else begin_upload(copy);
+    else follow_capture(copy);
 }
 
+/* No frozen child waits for a thread. */
 static void begin_capture(struct copy *copy)
 {
     struct copy_job *job = copy->job;
     copy->served = take_all_waiters(copy);
-    job->is_urgent = copy->served != NULL;
     child_processes_free(job->processes);
     job->processes = job->is_final ? NULL : find_processes(copy);
-    run_step(copy, COPY_CAPTURING, copy->saves->uploads, copy_job_capture);
+    struct saves *saves = copy->saves;
+    run_step(copy, COPY_CAPTURING, job->is_final ? saves->lanes[copy->lane].checks : saves->uploads,
+             copy_job_capture);
 }
 
 static void on_frozen(const char *error, void *data)
@@ -410,44 +421,44 @@ static void on_frozen(const char *error, void *data)
 
 static void end_capture(struct copy *copy)
 {
-    if (copy->freeze != NULL) {
-        enter(copy, COPY_THAWING);
-        freeze_end(g_steal_pointer(&copy->freeze), on_thawed, copy);
-    } else if (copy->job->outcome == OUTCOME_FAILED) {
-        end_save(copy);
-    } else {
-        begin_upload(copy);
+    admit_queued(copy->saves); /* the capture may have exchanged its slot */
+    if (copy->freeze == NULL) {
+        follow_capture(copy);
+        return;
     }
+    enter(copy, COPY_THAWING);
+    freeze_end(g_steal_pointer(&copy->freeze), on_thawed, copy);
 }
 
-/* A save has its threads from the freeze to the end, so that no frozen child waits for one. */
-static void admit_queued(struct saves *saves, enum copy_lane lane)
+static void admit(struct copy *copy)
 {
-    GQueue *queued = &saves->lanes[lane].queued;
-    while (queued->length > 0 && saves->lanes[lane].saving < saving_max[lane]) {
-        struct copy *copy = g_queue_peek_head(queued);
-        if (copy->job->is_final) {
-            begin_capture(copy);
-            continue;
-        }
-        enter(copy, COPY_FREEZING);
-        saves->counts.freezes++;
-        copy->frozen_us = (uint64_t)g_get_monotonic_time();
-        copy->job->freeze_ms = clock_boot_ms();
-        copy->freeze = freeze_begin(saves->options.freezes, copy->name, on_frozen, copy);
+    struct saves *saves = copy->saves;
+    if (copy->job->is_final) {
+        begin_capture(copy);
+        return;
+    }
+    enter(copy, COPY_FREEZING);
+    saves->counts.freezes++;
+    copy->frozen_us = (uint64_t)g_get_monotonic_time();
+    copy->job->freeze_ms = clock_boot_ms();
+    copy->freeze = freeze_begin(saves->options.freezes, copy->name, on_frozen, copy);
+}
+
+static void admit_queued(struct saves *saves)
+{
+    for (enum save_size size = SAVE_SMALL; size < SAVE_SIZES; size++) {
+        struct copy *copy;
+        while ((copy = g_queue_peek_head(&saves->queued[size])) != NULL &&
+               save_slots_exchange(&saves->node->slots, &copy->job->slot, size))
+            admit(copy);
     }
 }
 
 static void end_check(struct copy *copy)
 {
-    if (copy->job->outcome != OUTCOME_CHANGED) {
-        end_save(copy);
-    } else if (copy->job->cancelled) {
-        fail(copy, "the save was interrupted", true);
-    } else {
-        enter(copy, COPY_QUEUED);
-        admit_queued(copy->saves, copy->lane);
-    }
+    copy->job->wanted_size = SAVE_SMALL; /* until the capture shows otherwise */
+    if (copy->job->outcome == OUTCOME_CHANGED) queue_capture(copy);
+    else end_save(copy);
 }
 
 static void begin_check(struct copy *copy)
@@ -456,18 +467,14 @@ static void begin_check(struct copy *copy)
     const Brood__Assignment *assignment = assignment_of(copy);
     struct copy_job *job = begin_job(copy);
     if (assignment != NULL && spec_is_saved(assignment->spec))
-        MESSAGE_SET(job->record, max_size_bytes, spec_saves(assignment->spec)->max_size_bytes);
+        job->has_new_saves = copy_record_follow_spec(job->record, spec_saves(assignment->spec));
     job->is_final = copy_is_over(copy);
     copy->served = take_all_waiters(copy);
-    job->is_urgent = copy->served != NULL;
-    const Brood__FilesVersion *version = job->record->copy->version;
-    bool lists_mappings = job->is_urgent || copy->checks % CHECKS_PER_LISTING == 0;
-    if (lists_mappings && version != NULL && !job->is_final) job->processes = find_processes(copy);
+    if (!job->is_final) job->processes = find_processes(copy);
     copy->checks++;
-    /* What could not be saved may be of any size. */
-    bool may_be_large = copy->failures.is_reported && !job->is_urgent;
-    bool has_many_files = job->memory.entry_count >= LARGE_ENTRIES;
-    copy->lane = may_be_large || has_many_files ? LANE_LARGE : lane_of(version);
+    copy->lane = lane_of(job->record->copy->version);
+    if (job->memory.check_us != 0 && !job->is_final)
+        copy->lane = job->memory.check_us >= SLOW_CHECK_US ? LANE_LARGE : LANE_SMALL;
     run_step(copy, COPY_CHECKING, saves->lanes[copy->lane].checks, copy_job_check);
 }
 

@@ -6,6 +6,7 @@
 #include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
+#include "lib/model/saved_files.h"
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -19,9 +20,9 @@ static void store_record(struct copy_job *job, bool is_durable)
                   error->message);
 }
 
-/* Makes the index one from which the version after the record's can be made. An index of an
- * earlier version will do if it has the same base, because differences are cumulative. */
-static void load_index(struct copy_job *job)
+/* An index of an earlier version will do, because a difference can have any parent that the servers
+ * still have. */
+static void load_memory(struct copy_job *job)
 {
     struct copy_memory *memory = &job->memory;
     const Brood__FilesVersion *version = job->record->copy->version;
@@ -29,25 +30,33 @@ static void load_index(struct copy_job *job)
         g_autofree char *path = copy_job_index_path(job);
         memory->index = file_index_read(path, NULL);
     }
-    uint64_t base_id = version != NULL ? version->base_id : 0;
-    if (memory->index != NULL && file_index_base_id(memory->index) != base_id)
-        g_clear_pointer(&memory->index, file_index_free);
-    if (memory->index == NULL) {
-        memory->index = file_index_new();
-        memory->has_unstored_index = false;
-    }
-    memory->entry_count = file_index_count(memory->index);
-    if (version != NULL && !file_index_describes(memory->index, version))
+    if (memory->index == NULL) memory->index = file_index_new();
+    if (file_index_content(memory->index) != files_version_content(version))
         copy_record_doubt(job->record, version);
+    const Brood__Saves *saves = job->record->saves;
+    if (job->is_final) g_clear_pointer(&memory->watch, file_watch_free);
+    else if (memory->watch == NULL)
+        memory->watch = file_watch_new(job->node->watcher, saves != NULL && saves->durable_responses);
+    else if (job->has_new_saves) file_watch_mark_all(memory->watch);
 }
 
-static void list_mappings(struct copy_job *job)
+/* A running process can hide a file from one listing, by passing it on at that moment. The files of
+ * the listing before are therefore examined too. */
+static void list_held(struct copy_job *job)
 {
     struct copy_memory *memory = &job->memory;
-    if (job->processes == NULL) return;
-    if (memory->mapped == NULL) memory->mapped = g_array_new(FALSE, FALSE, sizeof(uint64_t));
-    g_array_set_size(memory->mapped, 0);
-    memory->hides_mappings = !child_processes_list_mapped(job->processes, memory->mapped);
+    struct held_files *held = &memory->held;
+    if (memory->watch == NULL) return;
+    if (held->open == NULL) {
+        held->open = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+        held->mapped = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    }
+    file_watch_mark_inodes(memory->watch, held->open);
+    if (memory->hides_files) file_watch_mark_all(memory->watch);
+    g_array_set_size(held->open, 0);
+    g_array_set_size(held->mapped, 0);
+    held->uses_aio = false;
+    memory->hides_files = job->processes != NULL && !child_processes_list_held(job->processes, held);
 }
 
 static int open_directory(const struct copy_job *job, GError **error)
@@ -61,19 +70,19 @@ static int open_directory(const struct copy_job *job, GError **error)
 /* The directory is equal to `version`, or to the record's if that is NULL. */
 static void record_saved(struct copy_job *job, const Brood__FilesVersion *version)
 {
-    bool has_changed = version != NULL || job->is_final || job->record->copy->error != NULL;
+    bool has_changed = version != NULL || job->is_final || job->record->copy->error != NULL ||
+                       job->has_new_saves;
     copy_record_saved(job->record, version, job->is_final);
     if (job->is_final) string_set(&job->record->boot_id, job->node->boot_id);
-    if (job->is_final || !job->is_urgent) copy_job_store_index(job);
+    copy_job_store_index(job);
     if (has_changed) store_record(job, false);
     job->outcome = OUTCOME_DONE;
 }
 
-void copy_job_check(void *data)
+static void check(struct copy_job *job)
 {
-    struct copy_job *job = data;
-    job->outcome = OUTCOME_FAILED;
-    load_index(job);
+    struct copy_memory *memory = &job->memory;
+    load_memory(job);
     autoclose int directory = open_directory(job, &job->error);
     const Brood__FilesCopy *copy = job->record->copy;
     if (directory < 0) {
@@ -84,15 +93,32 @@ void copy_job_check(void *data)
         record_saved(job, NULL);
         return;
     }
-    bool differs = copy->unsaved, is_checked = true;
+    bool differs = copy->unsaved || (memory->watch != NULL && file_watch_has_writes(memory->watch));
     if (!differs) {
-        list_mappings(job);
+        if (file_index_count(memory->index) > 0) list_held(job);
+        if (memory->check_us == 0) copy_job_make_scratch(job, NULL); /* for clones */
         const struct capture_options options = copy_job_options(job);
-        is_checked = file_check(job->memory.index, directory, &options, &differs, &job->error);
+        if (!file_check(memory->index, directory, &options, &differs, &job->error)) return;
     }
-    if (!is_checked) return;
     if (differs) job->outcome = OUTCOME_CHANGED;
     else record_saved(job, NULL);
+}
+
+void copy_job_check(void *data)
+{
+    struct copy_job *job = data;
+    int64_t began_us = g_get_monotonic_time();
+    job->outcome = OUTCOME_FAILED;
+    check(job);
+    job->memory.check_us = (uint64_t)(g_get_monotonic_time() - began_us) + 1;
+}
+
+static bool take_slot(void *data, uint64_t bytes)
+{
+    struct copy_job *job = data;
+    job->wanted_size = MAX(job->slot, save_size_of(bytes));
+    return job->wanted_size == job->slot ||
+           save_slots_exchange(&job->node->slots, &job->slot, job->wanted_size);
 }
 
 /* Records nothing, because the process may turn out to have run meanwhile. */
@@ -103,37 +129,32 @@ void copy_job_capture(void *data)
     if (!copy_job_make_scratch(job, &job->error)) return;
     autoclose int directory = open_directory(job, &job->error);
     if (directory < 0) return;
-    list_mappings(job);
-    const struct capture_options options = copy_job_options(job);
+    list_held(job);
+    struct capture_options options = copy_job_options(job);
+    options.may_grow = take_slot;
+    options.data = job;
     if (file_capture_take(job->memory.index, directory, &options, &job->capture, &job->error))
         job->outcome = OUTCOME_CHANGED;
-}
-
-/* Makes the next version a base. */
-static void forget_index(struct copy_job *job)
-{
-    g_autofree char *path = copy_job_index_path(job);
-    unlink(path);
-    g_clear_pointer(&job->capture, file_capture_free);
-    file_index_free(job->memory.index);
-    job->memory.index = file_index_new();
-    job->memory.has_unstored_index = false;
+    else if (job->wanted_size != job->slot) job->outcome = OUTCOME_CROWDED;
+    else file_index_drop_clones(job->memory.index);
 }
 
 static void follow_response(struct copy_job *job, const Brood__SaveResponse *response)
 {
     const Brood__FilesVersion *version = response->version;
-    if (response->result == BROOD__SAVE_RESPONSE__RESULT__FENCED) {
-        job->outcome = OUTCOME_FENCED;
-    } else if (response->result == BROOD__SAVE_RESPONSE__RESULT__COMMITTED) {
-        file_index_free(job->memory.index);
-        job->memory.index = file_capture_commit(g_steal_pointer(&job->capture), version);
-        job->memory.has_unstored_index = true;
+    switch (response->result) {
+    case BROOD__SAVE_RESPONSE__RESULT__COMMITTED:
+        file_capture_commit(g_steal_pointer(&job->capture), job->memory.index, job->memory.watch,
+                            version->content_id);
         record_saved(job, version);
-    } else {
-        /* If the number was right, the servers have lost the base. */
-        const Brood__FilesVersion *own = job->record->copy->version;
-        if (version != NULL && own != NULL && version->number == own->number) forget_index(job);
+        break;
+    case BROOD__SAVE_RESPONSE__RESULT__FENCED: job->outcome = OUTCOME_FENCED; break;
+    case BROOD__SAVE_RESPONSE__RESULT__NEEDS_BASE:
+        file_index_require_base(job->memory.index);
+        copy_record_doubt(job->record, version);
+        error_set(&job->error, ERROR_AGAIN, "the store needs all of its files again");
+        break;
+    default:
         copy_record_doubt(job->record, version);
         error_set(&job->error, ERROR_AGAIN, "the servers have another version than expected");
     }
@@ -150,6 +171,7 @@ void copy_job_upload(void *data)
     const struct capture_options options = copy_job_options(job);
     struct capture_object object;
     if (!file_capture_finish(job->capture, &options, &object, &job->error)) return;
+    uint64_t object_bytes = object.spool->size;
     /* Without this record, the next agent would take the directory for saved if it returned to the
      * record's version, although the newest one is this. */
     copy_record_doubt(job->record, job->record->copy->version);
@@ -158,7 +180,8 @@ void copy_job_upload(void *data)
     message_autofree Brood__SaveResponse *response =
         save_client_upload(job->node->client, &request, &object, job->is_unassigned, &job->error);
     if (response != NULL) follow_response(job, response);
-    if (job->outcome == OUTCOME_DONE) job->transferred_bytes = object.object_bytes;
+    if (job->outcome == OUTCOME_DONE) job->transferred_bytes = object_bytes;
+    else if (job->failures > 0) file_index_drop_clones(job->memory.index);
     file_capture_free(g_steal_pointer(&job->capture));
 }
 
@@ -206,7 +229,7 @@ void copy_job_flush(void *data)
     copy_job_flush_directory(job, !job->is_final);
     job->outcome = OUTCOME_DONE;
     if (!job->is_final) return;
-    copy_job_store_index(job);
+    if (job->memory.index != NULL) copy_job_store_index(job);
     job->record->state = COPY_STATE(FLUSHED);
     store_record(job, true);
 }

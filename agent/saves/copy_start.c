@@ -33,11 +33,16 @@ static enum copy_directory examine(const char *path)
 }
 
 /* Reads every file. False also if that fails. */
-static bool equals_index(const char *path, struct file_index *index)
+static bool equals_index(const struct copy_job *job, struct file_index *index)
 {
+    g_autofree char *path = copy_job_directory(job);
     autoclose int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
-    const struct capture_options options = {.max_bytes = LIMIT_FILES_BYTES, .is_thorough = true};
+    struct capture_options options = {.max_bytes = LIMIT_FILES_BYTES, .is_thorough = true};
+    if (job->record != NULL && job->record->saves != NULL) {
+        options.excluded = job->record->saves->exclude;
+        options.excluded_count = job->record->saves->n_exclude;
+    }
     bool differs = true;
     bool is_checked = file_check(index, directory, &options, &differs, NULL);
     return is_checked && !differs;
@@ -46,18 +51,17 @@ static bool equals_index(const char *path, struct file_index *index)
 /* The same for a version, which may be NULL. */
 static bool equals_version(struct copy_job *job, const Brood__FilesVersion *version)
 {
-    g_autofree char *path = copy_job_directory(job);
     g_autofree char *index_path = copy_job_index_path(job);
     if (version == NULL) {
         /* It may contain what is never saved, such as a socket. */
         struct file_index *empty = file_index_new();
-        bool is_empty = equals_index(path, empty);
+        bool is_empty = equals_index(job, empty);
         file_index_free(empty);
         return is_empty;
     }
     if (job->memory.index == NULL) job->memory.index = file_index_read(index_path, NULL);
     struct file_index *index = job->memory.index;
-    return index != NULL && file_index_describes(index, version) && equals_index(path, index);
+    return index != NULL && file_index_content(index) == version->content_id && equals_index(job, index);
 }
 
 /* ---------------------------------------------------------------- removal */
@@ -197,31 +201,27 @@ static Brood__FilesCopy assigned_copy(const struct copy_job *job)
     return copy;
 }
 
-/* Returns an unnamed file with the object, or -1. */
-static int download(struct copy_job *job, uint64_t object_id, GError **error)
+static bool download(struct copy_job *job, int file, GError **error)
 {
-    int file = scratch_file_open_on_disk(job->node->scratch, error);
-    if (file < 0) return -1;
     const Brood__FilesCopy copy = assigned_copy(job);
     const struct save_request request = copy_job_request(job, &copy);
     struct stat status;
-    if (!save_client_download(job->node->client, &request, object_id,
-                              job->assignment->files->version->size_bytes, file, error)) {
-        close(file);
-        return -1;
-    }
+    if (!save_client_download(job->node->client, &request, job->assignment->files->version, file,
+                              error))
+        return false;
     if (fstat(file, &status) == 0) job->transferred_bytes += (uint64_t)status.st_size;
-    return file;
+    return true;
 }
 
-static struct file_index *unpack(struct copy_job *job, const char *path, int base, int difference,
-                                 GError **error)
+/* Returns the index of the assignment's version, which is then in `path`; or NULL. */
+static struct file_index *fill(struct copy_job *job, const char *path, GError **error)
 {
     const Brood__FilesVersion *version = job->assignment->files->version;
+    autoclose int chain = scratch_file_open(job->node->scratch, error);
+    if (chain < 0 || !download(job, chain, error)) return NULL;
     bool changes_owner = geteuid() == 0 && !job->ownership.takes_back;
-    const struct restore_options options = {.base = base,
-                                            .difference = difference,
-                                            .version = version,
+    const struct restore_options options = {.chain = chain,
+                                            .content_id = version->content_id,
                                             .max_bytes = LIMIT_FILES_BYTES,
                                             .owner = changes_owner ? &job->ownership : NULL,
                                             .unpacker = job->node->unpacker,
@@ -234,18 +234,6 @@ static struct file_index *unpack(struct copy_job *job, const char *path, int bas
     return file_restore(directory, &options, error);
 }
 
-/* Returns the index of the assignment's version, which is then in `path`; or NULL. */
-static struct file_index *fill(struct copy_job *job, const char *path, GError **error)
-{
-    const Brood__FilesVersion *version = job->assignment->files->version;
-    autoclose int base = download(job, version->base_id, error);
-    if (base < 0) return NULL;
-    bool has_difference = version->difference_id != 0;
-    autoclose int difference = has_difference ? download(job, version->difference_id, error) : -1;
-    if (has_difference && difference < 0) return NULL;
-    return unpack(job, path, base, difference, error);
-}
-
 /* ---------------------------------------------------------------- starts */
 
 static bool record_use(struct copy_job *job, const struct copy_start *start, enum copy_plan plan,
@@ -254,7 +242,8 @@ static bool record_use(struct copy_job *job, const struct copy_start *start, enu
     const Brood__Assignment *assignment = job->assignment;
     Brood__CopyRecord *record = copy_record_start(start, job->name, plan);
     MESSAGE_SET(record, used_at, clock_wall_ms());
-    MESSAGE_SET(record, max_size_bytes, job->max_size_bytes);
+    copy_record_follow_spec(record, job->saves);
+    if (job->memory.watch != NULL) file_watch_mark_all(job->memory.watch);
     PARAMETERS_SET(record->copy, PARAMETERS_OF(assignment));
     if (assignment->has_key_index) MESSAGE_SET(record->copy, key_index, assignment->key_index);
     if (assignment->dynamic_user != NULL && assignment->dynamic_user->has_key_number)
@@ -290,7 +279,7 @@ static bool restore(struct copy_job *job, const struct copy_start *start, GError
     if (is_restored) is_restored = dispose(job, &failure);
     if (is_restored) is_restored = move_into_place(job, start, temporary, &failure);
     if (is_restored) {
-        job->memory = (struct copy_memory){.index = index, .has_unstored_index = true};
+        job->memory = (struct copy_memory){.index = index};
         job->has_restored = true;
         copy_job_store_index(job);
         return true;

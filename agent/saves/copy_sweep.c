@@ -86,8 +86,8 @@ static void follow_verdict(struct saves *saves, const struct swept *swept,
         sweep_add(copy);
         return;
     }
-    if (copy->phase == COPY_IDLE && response->has_max_size_bytes)
-        MESSAGE_SET(copy->record, max_size_bytes, response->max_size_bytes);
+    if (copy->phase == COPY_IDLE && response->saves != NULL)
+        copy_record_follow_spec(copy->record, response->saves);
     /* Even a stale copy may be all that is left of a lost version, so it must not be evicted. */
     if (response->version != NULL && response->version->lost) copy_uncache(copy);
     enum copy_action action = copy_follow_verdict(copy->record, response);

@@ -1,4 +1,4 @@
-/* file_capture.h — turns a child's directory into the object of a new version:
+/* file_capture.h — turns the changes of a child's directory into the object of a new version:
  *
  *     file_check → freeze → file_capture_take → thaw → file_capture_finish → upload
  *                → file_capture_commit
@@ -14,21 +14,35 @@
 #define BROOD_AGENT_SAVES_FILE_CAPTURE_H
 
 #include "agent/saves/file_index.h"
+#include "agent/saves/file_spool.h"
+#include "agent/saves/file_watch.h"
 #include <stdatomic.h>
+
+/* The files that processes can change without causing an event. They are named by inode numbers
+ * (uint64_t), in any order. Devices are not compared, because /proc and stat disagree about them on
+ * btrfs and overlayfs. */
+struct held_files {
+    GArray *open;   /* or mapped; a write changes their times */
+    GArray *mapped; /* shared and writable; a write need not change anything else */
+    bool uses_aio;  /* a write may arrive after it has changed the times */
+};
 
 /* Everything is borrowed for the duration of a call. */
 struct capture_options {
-    uint64_t max_bytes; /* of file_index_size_bytes */
-    bool is_thorough;   /* reads every file, whatever its times say */
-    bool is_forced;     /* a capture yields an object even if nothing has changed */
-    /* The inode numbers of the files that are mapped shared and writable, in any order. A capture
-     * needs them; the index then remembers them for the checks. Devices are not compared, because
-     * /proc and stat disagree about them on btrfs and overlayfs. */
-    const uint64_t *mapped_inodes;
-    size_t mapped_count;
-    const char *scratch;          /* a directory for unnamed files; small captures use memory */
-    const char *unpacker;         /* the path of brood-unpack */
-    const atomic_bool *cancelled; /* may be NULL */
+    uint64_t max_bytes;    /* that the files may occupy */
+    char *const *excluded; /* the patterns of saves.exclude */
+    size_t excluded_count;
+    bool is_thorough; /* reads every file, whatever its times and the watch say */
+    bool is_forced;   /* a capture yields an object even if nothing has changed */
+    /* Without it, the whole directory is walked. The same one must be passed to every call for an
+     * index, and it must mark everything if `excluded` changes. */
+    struct file_watch *watch;
+    const struct held_files *held; /* as of just before the call; NULL: no process has any */
+    const char *scratch;           /* a directory for unnamed files; small captures use memory */
+    const atomic_bool *cancelled;  /* may be NULL */
+    /* May be NULL. Asked whenever a capture grows. It fails with ERROR_AGAIN if that is refused. */
+    bool (*may_grow)(void *data, uint64_t bytes);
+    void *data;
 };
 
 /* Sets `*differs` to false only if the open `directory` equals the version of `index`. The child
@@ -40,27 +54,25 @@ struct file_capture;
 
 /* Copies what the next version needs from the open `directory`, which nothing should be changing.
  * On success `*capture` is NULL if the directory equals the version of `index`. `index` keeps
- * describing that version. To get a base in any case, pass a new index and set `is_forced`. */
+ * describing that version. */
 bool file_capture_take(struct file_index *index, int directory,
                        const struct capture_options *options, struct file_capture **capture,
                        GError **error);
 
 struct capture_object {
-    int descriptor;        /* a file at offset 0, which the capture owns */
-    uint64_t object_bytes; /* the size of that file */
-    uint64_t size_bytes;   /* file_index_size_bytes of the new version */
-    uint64_t base_id;      /* what the object is a difference from, or 0 if it is a base */
+    const struct file_spool *spool; /* which the capture owns */
+    uint64_t parent_id, bytes, whole_bytes; /* as in ChainLink */
+    uint64_t size_bytes;                    /* as in FilesVersion */
 };
 
-/* Compresses the capture, without using the directory. Only a base needs a process. Call it once.
- */
+/* Compresses the capture, without using the directory. Call it once. */
 bool file_capture_finish(struct file_capture *capture, const struct capture_options *options,
                          struct capture_object *object, GError **error);
 
-/* Frees a capture that was committed as `version`, and returns the index of that version, which the
- * caller owns. Does no I/O except to close files. */
-struct file_index *file_capture_commit(struct file_capture *capture,
-                                       const Brood__FilesVersion *version);
+/* Frees a capture that was committed with this content id, and makes the index from which it was
+ * taken describe that. `watch` is that of the options. Does no I/O except to close files. */
+void file_capture_commit(struct file_capture *capture, struct file_index *index,
+                         struct file_watch *watch, uint64_t content_id);
 /* Discards a capture. Accepts NULL. */
 void file_capture_free(struct file_capture *capture);
 

@@ -1,32 +1,28 @@
 #include "agent/saves/file_changes.h"
 #include "agent/saves/file_index_internal.h"
 #include "agent/saves/file_walk.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/files/autoclose.h"
 #include <errno.h>
 #include <unistd.h>
 
 #define CHUNK_BLOCKS (ENTRY_CHUNK_BYTES / ENTRY_BLOCK_BYTES)
+#define AIO_SETTLING_MS 30000 /* the kernel's default time limit for a request to a disk */
 
 /* One walk beside the entries of an index. */
 struct comparison {
-    const struct file_index *index;
-    guint position; /* of its first entry that the walk has not reached */
-    const struct capture_options *options;
-    GHashTable *mapped; /* set of pointers into options->mapped_inodes */
-    uint8_t *chunk;     /* ENTRY_CHUNK_BYTES, allocated by the first read */
-    /* Only for a capture. */
-    struct file_changes *changes;
+    struct file_index *index;
     int directory;
-    bool is_measured;
+    const struct capture_options *options;
+    struct file_walk walk;
+    GHashTable *mapped; /* set of pointers into options->held->mapped */
+    uint8_t *chunk;     /* ENTRY_CHUNK_BYTES, allocated by the first read */
+    /* NULL in a check, which ends at the first difference, without an error. */
+    struct file_changes *changes;
+    bool is_measured; /* a capture has made sure that the directory is within its limits */
+    bool needs_all;   /* it has ended, without an error, because the marks are not enough */
 };
-
-static struct indexed_file *current(const struct comparison *comparison)
-{
-    GArray *files = comparison->index->files;
-    if (comparison->position == files->len) return NULL;
-    return &g_array_index(files, struct indexed_file, comparison->position);
-}
 
 /* Compares all but the path and the content. */
 static bool is_same_entry(const struct entry *first, const struct entry *second)
@@ -36,288 +32,382 @@ static bool is_same_entry(const struct entry *first, const struct entry *second)
            g_strcmp0(first->target, second->target) == 0;
 }
 
+/* Which name of a file has its content, and which are hard links, depends on all of its names. */
+static bool may_examine(struct comparison *comparison, bool is_linked)
+{
+    GTree *marks = comparison->walk.marks;
+    comparison->needs_all =
+        is_linked && marks != NULL && (GPOINTER_TO_UINT(g_tree_lookup(marks, "")) & MARK_TREE) == 0;
+    return !comparison->needs_all;
+}
+
 /* ---------------------------------------------------------------- which files to read */
-
-/* A program can have as many mappings as files. */
-static GHashTable *mapped_set_new(const struct capture_options *options)
-{
-    GHashTable *mapped = g_hash_table_new(g_int64_hash, g_int64_equal);
-    for (size_t i = 0; i < options->mapped_count; i++)
-        g_hash_table_add(mapped, (void *)&options->mapped_inodes[i]);
-    return mapped;
-}
-
-static bool is_mapped(const struct comparison *comparison, uint64_t inode)
-{
-    return g_hash_table_contains(comparison->mapped, &inode);
-}
 
 /* Whether the file is known to have the content that `old` describes. */
 static bool is_trusted(const struct comparison *comparison, const struct indexed_file *old,
                        const struct found *found)
 {
-    return !comparison->options->is_thorough && old->trust == TRUST_STATUS &&
-           old->inode == found->inode && old->ctime_ns == found->ctime_ns &&
-           is_same_entry(&old->entry, &found->entry) && !is_mapped(comparison, found->inode);
+    return !comparison->options->is_thorough && (found->marks & MARK_WRITTEN) == 0 &&
+           old->status.trust == TRUST_STATUS && old->status.inode == found->inode &&
+           old->status.ctime_ns == found->ctime_ns &&
+           !g_hash_table_contains(comparison->mapped, &found->inode);
 }
 
-/* Records that `file` describes the content as of now. */
-static void note_status(const struct comparison *comparison, struct indexed_file *file,
-                        const struct found *found)
+/* For a `file` that describes the content as of now. A running process may hide a mapping from a
+ * check by moving it. */
+static struct file_status status_of(const struct comparison *comparison,
+                                    const struct indexed_file *file, const struct found *found)
 {
-    file->inode = found->inode;
-    file->ctime_ns = found->ctime_ns;
-    if (is_mapped(comparison, found->inode)) file->trust = TRUST_MAPPED;
-    else if (file->trust != TRUST_MAPPED)
-        file->trust = found->has_reliable_times ? TRUST_STATUS : TRUST_NONE;
+    struct file_status status = {.trust = found->has_reliable_times ? TRUST_STATUS : TRUST_NONE,
+                                 .inode = found->inode,
+                                 .ctime_ns = found->ctime_ns,
+                                 .is_linked = found->is_linked};
+    if (g_hash_table_contains(comparison->mapped, &found->inode) ||
+        (comparison->changes == NULL && file->status.trust == TRUST_MAPPED))
+        status.trust = TRUST_MAPPED;
+    /* A file system that compresses allocates less than a version needs. */
+    uint64_t stored_bytes = file->blocks != NULL ? (uint64_t)file->blocks->len * ENTRY_BLOCK_BYTES : 0;
+    status.size_bytes = MAX(found->size_bytes, MIN(stored_bytes, file->entry.size));
+    return status;
 }
 
-/* ---------------------------------------------------------------- reading */
+/* ---------------------------------------------------------------- growing a capture */
 
-/* Some consecutive blocks of a file. Their bytes are in the comparison's chunk, except for holes.
- */
-struct piece {
-    size_t first, count;
-    uint64_t hashes[CHUNK_BLOCKS];
+/* Before a large copy is made, a quick walk finds out whether it would exceed a limit. */
+static bool grow(struct comparison *comparison, uint64_t bytes, GError **error)
+{
+    const struct capture_options *options = comparison->options;
+    struct file_changes *changes = comparison->changes;
+    changes->bytes += bytes;
+    if (options->may_grow != NULL && !options->may_grow(options->data, changes->bytes))
+        return error_set(error, ERROR_AGAIN, "too many large saves are in progress");
+    const struct entry_totals spooled = {.size_bytes = changes->spool.size};
+    if (!entry_totals_check(&spooled, options->max_bytes, error)) return false;
+    if (comparison->is_measured || changes->bytes <= SPOOL_MEMORY_BYTES) return true;
+    struct file_walk walk = comparison->walk;
+    walk.marks = NULL;
+    walk.watch = NULL;
+    walk.visit = NULL;
+    comparison->is_measured = true;
+    return file_walk_run(comparison->directory, &walk, error);
+}
+
+/* Takes ownership of `file`. `old` may be NULL. */
+static bool add_change(struct comparison *comparison, const struct indexed_file *old,
+                       struct indexed_file *file, GError **error)
+{
+    struct file_changes *changes = comparison->changes;
+    if (changes == NULL) {
+        indexed_file_free(file);
+        return false;
+    }
+    if (old != NULL) entry_totals_count(&changes->totals, &old->entry, old->status.size_bytes, -1);
+    if (file->entry.type != ENTRY_REMOVED)
+        entry_totals_count(&changes->totals, &file->entry, file->status.size_bytes, 1);
+    g_ptr_array_add(changes->files, file);
+    return grow(comparison, ENTRY_OVERHEAD_BYTES + strlen(file->entry.path), error);
+}
+
+/* ---------------------------------------------------------------- reading a file */
+
+struct reading {
+    struct comparison *comparison;
+    const struct found *found;
+    const struct indexed_file *old; /* may be NULL */
+    struct indexed_file *file;      /* gets its runs and blocks */
+    int descriptor;
 };
 
-static uint64_t offset_of(const struct found *found, size_t block)
+static uint64_t offset_of(const struct reading *reading, uint64_t block)
 {
-    return MIN((uint64_t)block * ENTRY_BLOCK_BYTES, found->entry.size);
+    return MIN(block * ENTRY_BLOCK_BYTES, reading->found->entry.size);
+}
+
+static void keep_blocks(const struct reading *reading, uint64_t first, uint64_t end)
+{
+    runs_extend(reading->file->runs, RUN_OLD, offset_of(reading, end));
+    indexed_file_inherit(reading->file, reading->old, first, end);
+}
+
+static void take_hole(const struct reading *reading, uint64_t first, uint64_t end)
+{
+    const struct indexed_file *old = reading->old;
+    bool was_hole = old != NULL && offset_of(reading, end) <= old->entry.size &&
+                    indexed_file_find(old, first) == indexed_file_find(old, end);
+    runs_extend(reading->file->runs, was_hole ? RUN_OLD : RUN_HOLE, offset_of(reading, end));
 }
 
 /* Returns the first block from `block` on that may have data. */
-static size_t skip_hole(const struct found *found, int file, size_t block)
+static uint64_t skip_hole(const struct reading *reading, uint64_t block, uint64_t end)
 {
-    if (!found->may_have_holes) return block;
-    off_t data = lseek(file, (off_t)offset_of(found, block), SEEK_DATA);
-    if (data < 0) return errno == ENXIO ? entry_blocks(&found->entry) : block;
-    return (size_t)MIN((uint64_t)data / ENTRY_BLOCK_BYTES, entry_blocks(&found->entry));
+    if (reading->found->size_bytes == reading->found->entry.size) return block;
+    off_t data = lseek(reading->descriptor, (off_t)offset_of(reading, block), SEEK_DATA);
+    if (data < 0) return errno == ENXIO ? end : block;
+    return CLAMP((uint64_t)data / ENTRY_BLOCK_BYTES, block, end);
 }
 
-/* Reads up to a chunk from block `first`, but not beyond `end`. */
-static bool read_piece(struct comparison *comparison, const struct found *found, int file,
-                       size_t first, size_t end, struct piece *piece, GError **error)
+/* `*position` is that of the first block of the old file that may have this number. */
+static bool is_old_block(const struct indexed_file *old, guint *position, struct block block)
 {
-    *piece = (struct piece){.first = first, .count = MIN(end - first, CHUNK_BLOCKS)};
-    end = first + piece->count;
-    if (skip_hole(found, file, first) >= end) return true;
-    uint64_t start = offset_of(found, first);
+    for (; old != NULL && old->blocks != NULL && *position < old->blocks->len; *position += 1) {
+        const struct block *known = &g_array_index(old->blocks, struct block, *position);
+        if (known->number >= block.number)
+            return known->number == block.number && known->hash == block.hash;
+    }
+    return false;
+}
+
+static bool spool(struct comparison *comparison, const uint8_t *bytes, size_t size, GError **error)
+{
+    if (size == 0) return true;
+    return comparison->changes != NULL && grow(comparison, size, error) &&
+           file_spool_append(&comparison->changes->spool, comparison->options->scratch, bytes, size,
+                             error);
+}
+
+/* Reads at most CHUNK_BLOCKS, and spools those that are new. */
+static bool take_chunk(const struct reading *reading, uint64_t first, uint64_t end, GError **error)
+{
+    struct comparison *comparison = reading->comparison;
+    uint64_t start = offset_of(reading, first);
+    size_t size = (size_t)(offset_of(reading, end) - start), new_start = 0;
     if (comparison->chunk == NULL) comparison->chunk = g_malloc(ENTRY_CHUNK_BYTES);
-    if (!found_read(found, file, start, comparison->chunk, (size_t)(offset_of(found, end) - start),
-                    error))
-        return false;
-    for (size_t i = 0; i < piece->count; i++) {
-        size_t size = (size_t)(offset_of(found, first + i + 1) - offset_of(found, first + i));
-        piece->hashes[i] =
-            file_index_hash(comparison->index, comparison->chunk + i * ENTRY_BLOCK_BYTES, size);
+    uint8_t *chunk = comparison->chunk;
+    if (!found_read(reading->found, reading->descriptor, start, chunk, size, error)) return false;
+    guint position = indexed_file_find(reading->old, first);
+    for (uint64_t number = first; number < end; number++) {
+        size_t from = (size_t)(offset_of(reading, number) - start);
+        size_t to = (size_t)(offset_of(reading, number + 1) - start);
+        struct block block = {number, file_index_hash(comparison->index, chunk + from, to - from)};
+        if (block.hash == BLOCK_HOLE) {
+            take_hole(reading, number, number + 1);
+        } else {
+            bool is_old = is_old_block(reading->old, &position, block);
+            runs_extend(reading->file->runs, is_old ? RUN_OLD : RUN_NEW, start + to);
+            g_array_append_val(reading->file->blocks, block);
+            if (!is_old) continue;
+        }
+        if (!spool(comparison, chunk + new_start, from - new_start, error)) return false;
+        new_start = to;
+    }
+    return spool(comparison, chunk + new_start, size - new_start, error);
+}
+
+static bool take_blocks(const struct reading *reading, uint64_t first, uint64_t end, GError **error)
+{
+    while (first < end) {
+        uint64_t data = skip_hole(reading, first, end);
+        if (data > first) take_hole(reading, first, data);
+        first = MIN(data + CHUNK_BLOCKS, end);
+        if (data < end && !take_chunk(reading, data, first, error)) return false;
     }
     return true;
 }
 
-/* ---------------------------------------------------------------- the check */
-
-/* Returns false without an error at the first difference. */
-static bool has_same_blocks(struct comparison *comparison, const struct indexed_file *old,
-                            const struct found *found, int file, GError **error)
+/* A large file is read from a clone, so that the hashes describe that even if the file changes. */
+static bool take_content(struct reading reading, GError **error)
 {
-    struct piece piece;
-    for (size_t at = 0, end = entry_blocks(&found->entry); at < end; at += piece.count) {
-        if (!read_piece(comparison, found, file, at, end, &piece, error)) return false;
-        for (size_t i = 0; i < piece.count; i++)
-            if (piece.hashes[i] != (old->blocks[at + i] & ~BLOCK_IS_NEW)) return false;
+    const struct capture_options *options = reading.comparison->options;
+    const struct indexed_file *old = reading.old;
+    struct indexed_file *file = reading.file;
+    if (file->entry.size == 0) return true;
+    autoclose int opened = reading.descriptor = found_open(reading.found, error);
+    if (opened < 0) return false;
+    if (options->watch != NULL && !options->is_thorough &&
+        reading.found->size_bytes >= CLONE_BYTES_MIN)
+        file->clone = file_clone_new(opened, file->entry.size, options->scratch);
+    g_autoptr(GArray) shared = g_array_new(false, false, sizeof(struct run));
+    if (file->clone != NULL) reading.descriptor = file->clone->file;
+    uint64_t done = 0, limit = 0;
+    if (file->clone != NULL && old != NULL && old->clone != NULL) {
+        file_clone_compare(old->clone, file->clone, shared);
+        limit = MIN(old->entry.size, file->entry.size) / ENTRY_BLOCK_BYTES;
     }
+    EACH_ELEMENT (const struct run, run, shared) {
+        uint64_t end = MIN((run->offset + run->size) / ENTRY_BLOCK_BYTES, limit);
+        if (run->kind == RUN_OLD) keep_blocks(&reading, done, end);
+        else if (!take_blocks(&reading, done, end, error)) return false;
+        done = end;
+    }
+    return take_blocks(&reading, done, entry_blocks(&file->entry), error);
+}
+
+/* ---------------------------------------------------------------- entries */
+
+static bool has_only_old_runs(const struct indexed_file *file)
+{
+    EACH_ELEMENT (const struct run, run, file->runs)
+        if (run->kind != RUN_OLD) return false;
     return true;
 }
 
-static void skip_removed(struct comparison *comparison)
+static void note_status(struct comparison *comparison, struct indexed_file *old,
+                        const struct found *found)
 {
-    while (current(comparison) != NULL && current(comparison)->entry.type == ENTRY_REMOVED)
-        comparison->position++;
+    const struct file_status status = status_of(comparison, old, found);
+    if (comparison->changes != NULL)
+        comparison->changes->totals.size_bytes += status.size_bytes - old->status.size_bytes;
+    file_index_set_status(comparison->index, old, status);
 }
 
-static bool check_entry(const struct found *found, void *data, GError **error)
+static bool compare_entry(const struct found *found, void *data, GError **error)
 {
     struct comparison *comparison = data;
-    skip_removed(comparison);
-    struct indexed_file *old = current(comparison);
-    if (old == NULL || !g_str_equal(old->entry.path, found->entry.path) ||
-        !is_same_entry(&old->entry, &found->entry))
+    bool is_base = comparison->changes != NULL && comparison->changes->is_base;
+    struct indexed_file *old =
+        is_base ? NULL : g_tree_lookup(comparison->index->files, found->entry.path);
+    /* A name is created or given to another file only with an event. */
+    bool is_unexpected =
+        (found->marks & MARK_TREE) == 0 && (old == NULL || old->entry.type != found->entry.type);
+    if (!may_examine(comparison,
+                     is_unexpected || found->is_linked || (old != NULL && old->status.is_linked)))
         return false;
-    comparison->position++;
-    if (old->entry.type != ENTRY_FILE || is_trusted(comparison, old, found)) return true;
-    if (old->trust == TRUST_STATUS) old->trust = TRUST_NONE; /* in case it differs */
-    if (found->entry.size > 0) {
-        int file = found_open(found, error);
-        if (file < 0) return false;
-        bool is_same = has_same_blocks(comparison, old, found, file, error);
-        close(file);
-        if (!is_same) return false;
+    if (old != NULL) old->pass = comparison->index->pass;
+    bool is_same = old != NULL && is_same_entry(&old->entry, &found->entry);
+    if (!is_same && comparison->changes == NULL) return false;
+    if (is_same && (old->entry.type != ENTRY_FILE || is_trusted(comparison, old, found))) {
+        note_status(comparison, old, found);
+        return true;
+    }
+    if (old != NULL && old->status.trust == TRUST_STATUS) old->status.trust = TRUST_NONE;
+    struct indexed_file *file = indexed_file_new(&found->entry);
+    if (!take_content((struct reading){comparison, found, old, file, -1}, error)) {
+        indexed_file_free(file);
+        return false;
+    }
+    if (!is_same || !has_only_old_runs(file)) {
+        file->status = status_of(comparison, file, found);
+        return add_change(comparison, old, file, error);
     }
     note_status(comparison, old, found);
+    file_clone_free(old->clone);
+    old->clone = g_steal_pointer(&file->clone);
+    indexed_file_free(file);
     return true;
+}
+
+static bool is_at_or_below(const char *path, const char *top)
+{
+    size_t length = strlen(top);
+    return length == 0 ||
+           (strncmp(path, top, length) == 0 && (path[length] == '\0' || path[length] == '/'));
+}
+
+/* Finds the entries of the index that the walk would have visited for this mark, if they existed. */
+static bool take_removed(struct comparison *comparison, const char *path, unsigned marks,
+                         GError **error)
+{
+    const struct file_index *index = comparison->index;
+    const struct indexed_file *top = g_tree_lookup(index->files, path);
+    if ((marks & MARK_TREE) == 0 && (top == NULL || top->pass == index->pass)) return true;
+    for (GTreeNode *node = g_tree_lower_bound(index->files, path);
+         node != NULL && is_at_or_below(g_tree_node_key(node), path);
+         node = g_tree_node_next(node)) {
+        struct indexed_file *old = g_tree_node_value(node);
+        if (old->pass == index->pass) continue;
+        if (!may_examine(comparison, old->status.is_linked)) return false;
+        old->pass = index->pass;
+        const struct entry removed = {.type = ENTRY_REMOVED, .path = old->entry.path};
+        if (!add_change(comparison, old, indexed_file_new(&removed), error)) return false;
+    }
+    return true;
+}
+
+/* ---------------------------------------------------------------- the whole comparison */
+
+static bool compare_marked(struct comparison *comparison, GError **error)
+{
+    struct file_changes *changes = comparison->changes;
+    GTree *marks = comparison->walk.marks;
+    comparison->index->pass++;
+    if (changes != NULL) {
+        file_changes_clear(changes);
+        *changes = (struct file_changes){
+            .is_base = changes->is_base, .files = g_ptr_array_new_with_free_func(indexed_file_free)};
+        if (!changes->is_base) changes->totals = comparison->index->totals;
+        file_spool_init(&changes->spool);
+    }
+    if (!file_walk_run(comparison->directory, &comparison->walk, error)) return false;
+    if (changes != NULL && changes->is_base) return true;
+    if (marks == NULL) return take_removed(comparison, "", MARK_TREE, error);
+    for (GTreeNode *node = g_tree_node_first(marks); node != NULL; node = g_tree_node_next(node))
+        if (!take_removed(comparison, g_tree_node_key(node),
+                          GPOINTER_TO_UINT(g_tree_node_value(node)), error))
+            return false;
+    return true;
+}
+
+/* Returns whether it has come to the end. */
+static bool compare(struct file_index *index, int directory, const struct capture_options *options,
+                    struct file_changes *changes, GError **error)
+{
+    const struct held_files *held = options->held;
+    struct file_watch *watch = options->watch;
+    g_autoptr(GHashTable) mapped = g_hash_table_new(g_int64_hash, g_int64_equal);
+    if (held != NULL) {
+        EACH_ELEMENT (uint64_t, inode, held->mapped)
+            g_hash_table_add(mapped, inode);
+        if (watch != NULL) file_watch_mark_inodes(watch, held->open);
+    }
+    if (watch != NULL && (options->is_thorough || (changes != NULL && changes->is_base)))
+        file_watch_mark_all(watch);
+    struct comparison comparison = {
+        .index = index, .directory = directory, .options = options, .mapped = mapped};
+    comparison.changes = changes;
+    /* A check ends at the first difference, so the index bounds it. A version that exceeds a
+     * lowered limit is still saved. */
+    comparison.walk = (struct file_walk){
+        .max_bytes = changes != NULL ? options->max_bytes : UINT64_MAX,
+        .marks = watch != NULL ? file_watch_take(watch, directory) : NULL,
+        .watch = watch,
+        .excluded = options->excluded,
+        .excluded_count = options->excluded_count,
+        .settling_ms = held != NULL && held->uses_aio ? AIO_SETTLING_MS : 0,
+        .is_frozen = changes != NULL,
+        .cancelled = options->cancelled,
+        .visit = compare_entry,
+        .data = &comparison};
+    bool is_complete = compare_marked(&comparison, error);
+    if (comparison.needs_all) {
+        file_watch_mark_all(watch);
+        is_complete = compare_marked(&comparison, error);
+    }
+    g_free(comparison.chunk);
+    bool is_equal = is_complete && (changes == NULL || changes->files->len == 0);
+    if (watch != NULL && is_equal && (changes == NULL || !changes->is_base))
+        file_watch_settle(watch);
+    return is_complete;
 }
 
 bool file_check(struct file_index *index, int directory, const struct capture_options *options,
                 bool *differs, GError **error)
 {
-    g_autoptr(GHashTable) mapped = mapped_set_new(options);
-    struct comparison comparison = {.index = index, .options = options, .mapped = mapped};
-    /* The walk ends at the first difference, so the index bounds it. A version that exceeds a
-     * lowered limit is still saved. */
-    struct file_walk walk = {.max_bytes = UINT64_MAX,
-                             .cancelled = options->cancelled,
-                             .visit = check_entry,
-                             .data = &comparison};
     g_autoptr(GError) cause = NULL;
-    bool is_complete = file_walk_run(directory, &walk, &cause);
-    g_free(comparison.chunk);
-    skip_removed(&comparison);
-    *differs = !is_complete || current(&comparison) != NULL;
+    *differs = !compare(index, directory, options, NULL, &cause);
     bool is_cancelled = options->cancelled != NULL && *options->cancelled;
     if (cause == NULL || (error_is(cause, ERROR_AGAIN) && !is_cancelled)) return true;
     g_propagate_error(error, g_steal_pointer(&cause));
     return false;
 }
 
-/* ---------------------------------------------------------------- the capture */
-
-/* Before a large copy is made, a quick walk finds out whether it would exceed a limit. */
-static bool spool(struct comparison *comparison, const uint8_t *bytes, size_t size, GError **error)
+static int compare_changes(const void *one, const void *other)
 {
-    const struct capture_options *options = comparison->options;
-    struct file_spool *to = &comparison->changes->spool;
-    if (!comparison->is_measured && to->size + size > SPOOL_MEMORY_BYTES) {
-        struct file_walk walk = {
-            .max_bytes = options->max_bytes, .is_frozen = true, .cancelled = options->cancelled};
-        comparison->is_measured = true;
-        if (!file_walk_run(comparison->directory, &walk, error)) return false;
-    }
-    return file_spool_append(to, options->scratch, bytes, size, error);
+    return entry_path_compare((*(struct indexed_file *const *)one)->entry.path,
+                              (*(struct indexed_file *const *)other)->entry.path);
 }
 
-static bool is_new(const struct indexed_file *file, size_t block)
-{
-    return (file->blocks[block] & BLOCK_IS_NEW) != 0;
-}
-
-/* Updates the blocks of `file` from a piece, and spools those that are not in the base. */
-static bool take_piece(struct comparison *comparison, const struct found *found,
-                       const struct piece *piece, struct indexed_file *file, GError **error)
-{
-    for (size_t i = 0; i < piece->count; i++) {
-        uint64_t *block = &file->blocks[piece->first + i];
-        if (piece->hashes[i] == (*block & ~BLOCK_IS_NEW)) continue;
-        *block = piece->hashes[i] == BLOCK_HOLE ? BLOCK_HOLE : piece->hashes[i] | BLOCK_IS_NEW;
-        file->entry.is_changed = true;
-        comparison->changes->differs = true;
-    }
-    size_t end = piece->first + piece->count;
-    for (size_t start = piece->first, stop; start < end; start = stop + 1) {
-        for (stop = start; stop < end && is_new(file, stop);)
-            stop++;
-        if (stop == start) continue;
-        if (!spool(comparison, comparison->chunk + (start - piece->first) * ENTRY_BLOCK_BYTES,
-                   (size_t)(offset_of(found, stop) - offset_of(found, start)), error))
-            return false;
-    }
-    return true;
-}
-
-/* A difference is cumulative, so even a trusted file must supply its blocks that are new. */
-static bool take_blocks(struct comparison *comparison, const struct found *found, bool is_known,
-                        struct indexed_file *file, GError **error)
-{
-    autoclose int opened = -1;
-    bool ok = true;
-    for (size_t at = 0, count = entry_blocks(&found->entry); ok && at < count;) {
-        size_t end = at;
-        while (end < count && end - at < CHUNK_BLOCKS && (!is_known || is_new(file, end)))
-            end++;
-        if (end == at) {
-            at++;
-            continue;
-        }
-        if (opened < 0) opened = found_open(found, error);
-        if (opened < 0) return false;
-        struct piece piece;
-        ok = read_piece(comparison, found, opened, at, end, &piece, error);
-        if (ok) ok = take_piece(comparison, found, &piece, file, error);
-        at = end;
-    }
-    return ok;
-}
-
-/* The blocks start as those of `old`, which may be NULL, followed by holes. */
-static bool take_file(struct comparison *comparison, const struct found *found,
-                      const struct indexed_file *old, struct indexed_file *file, GError **error)
-{
-    size_t count = entry_blocks(&found->entry);
-    size_t old_count = old != NULL ? MIN(entry_blocks(&old->entry), count) : 0;
-    file->blocks = g_new0(uint64_t, count);
-    for (size_t i = 0; i < old_count; i++) {
-        file->blocks[i] = old->blocks[i];
-        if (comparison->changes->is_base && old->blocks[i] != BLOCK_HOLE)
-            file->blocks[i] |= BLOCK_IS_NEW;
-    }
-    note_status(comparison, file, found);
-    bool is_known = old != NULL && is_trusted(comparison, old, found);
-    return take_blocks(comparison, found, is_known, file, error);
-}
-
-/* Passes the entries of the index before `path`, or all if it is NULL. They no longer exist. */
-static void take_removed(struct comparison *comparison, const char *path)
-{
-    struct file_changes *changes = comparison->changes;
-    for (const struct indexed_file *old; (old = current(comparison)) != NULL;
-         comparison->position++) {
-        if (path != NULL && entry_path_compare(old->entry.path, path) >= 0) return;
-        if (old->entry.type != ENTRY_REMOVED) changes->differs = true;
-        if (changes->is_base) continue;
-        struct indexed_file removed = {.entry = {.type = ENTRY_REMOVED,
-                                                 .is_changed = true,
-                                                 .path = g_strdup(old->entry.path)}};
-        g_array_append_val(changes->next->files, removed);
-    }
-}
-
-static bool take_entry(const struct found *found, void *data, GError **error)
-{
-    struct comparison *comparison = data;
-    struct file_changes *changes = comparison->changes;
-    take_removed(comparison, found->entry.path);
-    const struct indexed_file *old = current(comparison);
-    if (old != NULL && g_str_equal(old->entry.path, found->entry.path)) comparison->position++;
-    else old = NULL;
-
-    bool is_same = old != NULL && is_same_entry(&old->entry, &found->entry);
-    if (!is_same) changes->differs = true;
-    struct indexed_file file = {.entry = entry_copy(&found->entry)};
-    file.entry.is_changed = changes->is_base || !is_same || old->entry.is_changed;
-    bool ok = true;
-    if (file.entry.type == ENTRY_FILE) ok = take_file(comparison, found, old, &file, error);
-    g_array_append_val(changes->next->files, file);
-    return ok;
-}
-
-bool file_changes_collect(const struct file_index *index, int directory,
+bool file_changes_collect(struct file_index *index, int directory,
                           const struct capture_options *options, struct file_changes *changes,
                           GError **error)
 {
-    g_autoptr(GHashTable) mapped = mapped_set_new(options);
-    struct comparison comparison = {.index = index,
-                                    .options = options,
-                                    .mapped = mapped,
-                                    .changes = changes,
-                                    .directory = directory};
-    struct file_walk walk = {.max_bytes = options->max_bytes,
-                             .is_frozen = true,
-                             .cancelled = options->cancelled,
-                             .visit = take_entry,
-                             .data = &comparison};
-    changes->next->seed = index->seed;
-    bool done = file_walk_run(directory, &walk, error);
-    g_free(comparison.chunk);
-    if (done) take_removed(&comparison, NULL);
-    return done;
+    *changes = (struct file_changes){.is_base = index->needs_base, .spool = {.file = -1}};
+    if (!compare(index, directory, options, changes, error)) return false;
+    g_ptr_array_sort(changes->files, compare_changes); /* the removals were found last */
+    return changes->files->len == 0 || entry_totals_check(&changes->totals, options->max_bytes, error);
+}
+
+void file_changes_clear(struct file_changes *changes)
+{
+    g_clear_pointer(&changes->files, g_ptr_array_unref);
+    file_spool_clear(&changes->spool);
 }

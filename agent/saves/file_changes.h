@@ -4,18 +4,20 @@
 #define BROOD_AGENT_SAVES_FILE_CHANGES_H
 
 #include "agent/saves/file_capture.h"
-#include "agent/saves/file_spool.h"
+#include "lib/pack/entry_rules.h"
 
-/* Set `is_base`, `next` to a new index, and initialise the spool. */
 struct file_changes {
-    bool is_base;            /* everything then counts as changed since the base */
-    struct file_index *next; /* gets the directory as it is */
-    struct file_spool spool; /* gets the blocks of `next` that have BLOCK_IS_NEW, in order */
-    bool differs;            /* from the version of the old index */
+    bool is_base;               /* everything then counts as changed */
+    GPtrArray *files;           /* struct indexed_file with their runs, by entry_path_compare */
+    struct file_spool spool;    /* the content of their runs, in order */
+    uint64_t bytes;             /* about the size of their stream */
+    struct entry_totals totals; /* of the new version */
 };
 
-bool file_changes_collect(const struct file_index *index, int directory,
+/* Fills in `changes`, which the caller clears, also after an error. */
+bool file_changes_collect(struct file_index *index, int directory,
                           const struct capture_options *options, struct file_changes *changes,
                           GError **error);
+void file_changes_clear(struct file_changes *changes);
 
 #endif

@@ -1,12 +1,14 @@
-/* file_index.h — describes a child's directory as it was in one committed version: its entries, a
- * hash of each block, and which of them differ from the version's base. With it, a save reads only
- * the files that may have changed, and stores only the blocks that have.
+/* file_index.h — describes a child's directory as it was in one committed version: its entries, and
+ * a hash of each block. With it, a save reads only the files that may have changed, and stores only
+ * the blocks that have.
+ *
+ * Its file is a log: each record has the changes of one save, and the first has all entries. Nothing
+ * is flushed, so after a crash the file may describe an older version, or be unusable.
  *
  * Any thread, but only one at a time for each index. */
 #ifndef BROOD_AGENT_SAVES_FILE_INDEX_H
 #define BROOD_AGENT_SAVES_FILE_INDEX_H
 
-#include "lib/model/schema/status.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -18,23 +20,20 @@ struct file_index *file_index_new(void);
 /* Accepts NULL. */
 void file_index_free(struct file_index *index);
 
-/* Names the version that the index describes. Neither its number nor its base may be 0. */
-void file_index_set_version(struct file_index *index, const Brood__FilesVersion *version);
-/* Compares the objects too, because numbers repeat after a recovery from a backup. */
-bool file_index_describes(const struct file_index *index, const Brood__FilesVersion *version);
-/* Returns 0 for the index of no version. */
-uint64_t file_index_base_id(const struct file_index *index);
-/* The number of its entries, including those that were removed since the base. */
-size_t file_index_count(const struct file_index *index);
-/* The sum of the apparent sizes of the files. Several hard links count once. */
-uint64_t file_index_size_bytes(const struct file_index *index);
+/* The content id of the version that it describes, or 0. */
+uint64_t file_index_content(const struct file_index *index);
+/* The number of its entries. */
+uint64_t file_index_count(const struct file_index *index);
+/* Makes the next save a base. */
+void file_index_require_base(struct file_index *index);
+/* Closes its clones (file_clone.h), which keep the space of changed and deleted files in use. */
+void file_index_drop_clones(struct file_index *index);
 
-/* Replaces the file at `path`, without flushing it. After a crash the file may be damaged, which
- * file_index_read detects, or describe an older version, which file_index_describes shows.
- * Blocks. */
-bool file_index_write(const struct file_index *index, const char *path, GError **error);
-/* Returns NULL with ERROR_NOT_FOUND if there is no such file, and with ERROR_INVALID if it is
- * damaged. Blocks. */
+/* Brings the file at `path` up to date. With `is_final`, it also stores what has been learnt about
+ * the files' times, which costs a write of the whole index. Blocks. */
+bool file_index_store(struct file_index *index, const char *path, bool is_final, GError **error);
+/* Returns NULL with ERROR_NOT_FOUND if there is no such file, and with ERROR_INVALID if it has no
+ * intact record. Blocks. */
 struct file_index *file_index_read(const char *path, GError **error);
 
 #endif

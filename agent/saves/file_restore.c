@@ -1,10 +1,12 @@
 #include "agent/saves/file_restore.h"
 #include "agent/saves/file_index_internal.h"
 #include "agent/saves/file_spool.h"
+#include "agent/saves/file_walk.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
-#include "lib/pack/entry_rules.h"
+#include "lib/base/little_endian.h"
+#include "lib/model/saved_files.h"
 #include "lib/pack/unpacker.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -22,7 +24,8 @@ struct restoration {
     struct byte_source source;
     struct entry_tree tree;
     struct file_index *index;
-    GArray *runs;
+    GPtrArray *files; /* struct indexed_file, as they were created */
+    GArray *links;    /* struct run: where each is in options->chain */
     uint8_t *chunk; /* ENTRY_CHUNK_BYTES */
     uint64_t unchecked_bytes;
 };
@@ -63,15 +66,14 @@ static bool write_chunk(struct restoration *restoration, struct indexed_file *fi
     size_t size = (size_t)part->size, start = 0; /* of what has not been written */
     for (size_t at = 0; at < size; at += ENTRY_BLOCK_BYTES) {
         size_t end = MIN(at + ENTRY_BLOCK_BYTES, size);
-        uint64_t hash = file_index_hash(restoration->index, chunk + at, end - at);
-        if (hash == BLOCK_HOLE) {
-            if (!write_at(opened, chunk + start, at - start, part->offset + start)) return false;
-            start = end;
-        } else if (part->kind == RUN_NEW) {
-            hash |= BLOCK_IS_NEW;
-            file->entry.is_changed = true;
+        const struct block block = {(part->offset + at) / ENTRY_BLOCK_BYTES,
+                                    file_index_hash(restoration->index, chunk + at, end - at)};
+        if (block.hash != BLOCK_HOLE) {
+            g_array_append_val(file->blocks, block);
+            continue;
         }
-        file->blocks[(part->offset + at) / ENTRY_BLOCK_BYTES] = hash;
+        if (!write_at(opened, chunk + start, at - start, part->offset + start)) return false;
+        start = end;
     }
     return write_at(opened, chunk + start, size - start, part->offset + start);
 }
@@ -79,10 +81,10 @@ static bool write_chunk(struct restoration *restoration, struct indexed_file *fi
 static bool write_content(struct restoration *restoration, struct indexed_file *file, int opened,
                           GError **error)
 {
-    size_t count = entry_blocks(&file->entry);
-    file->blocks = g_new0(uint64_t, count);
-    if (!runs_read(&restoration->source, &file->entry, restoration->runs, error)) return false;
-    EACH_ELEMENT (const struct run, run, restoration->runs) {
+    EACH_ELEMENT (const struct run, run, file->runs) {
+        if (run->kind == RUN_OLD)
+            return error_set(error, ERROR_INVALID, "'%s' lacks content",
+                             printable(file->entry.path).text);
         if (run->kind == RUN_HOLE) continue;
         for (uint64_t done = 0; done < run->size; done += ENTRY_CHUNK_BYTES) {
             struct run part = {.kind = run->kind,
@@ -96,7 +98,8 @@ static bool write_content(struct restoration *restoration, struct indexed_file *
                 return fail_creating(&file->entry, error);
         }
     }
-    if (count > 0 && file->blocks[count - 1] == BLOCK_HOLE) {
+    uint64_t count = entry_blocks(&file->entry);
+    if (count > 0 && indexed_file_find(file, count - 1) == file->blocks->len) {
         if (ftruncate(opened, (off_t)file->entry.size) != 0)
             return fail_creating(&file->entry, error);
     }
@@ -137,7 +140,9 @@ static bool create(struct restoration *restoration, struct indexed_file *file, G
 {
     const struct entry *entry = &file->entry;
     int directory = restoration->directory, result = 0;
-    if (!entry_tree_add(&restoration->tree, entry, error)) return false;
+    if (!runs_read(&restoration->source, entry, file->runs, error)) return false;
+    file->status.size_bytes = runs_content_bytes(file->runs);
+    if (!entry_tree_add(&restoration->tree, entry, file->status.size_bytes, error)) return false;
     if (!count_space(restoration, ENTRY_BLOCK_BYTES, error)) return false;
     switch (entry->type) {
     case ENTRY_FILE: return create_file(restoration, file, error);
@@ -157,15 +162,15 @@ static bool create(struct restoration *restoration, struct indexed_file *file, G
 static bool create_all(struct restoration *restoration, GError **error)
 {
     if (!entry_stream_read_start(&restoration->source, error)) return false;
-    for (;;) {
-        struct indexed_file file = {.trust = TRUST_NONE};
-        bool ok = entry_read(&restoration->source, &file.entry, error);
-        if (ok && file.entry.type == ENTRY_END)
-            return byte_source_expect_end(&restoration->source, error);
-        if (ok) ok = create(restoration, &file, error);
-        g_array_append_val(restoration->index->files, file); /* which frees it after an error */
-        if (!ok) return false;
+    struct entry entry = {0};
+    bool ok = true;
+    while (ok && (ok = entry_read(&restoration->source, &entry, error)) && entry.type != ENTRY_END) {
+        struct indexed_file *file = indexed_file_new(&entry);
+        g_ptr_array_add(restoration->files, file);
+        ok = create(restoration, file, error);
     }
+    entry_clear(&entry);
+    return ok && byte_source_expect_end(&restoration->source, error);
 }
 
 /* This comes last, and goes backwards. Creating an entry changes the time of its directory, and the
@@ -173,10 +178,10 @@ static bool create_all(struct restoration *restoration, GError **error)
 static bool set_all_attributes(const struct restoration *restoration, GError **error)
 {
     const struct ownership *owner = restoration->options->owner;
-    GArray *files = restoration->index->files;
+    const GPtrArray *files = restoration->files;
     for (guint i = files->len; i > 0; i--) {
-        const struct entry *entry = &g_array_index(files, struct indexed_file, i - 1).entry;
-        if (entry->type == ENTRY_REMOVED || entry->type == ENTRY_HARD_LINK) continue;
+        const struct entry *entry = &((const struct indexed_file *)files->pdata[i - 1])->entry;
+        if (entry->type == ENTRY_HARD_LINK) continue;
         if (!set_attributes(restoration, entry, error)) return false;
     }
     if (owner != NULL) {
@@ -188,62 +193,101 @@ static bool set_all_attributes(const struct restoration *restoration, GError **e
 
 /* ---------------------------------------------------------------- the index */
 
-static int compare_files(const void *first, const void *second)
+/* Spares the first check from reading the file. Nothing can have written to it yet. */
+static void note_status(int directory, struct indexed_file *file, uint64_t reliable_ns)
 {
-    return entry_path_compare(((const struct indexed_file *)first)->entry.path,
-                              ((const struct indexed_file *)second)->entry.path);
-}
-
-static bool is_sorted(const GArray *files)
-{
-    for (guint i = 1; i < files->len; i++)
-        if (compare_files(&g_array_index(files, struct indexed_file, i - 1),
-                          &g_array_index(files, struct indexed_file, i)) >= 0)
-            return false;
-    return true;
+    struct stat status;
+    if (file->entry.type != ENTRY_FILE || fstatat(directory, file->entry.path, &status, 0) != 0)
+        return;
+    file->status.inode = status.st_ino;
+    file->status.ctime_ns = entry_time(status.st_ctim.tv_sec, status.st_ctim.tv_nsec);
+    if (status.st_ctim.tv_nsec != 0 && file->status.ctime_ns < reliable_ns)
+        file->status.trust = TRUST_STATUS;
 }
 
 /* An uploaded base may be in any order. No difference can be merged into it then. */
-static bool complete_index(struct file_index *index, GError **error)
+static void complete_index(struct restoration *restoration)
 {
-    index->spent_bytes = file_index_difference_cost(index);
-    if (is_sorted(index->files)) return true;
-    index->spent_bytes = SPENT_ALL;
-    g_array_sort(index->files, compare_files);
-    if (is_sorted(index->files)) return true;
-    return error_set(error, ERROR_INVALID, "a removed path occurs twice");
+    uint64_t reliable_ns = file_times_reliable_ns(restoration->directory);
+    const char *previous = "";
+    bool is_sorted = true;
+    EACH_POINTER (struct indexed_file, file, restoration->files) {
+        note_status(restoration->directory, file, reliable_ns);
+        is_sorted &= entry_path_compare(previous, file->entry.path) < 0;
+        previous = file->entry.path;
+    }
+    file_index_commit(restoration->index, restoration->files, true,
+                      restoration->options->content_id);
+    if (!is_sorted) file_index_require_base(restoration->index);
+}
+
+/* ---------------------------------------------------------------- the chain */
+
+static bool find_links(struct restoration *restoration, GError **error)
+{
+    int chain = restoration->options->chain;
+    uint64_t total = (uint64_t)MAX(lseek(chain, 0, SEEK_END), 0);
+    for (uint64_t at = 0; at < total || at == 0;) {
+        uint8_t size[8];
+        struct run link = {.offset = at + sizeof size};
+        if (pread(chain, size, sizeof size, (off_t)at) == sizeof size)
+            link.size = little_endian_get(size, sizeof size);
+        if (link.offset > total || link.size > total - link.offset ||
+            restoration->links->len > SAVED_DIFFERENCES_MAX)
+            return error_set(error, ERROR_INVALID, "the download is truncated or malformed");
+        g_array_append_val(restoration->links, link);
+        at = link.offset + link.size;
+    }
+    return true;
+}
+
+static ssize_t read_link(void *data, size_t position, void *bytes, size_t size, uint64_t offset,
+                         GError **error)
+{
+    const struct restoration *restoration = data;
+    const struct run *link = &g_array_index(restoration->links, struct run, position);
+    ssize_t count = pread(restoration->options->chain, bytes, (size_t)MIN(size, link->size - offset),
+                          (off_t)(link->offset + offset));
+    if (count < 0) fail_errno(error, "read", "the download");
+    return count;
+}
+
+static bool unpack(struct restoration *restoration, GError **error)
+{
+    const struct restore_options *options = restoration->options;
+    if (!find_links(restoration, error)) return false;
+    const struct unpacker_options reading = {.program = options->unpacker,
+                                             .mode = UNPACKER_READ,
+                                             .output = UNPACKER_CALLER,
+                                             .link_count = restoration->links->len,
+                                             .read_link = read_link,
+                                             .data = restoration,
+                                             .max_bytes = options->max_bytes,
+                                             .cancelled = options->cancelled};
+    struct unpacker *unpacker = restoration->source.data = unpacker_start(&reading, error);
+    if (unpacker == NULL) return false;
+    entry_tree_init(&restoration->tree, options->max_bytes);
+    bool done = create_all(restoration, error);
+    entry_tree_clear(&restoration->tree);
+    unpacker_free(unpacker);
+    return done;
 }
 
 struct file_index *file_restore(int directory, const struct restore_options *options,
                                 GError **error)
 {
-    struct unpacker_options reading = {.program = options->unpacker,
-                                       .mode = UNPACKER_READ,
-                                       .input = options->base,
-                                       .difference = options->difference,
-                                       .output = UNPACKER_CALLER,
-                                       .max_bytes = options->max_bytes,
-                                       .cancelled = options->cancelled};
-    struct unpacker *unpacker = unpacker_start(&reading, error);
-    if (unpacker == NULL) return NULL;
-    g_autoptr(GArray) runs = g_array_new(false, false, sizeof(struct run));
+    g_autoptr(GPtrArray) files = g_ptr_array_new_with_free_func(indexed_file_free);
+    g_autoptr(GArray) links = g_array_new(false, false, sizeof(struct run));
     g_autofree uint8_t *chunk = g_malloc(ENTRY_CHUNK_BYTES);
     struct restoration restoration = {.directory = directory,
                                       .options = options,
-                                      .source = {.read = unpacker_read, .data = unpacker},
+                                      .source = {.read = unpacker_read},
                                       .index = file_index_new(),
-                                      .runs = runs,
+                                      .files = files,
+                                      .links = links,
                                       .chunk = chunk};
-    entry_tree_init(&restoration.tree, options->max_bytes);
-    bool done = create_all(&restoration, error);
-    entry_tree_clear(&restoration.tree);
-    unpacker_free(unpacker);
-    if (done) done = set_all_attributes(&restoration, error);
-    if (done) done = complete_index(restoration.index, error);
-    if (!done) {
-        file_index_free(restoration.index);
-        return NULL;
-    }
-    file_index_set_version(restoration.index, options->version);
+    if (unpack(&restoration, error) && set_all_attributes(&restoration, error))
+        complete_index(&restoration);
+    else g_clear_pointer(&restoration.index, file_index_free);
     return restoration.index;
 }

@@ -10,10 +10,11 @@
 
 /* Everything is borrowed for the duration of the call. */
 struct restore_options {
-    int base;       /* a file or a pipe, which is read from its current offset */
-    int difference; /* likewise, or -1 */
-    const Brood__FilesVersion *version; /* that they hold, for the index */
-    uint64_t max_bytes;                 /* of file_index_size_bytes */
+    /* A file with the links of the version, newest first. Each follows its size in bytes, which is a
+     * little-endian number of 8 bytes. */
+    int chain;
+    uint64_t content_id; /* that they lead to, for the index */
+    uint64_t max_bytes;  /* that the files may occupy */
     /* Who gets the files and the directory; NULL leaves them to the agent's user. Only root may set
      * it. A later ownership_change would skip the contents of directories that anyone may write. */
     const struct ownership *owner;

@@ -1,7 +1,6 @@
 #include "agent/saves/file_spool.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
-#include "lib/base/files/memory_file.h"
 #include "lib/base/files/new_file.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -20,7 +19,7 @@ bool disk_check_reserve(int file, uint64_t size, GError **error)
     return error_set(error, ERROR_NO_SPACE, "the node's disk has too little free space");
 }
 
-int scratch_file_open_on_disk(const char *scratch, GError **error)
+int scratch_file_open(const char *scratch, GError **error)
 {
     int file = open(scratch, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (file < 0 && errno == EOPNOTSUPP) {
@@ -29,14 +28,6 @@ int scratch_file_open_on_disk(const char *scratch, GError **error)
         if (file >= 0) unlink(path);
     }
     if (file < 0) fail_errno(error, "create a file in", scratch);
-    return file;
-}
-
-int scratch_file_open(const char *scratch, uint64_t size, GError **error)
-{
-    if (size > SPOOL_MEMORY_BYTES) return scratch_file_open_on_disk(scratch, error);
-    int file = memory_file_open("brood-save", "", 0);
-    if (file < 0) fail_errno(error, "create a file in", "memory");
     return file;
 }
 
@@ -71,7 +62,7 @@ bool file_spool_append(struct file_spool *spool, const char *scratch, const void
     }
     if (spool->memory != NULL) {
         g_autoptr(GByteArray) memory = g_steal_pointer(&spool->memory);
-        spool->file = scratch_file_open_on_disk(scratch, error);
+        spool->file = scratch_file_open(scratch, error);
         if (spool->file < 0) return false;
         if (!write_file(spool, scratch, memory->data, memory->len, error)) return false;
     }
@@ -83,7 +74,7 @@ bool file_spool_read(const struct file_spool *spool, uint64_t offset, void *byte
 {
     g_assert(offset + size <= spool->size);
     if (spool->memory != NULL) {
-        memcpy(bytes, spool->memory->data + offset, size);
+        if (size > 0) memcpy(bytes, spool->memory->data + offset, size);
         return true;
     }
     ssize_t count = pread(spool->file, bytes, size, (off_t)offset);

@@ -24,11 +24,8 @@ bool file_spool_append(struct file_spool *spool, const char *scratch, const void
 bool file_spool_read(const struct file_spool *spool, uint64_t offset, void *bytes, size_t size,
                      GError **error);
 
-/* Creates an unnamed file for about `size` bytes, in memory or in `scratch`. Returns a descriptor
- * that the caller closes, or -1. */
-int scratch_file_open(const char *scratch, uint64_t size, GError **error);
-/* The same, but never in memory. */
-int scratch_file_open_on_disk(const char *scratch, GError **error);
+/* Creates an unnamed file in `scratch`. Returns a descriptor that the caller closes, or -1. */
+int scratch_file_open(const char *scratch, GError **error);
 
 /* Fails with ERROR_NO_SPACE unless the disk of the open `file` has space for `size` more bytes, and
  * for the records without which the agent cannot restart children. */

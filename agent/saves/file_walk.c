@@ -1,5 +1,4 @@
 #include "agent/saves/file_walk.h"
-#include "lib/base/clock.h"
 #include "lib/base/compare.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
@@ -10,22 +9,23 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <linux/magic.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
+#include <time.h>
 #include <unistd.h>
 
-#define RECENT_MS 2000 /* the coarsest resolution of a file system's times */
+#define COARSEST_NS UINT64_C(2000000000) /* of the resolutions of file systems' times */
 #define NS_PER_MS 1000000
 #define LIST_BYTES 8192
 
 struct walker {
     const struct file_walk *walk;
     struct statx top;
-    bool is_in_memory;
-    uint64_t began_ms;
+    uint64_t reliable_ns; /* see file_times_reliable_ns */
     struct entry_totals totals;
     uint64_t listed_count; /* includes what is left out */
     GHashTable *links;     /* "DEVICE:INODE" → the first path of a file that has several */
@@ -207,6 +207,40 @@ static bool list_names(struct walker *walker, int directory, GPtrArray *names, G
     return true;
 }
 
+/* The names in the current directory that are marked, or lead to a mark. */
+static void list_marked(const struct walker *walker, GPtrArray *names)
+{
+    size_t length = walker->path->len;
+    for (GTreeNode *node = g_tree_upper_bound(walker->walk->marks, walker->path->str); node != NULL;
+         node = g_tree_node_next(node)) {
+        const char *path = g_tree_node_key(node);
+        if (length > 0 && (strncmp(path, walker->path->str, length) != 0 || path[length] != '/'))
+            return;
+        const char *name = length > 0 ? path + length + 1 : path;
+        g_ptr_array_add(names, g_strndup(name, strcspn(name, "/")));
+    }
+}
+
+static unsigned marks_of(const struct walker *walker)
+{
+    if (walker->walk->marks == NULL) return MARK_TREE;
+    return GPOINTER_TO_UINT(g_tree_lookup(walker->walk->marks, walker->path->str));
+}
+
+static bool is_excluded(const struct walker *walker)
+{
+    for (size_t i = 0; i < walker->walk->excluded_count; i++) {
+        const char *pattern = walker->walk->excluded[i];
+        bool has_any_depth = g_str_has_prefix(pattern, "**/");
+        for (const char *path = walker->path->str; path != NULL;) {
+            if (fnmatch(pattern + (has_any_depth ? 3 : 0), path, FNM_PATHNAME) == 0) return true;
+            path = has_any_depth ? strchr(path, '/') : NULL;
+            if (path != NULL) path++;
+        }
+    }
+    return false;
+}
+
 /* Returns the path under which the file was found before, or NULL. */
 static const char *earlier_link(struct walker *walker, const struct statx *status)
 {
@@ -241,13 +275,14 @@ static bool classify(const struct walk_position *at, struct entry *entry, GError
     return true;
 }
 
-static bool walk_directory(struct walker *walker, int directory, GError **error);
+static bool walk_directory(struct walker *walker, int directory, unsigned marks, GError **error);
 
-static bool descend(const struct walk_position *at, GError **error)
+static bool descend(const struct found *found, GError **error)
 {
+    const struct walk_position *at = found->position;
     int directory = open_entry(at, error);
     if (directory < 0) return false;
-    bool done = walk_directory(at->walker, directory, error);
+    bool done = walk_directory(at->walker, directory, found->marks, error);
     close(directory);
     lock_again(at);
     return done;
@@ -256,78 +291,115 @@ static bool descend(const struct walk_position *at, GError **error)
 static bool visit(const struct found *found, GError **error)
 {
     struct walker *walker = found->position->walker;
-    if (!entry_totals_add(&walker->totals, &found->entry, error)) return false;
+    if (!entry_totals_add(&walker->totals, &found->entry, found->size_bytes,
+                          walker->walk->max_bytes, error))
+        return false;
     if (walker->walk->visit != NULL) {
         if (!walker->walk->visit(found, walker->walk->data, error)) return false;
     }
-    if (found->entry.type == ENTRY_DIRECTORY) return descend(found->position, error);
+    if (found->entry.type == ENTRY_DIRECTORY) return descend(found, error);
     return true;
 }
 
-static bool walk_entry(struct walker *walker, int parent, const char *name, GError **error)
+/* The status is read after the watch has begun, so that no change falls between them. Returns 0, or
+ * -1 with errno. */
+static int watch_entry(struct walk_position *at)
+{
+    const struct walker *walker = at->walker;
+    struct file_watch *watch = walker->walk->watch;
+    const struct statx *status = &at->status;
+    if (read_status(at->parent, at->name, &at->status) != 0) return -1;
+    if (watch == NULL || is_mount_point(walker, status)) return 0;
+    /* A subvolume of btrfs repeats the inode numbers of others. */
+    if (!is_same_device(status, &walker->top)) file_watch_abandon(watch);
+    if (!file_watch_add(watch, at->parent, at->name, walker->path->str, status->stx_ino,
+                        S_ISDIR(status->stx_mode)))
+        return 0;
+    return read_status(at->parent, at->name, &at->status);
+}
+
+/* Some file systems have only whole seconds if they were made with small inodes. */
+static bool has_reliable_times(const struct walker *walker, const struct statx *status)
+{
+    uint64_t margin_ns = walker->walk->settling_ms * NS_PER_MS;
+    if (status->stx_ctime.tv_nsec == 0) margin_ns += COARSEST_NS;
+    return entry_time(status->stx_ctime.tv_sec, status->stx_ctime.tv_nsec) + margin_ns <
+           walker->reliable_ns;
+}
+
+static bool walk_entry(struct walker *walker, int parent, const char *name, unsigned parent_marks,
+                       GError **error)
 {
     struct walk_position at = {.walker = walker, .parent = parent, .name = name};
     const struct statx *status = &at.status;
     if (!check_cancelled(walker, error)) return false;
-    if (read_status(parent, name, &at.status) != 0) return fail_reading(walker, error);
-    uint64_t ctime_ns = entry_time(status->stx_ctime.tv_sec, status->stx_ctime.tv_nsec);
+    if (is_excluded(walker)) return true;
+    bool is_listed = (parent_marks & MARK_TREE) != 0;
+    if (watch_entry(&at) != 0)
+        return (errno == ENOENT && !is_listed) || fail_reading(walker, error);
     struct found found = {
         .entry = {.mode = status->stx_mode & ENTRY_MODE_BITS,
                   .mtime_ns = entry_time(status->stx_mtime.tv_sec, status->stx_mtime.tv_nsec),
                   .path = walker->path->str},
         .inode = status->stx_ino,
-        .ctime_ns = ctime_ns,
-        .may_have_holes = status->stx_blocks * 512 < status->stx_size,
-        .has_reliable_times =
-            !walker->is_in_memory && ctime_ns / NS_PER_MS + RECENT_MS < walker->began_ms,
+        .ctime_ns = entry_time(status->stx_ctime.tv_sec, status->stx_ctime.tv_nsec),
+        .is_linked = !S_ISDIR(status->stx_mode) && status->stx_nlink > 1,
+        .marks = marks_of(walker) | (parent_marks & MARK_TREE),
+        .has_reliable_times = has_reliable_times(walker, status),
         .position = &at,
     };
     bool ok = classify(&at, &found.entry, error);
+    found.size_bytes = MIN(found.entry.size, status->stx_blocks * 512);
     if (ok && found.entry.type != ENTRY_END) ok = visit(&found, error);
     g_free(found.entry.target);
     return ok;
 }
 
-static bool walk_directory(struct walker *walker, int directory, GError **error)
+static bool walk_directory(struct walker *walker, int directory, unsigned marks, GError **error)
 {
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    if (!list_names(walker, directory, names, error)) return false;
+    if ((marks & MARK_TREE) == 0) list_marked(walker, names);
+    else if (!list_names(walker, directory, names, error)) return false;
     size_t length = walker->path->len;
     const char *previous = "";
     EACH_POINTER (const char, name, names) {
-        /* A name that is created again during the listing can appear twice. */
+        /* Several marks share a name, and so may a listing if it was created again meanwhile. */
         if (strcmp(name, previous) == 0) continue;
         previous = name;
         if (length > 0) g_string_append_c(walker->path, '/');
         g_string_append(walker->path, name);
-        if (!walk_entry(walker, directory, name, error)) return false;
+        if (!walk_entry(walker, directory, name, marks, error)) return false;
         g_string_truncate(walker->path, length);
     }
     return true;
 }
 
-static bool walk_top(struct walker *walker, int top, GError **error)
+/* The kernel dates a write by its coarse clock or later. */
+uint64_t file_times_reliable_ns(int directory)
 {
     struct statfs disk;
+    struct timespec now;
+    if (fstatfs(directory, &disk) != 0 || clock_gettime(CLOCK_REALTIME_COARSE, &now) != 0) return 0;
+    if ((uint32_t)disk.f_type == TMPFS_MAGIC || (uint32_t)disk.f_type == RAMFS_MAGIC) return 0;
+    uint64_t now_ns = entry_time(now.tv_sec, now.tv_nsec);
+    return file_system_is_local(directory) ? now_ns : now_ns - MIN(now_ns, COARSEST_NS);
+}
+
+static bool walk_top(struct walker *walker, int top, GError **error)
+{
     if (read_status(top, "", &walker->top) != 0) return fail_reading(walker, error);
     /* It can still be listed, and would look empty. */
     if (walker->top.stx_nlink == 0)
         return error_set(error, ERROR_NOT_FOUND, "the directory has been removed");
-    if (fstatfs(top, &disk) != 0) return fail_reading(walker, error);
-    walker->is_in_memory =
-        (uint32_t)disk.f_type == TMPFS_MAGIC || (uint32_t)disk.f_type == RAMFS_MAGIC;
-    return walk_directory(walker, top, error);
+    walker->reliable_ns = file_times_reliable_ns(top);
+    return walk_directory(walker, top, marks_of(walker), error);
 }
 
 bool file_walk_run(int directory, const struct file_walk *walk, GError **error)
 {
     g_autoptr(GHashTable) links = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     g_autoptr(GString) path = g_string_new(NULL);
-    struct walker walker = {.walk = walk,
-                            .began_ms = clock_wall_ms(),
-                            .totals = {.max_bytes = walk->max_bytes},
-                            .links = links,
-                            .path = path};
+    struct walker walker = {.walk = walk, .links = links, .path = path};
     /* Opened again, because a listing moves the offset. */
     autoclose int top = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (top < 0) return fail_reading(&walker, error);

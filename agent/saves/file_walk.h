@@ -4,6 +4,7 @@
 #ifndef BROOD_AGENT_SAVES_FILE_WALK_H
 #define BROOD_AGENT_SAVES_FILE_WALK_H
 
+#include "agent/saves/file_watch.h"
 #include "lib/pack/entry_stream.h"
 #include <stdatomic.h>
 
@@ -13,7 +14,9 @@ struct walk_position;
 struct found {
     struct entry entry;
     uint64_t inode, ctime_ns;
-    bool may_have_holes;
+    uint64_t size_bytes; /* that it occupies; less than entry.size if it may have holes */
+    bool is_linked;      /* it has other names */
+    unsigned marks;      /* its own flags, and MARK_TREE if a directory above it has that */
     /* Whether a later write will change the times. It may not if they are within the resolution of
      * the file system's clock, and on tmpfs a write through a mapping never does. */
     bool has_reliable_times;
@@ -22,6 +25,14 @@ struct found {
 
 struct file_walk {
     uint64_t max_bytes;
+    /* As from file_watch_take. Only these paths and the directories above them are visited. NULL
+     * stands for everything. */
+    GTree *marks;
+    struct file_watch *watch; /* gets all that is visited; may be NULL */
+    char *const *excluded;    /* the patterns of saves.exclude */
+    size_t excluded_count;
+    /* For so long after its times have changed, a write to a file may still be in progress. */
+    uint64_t settling_ms;
     /* An agent that is not root may then change the mode of what it cannot read, and restore it.
      * Otherwise such an entry is ERROR_AGAIN. */
     bool is_frozen;
@@ -34,6 +45,10 @@ struct file_walk {
 /* Returns whether it has visited everything. ERROR_AGAIN means a cancellation, or that the
  * directory is changing. */
 bool file_walk_run(int directory, const struct file_walk *walk, GError **error);
+
+/* A file whose ctime is before the result gets another one when it is next written, unless it is
+ * mapped. `directory` is any open file of its file system. */
+uint64_t file_times_reliable_ns(int directory);
 
 /* Opens an ENTRY_FILE during its visit. Returns a descriptor that the caller closes, or -1. */
 int found_open(const struct found *found, GError **error);

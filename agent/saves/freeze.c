@@ -2,10 +2,13 @@
 #include "agent/helpers/warden/kernel/process_tag.h"
 #include "agent/processes/process_owner.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define ATTEMPTS_MAX 5 /* of a freeze that is interrupted before it is complete */
@@ -138,7 +141,7 @@ void freezes_on_response(struct freezes *freezes, const struct warden_freeze *me
     }
 }
 
-/* ---------------------------------------------------------------- mappings */
+/* ---------------------------------------------------------------- held files */
 
 struct child_processes {
     struct process_owner owner; /* borrows the next two */
@@ -206,43 +209,70 @@ static GArray *find_pids(const struct process_owner *owner)
     return pids;
 }
 
-struct mapping_search {
-    GArray *inodes;
-    bool has_read;  /* the mappings of the current process */
+struct held_search {
+    struct held_files *held;
+    bool has_read;  /* the files of the current process */
     bool is_hidden; /* those of any process */
 };
 
-/* All threads have the same mappings, but one that has exited shows none. */
-static void read_mappings(pid_t thread, void *data)
+static void note_failure(struct held_search *search)
 {
-    struct mapping_search *search = data;
+    if (errno != ENOENT && errno != ESRCH) search->is_hidden = true;
+}
+
+static void read_mappings(pid_t thread, struct held_search *search)
+{
     struct lines lines;
-    if (search->has_read) return;
     if (!proc_open_lines(thread, "maps", &lines)) {
-        if (errno != ENOENT && errno != ESRCH) search->is_hidden = true;
+        note_failure(search);
         return;
     }
     char line[128], mode[8], digits[24];
     while (lines_next(&lines, line, sizeof line)) {
         enum { MODE_FIELD = 1, INODE_FIELD = 4 };
         search->has_read = true;
-        if (!line_field(line, MODE_FIELD, mode, sizeof mode)) continue;
-        if (strchr(mode, 'w') == NULL || strchr(mode, 's') == NULL) continue;
+        if (!line_field(line, MODE_FIELD, mode, sizeof mode) || strchr(mode, 's') == NULL) continue;
         if (!line_field(line, INODE_FIELD, digits, sizeof digits)) continue;
         uint64_t inode = g_ascii_strtoull(digits, NULL, 10);
-        g_array_append_val(search->inodes, inode);
+        g_array_append_val(search->held->open, inode);
+        if (strchr(mode, 'w') != NULL) g_array_append_val(search->held->mapped, inode);
+        if (strstr(line, " /[aio]") != NULL) search->held->uses_aio = true;
     }
     lines_close(&lines);
 }
 
-bool child_processes_list_mapped(const struct child_processes *processes, GArray *inodes)
+/* It asks no other file system, which might hang. */
+static bool read_descriptor(int directory, const char *name, void *data)
+{
+    struct held_search *search = data;
+    struct statx status;
+    if (statx(directory, name, AT_STATX_DONT_SYNC, STATX_TYPE | STATX_INO, &status) != 0)
+        return true;
+    uint64_t inode = status.stx_ino;
+    if (S_ISREG(status.stx_mode)) g_array_append_val(search->held->open, inode);
+    return true;
+}
+
+/* All threads have the same files, but one that has exited shows none. */
+static void read_held(pid_t thread, void *data)
+{
+    struct held_search *search = data;
+    if (search->has_read) return;
+    read_mappings(thread, search);
+    if (!search->has_read) return;
+    autoclose int descriptors = proc_open(thread, "fd", O_RDONLY | O_DIRECTORY);
+    if (descriptors >= 0) kernel_tree_each_link(descriptors, read_descriptor, search);
+    else note_failure(search);
+}
+
+bool child_processes_list_held(const struct child_processes *processes, struct held_files *held)
 {
     g_autoptr(GArray) pids = find_pids(&processes->owner);
-    struct mapping_search search = {.inodes = inodes};
+    struct held_search search = {.held = held};
     EACH_ELEMENT (const pid_t, pid, pids) {
         search.has_read = false;
-        read_mappings(*pid, &search);
-        if (!search.has_read) proc_each_thread(*pid, read_mappings, &search);
+        read_held(*pid, &search);
+        if (!search.has_read) proc_each_thread(*pid, read_held, &search);
     }
     return !search.is_hidden;
 }

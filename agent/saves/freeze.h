@@ -6,6 +6,7 @@
 
 #include "agent/checks/checks.h"
 #include "agent/processes/warden_link.h"
+#include "agent/saves/file_capture.h"
 
 struct freezes;
 struct freeze;
@@ -39,10 +40,8 @@ struct child_processes *child_processes_new(const struct warden_facts *warden,
                                             const struct manager *manager, const char *name);
 /* Any thread. Accepts NULL. */
 void child_processes_free(struct child_processes *processes);
-/* Appends to `inodes` (uint64_t) the inode number of each file that the processes have
- * mapped shared and writable. There is no device, because btrfs and overlayfs report another one
- * for a mapping than for its file. Returns false if a process hides its mappings, so that any file
- * may be mapped. Any thread; blocks. */
-bool child_processes_list_mapped(const struct child_processes *processes, GArray *inodes);
+/* Adds the files that the processes have open or mapped to `held`. Returns false if a process hides
+ * them, so that any file may be. Any thread; blocks. */
+bool child_processes_list_held(const struct child_processes *processes, struct held_files *held);
 
 #endif

@@ -1,7 +1,7 @@
 #include "agent/saves/save_client.h"
 #include "agent/saves/decide/copy_rules.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
-#include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
@@ -11,8 +11,8 @@
 #include "lib/client/easy.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
+#include "lib/model/limits.h"
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -25,12 +25,11 @@
 #define SILENT_BYTES_PER_S (1 << 20)
 #define SILENCE_DOUBLINGS_MAX 3
 /* A smaller object is sent at once, which saves a round trip unless it is refused. */
-#define EXPECT_BYTES (256 * 1024)
+#define EXPECT_BYTES LIMIT_BUNDLE_BYTES
 #define BUFFER_BYTES (128L * 1024)
-#define TEXT_BYTES_MAX (64 * 1024)
-/* No version has this number, so the leader refuses a save that follows it, and names the newest.
- */
-#define NO_SUCH_VERSION (UINT64_C(1) << 52)
+#define TEXT_BYTES_MAX (LIMIT_BUNDLE_SAVES * 1024)
+#define SHARED_BYTES_MAX (LIMIT_BUNDLE_BYTES / 3) /* of an object that waits for others */
+#define POLL_US 200000                            /* between looks at `cancelled` */
 
 struct save_client {
     char *node;
@@ -38,15 +37,29 @@ struct save_client {
     GMutex mutex;
     GSList *idle; /* CURL handles with their connections, the last used first */
     char *leader; /* the server that last answered a save; may be NULL */
+    GQueue waiting;  /* struct save that no request has taken yet */
+    bool is_sending; /* a request with small saves is in progress */
+};
+
+/* It is on the stack of the thread that waits for it. */
+struct save {
+    const struct save_request *request;
+    Brood__CommitSave commit;
+    const struct file_spool *object; /* NULL if it has none */
+    GCond changed;
+    enum { SAVE_WAITING, SAVE_TAKEN, SAVE_ANSWERED } stage; /* changes under the mutex */
+    Brood__SaveResponse *response;                          /* or else `error` */
+    GError *error;
 };
 
 struct exchange {
     struct save_client *client;
     const struct save_request *request;
     char *path;
-    const struct capture_object *upload; /* NULL: it is a download to `file` */
+    const GPtrArray *saves; /* struct save; NULL: it is a download to `file` */
+    const char *head;       /* the line that precedes their objects */
     int file;
-    uint64_t size_bytes;
+    uint64_t size_bytes; /* of the whole body; an estimate for a download */
     /* Of the last attempt. */
     CURL *easy;
     off_t sent_bytes;
@@ -110,7 +123,7 @@ static size_t on_received(char *bytes, size_t one, size_t count, void *data)
     size_t size = one * count;
     long status = 0;
     curl_easy_getinfo(exchange->easy, CURLINFO_RESPONSE_CODE, &status);
-    if (exchange->upload != NULL || status != 200) {
+    if (exchange->saves != NULL || status != 200) {
         if (exchange->text->len + size > TEXT_BYTES_MAX) return CURL_WRITEFUNC_ERROR;
         g_string_append_len(exchange->text, bytes, (gssize)size);
     } else if (!new_file_write_all(exchange->file, bytes, size)) {
@@ -123,13 +136,32 @@ static size_t on_received(char *bytes, size_t one, size_t count, void *data)
 static size_t on_sending(char *bytes, size_t one, size_t count, void *data)
 {
     struct exchange *exchange = data;
-    uint64_t left_bytes = exchange->upload->object_bytes - (uint64_t)exchange->sent_bytes;
-    if (left_bytes == 0) return 0;
-    ssize_t size = pread(exchange->upload->descriptor, bytes, (size_t)MIN(one * count, left_bytes),
-                         exchange->sent_bytes);
-    if (size <= 0) return CURL_READFUNC_ABORT;
-    exchange->sent_bytes += size;
-    return (size_t)size;
+    uint64_t offset = (uint64_t)exchange->sent_bytes;
+    size_t size = 0, head_size = strlen(exchange->head);
+    if (offset < head_size) {
+        size = MIN(one * count, head_size - (size_t)offset);
+        memcpy(bytes, exchange->head + offset, size);
+    }
+    offset -= MIN(offset, head_size);
+    EACH_POINTER (const struct save, save, exchange->saves) {
+        uint64_t total = save->commit.object_bytes;
+        size_t part = (size_t)MIN(one * count - size, total - MIN(total, offset));
+        if (part > 0 && !file_spool_read(save->object, offset, bytes + size, part, NULL))
+            return CURL_READFUNC_ABORT;
+        size += part;
+        offset -= MIN(offset, total);
+    }
+    exchange->sent_bytes += (off_t)size;
+    return size;
+}
+
+/* The other saves of the request are repeated. */
+static bool is_cancelled(const struct exchange *exchange)
+{
+    if (exchange->saves == NULL) return *exchange->request->cancelled;
+    EACH_POINTER (const struct save, save, exchange->saves)
+        if (*save->request->cancelled) return true;
+    return false;
 }
 
 /* libcurl sends the body again if a kept connection turns out to be closed. */
@@ -146,7 +178,7 @@ static int on_progress(void *data, curl_off_t size, curl_off_t got, curl_off_t t
 {
     const struct exchange *exchange = data;
     (void)size, (void)got, (void)to_send, (void)sent;
-    return *exchange->request->cancelled;
+    return is_cancelled(exchange);
 }
 
 static struct curl_slist *headers_new(const struct exchange *exchange)
@@ -157,8 +189,8 @@ static struct curl_slist *headers_new(const struct exchange *exchange)
     struct curl_slist *list = curl_slist_append(NULL, ORIGIN_PROGRAM_HEADER ": 1");
     if (request->era_id != 0) list = curl_slist_append(list, era);
     if (request->cluster_id != NULL) list = curl_slist_append(list, cluster);
-    if (exchange->upload == NULL) return list;
-    bool is_large = exchange->upload->object_bytes >= EXPECT_BYTES;
+    if (exchange->saves == NULL) return list;
+    bool is_large = exchange->size_bytes >= EXPECT_BYTES;
     list = curl_slist_append(list, is_large ? "Expect: 100-continue" : "Expect:");
     return curl_slist_append(list, "Content-Type: application/octet-stream");
 }
@@ -188,12 +220,12 @@ static void set_options(struct exchange *exchange, const char *url)
     curl_easy_setopt(easy, CURLOPT_XFERINFOFUNCTION, on_progress);
     curl_easy_setopt(easy, CURLOPT_XFERINFODATA, exchange);
     curl_easy_setopt(easy, CURLOPT_NOPROGRESS, 0L);
-    if (exchange->upload == NULL) {
+    if (exchange->saves == NULL) {
         curl_easy_setopt(easy, CURLOPT_BUFFERSIZE, BUFFER_BYTES);
         return;
     }
     curl_easy_setopt(easy, CURLOPT_POST, 1L);
-    curl_easy_setopt(easy, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)exchange->upload->object_bytes);
+    curl_easy_setopt(easy, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)exchange->size_bytes);
     curl_easy_setopt(easy, CURLOPT_READFUNCTION, on_sending);
     curl_easy_setopt(easy, CURLOPT_READDATA, exchange);
     curl_easy_setopt(easy, CURLOPT_SEEKFUNCTION, on_seek);
@@ -242,7 +274,7 @@ static bool fail_with_status(const struct exchange *exchange, bool *tries_next, 
     long status = exchange->status;
     g_autoptr(cJSON) document = cJSON_ParseWithLength(exchange->text->str, exchange->text->len);
     struct call_problem problem = call_problem_read(document);
-    bool is_download = exchange->upload == NULL;
+    bool is_download = exchange->saves == NULL;
     bool is_lost = is_download && problem.code != NULL && (status == 404 || status == 410);
     bool has_no_leader = g_strcmp0(problem.code, fault_code_name(FAULT_NO_LEADER)) == 0;
     bool is_misdirected = has_no_leader || problem.code == NULL || status == 421;
@@ -262,7 +294,7 @@ static bool attempt(struct exchange *exchange, const char *server, bool *tries_n
     g_clear_pointer(&exchange->redirect, g_free);
     CURLcode code = perform(exchange, server);
     *tries_next = false;
-    if (exchange->upload == NULL) {
+    if (exchange->saves == NULL) {
         if (lseek(exchange->file, 0, SEEK_SET) != 0) exchange->write_errno = errno;
         if (exchange->status != 200) {
             if (ftruncate(exchange->file, 0) != 0) exchange->write_errno = errno;
@@ -272,7 +304,7 @@ static bool attempt(struct exchange *exchange, const char *server, bool *tries_n
         return error_set(error, error_code_from_errno(exchange->write_errno),
                          "cannot store the download: %s", g_strerror(exchange->write_errno));
     if (exchange->status == 200) return true;
-    if (*exchange->request->cancelled)
+    if (is_cancelled(exchange))
         return error_set(error, ERROR_AGAIN, "the transfer was interrupted");
     if (code == CURLE_OK) return fail_with_status(exchange, tries_next, error);
     *tries_next = true;
@@ -290,7 +322,7 @@ static bool was_tried(GPtrArray *servers, guint before, const char *server)
 /* Of several errors, one that a server has explained is the most useful. */
 static bool try_servers(struct exchange *exchange, GError **error)
 {
-    bool is_upload = exchange->upload != NULL;
+    bool is_upload = exchange->saves != NULL;
     g_autoptr(GPtrArray) servers = g_ptr_array_new_with_free_func(g_free);
     char *leader = is_upload ? known_leader(exchange->client) : NULL;
     if (leader != NULL) g_ptr_array_add(servers, leader);
@@ -317,46 +349,139 @@ static bool try_servers(struct exchange *exchange, GError **error)
     return false;
 }
 
-static GString *path_new(const struct save_client *client, const Brood__FilesCopy *copy)
+bool save_client_download(struct save_client *client, const struct save_request *request,
+                          const Brood__FilesVersion *version, int file, GError **error)
 {
-    GString *path = g_string_new(NULL);
-    g_string_printf(path, "/v1/agents/%s/files/", client->node);
-    g_string_append_uri_escaped(path, copy->name, NULL, FALSE);
-    g_string_append_printf(path, "?files_id=%" PRIu64, copy->files_id);
-    return path;
-}
-
-static Brood__SaveResponse *send_save(struct save_client *client,
-                                      const struct save_request *request,
-                                      const struct capture_object *object, uint64_t after,
-                                      bool is_unassigned, GError **error)
-{
-    const Brood__FilesCopy *copy = request->copy;
-    g_autoptr(GString) path = path_new(client, copy);
+    g_autofree char *name = g_uri_escape_string(request->copy->name, NULL, FALSE);
+    g_autofree char *path =
+        g_strdup_printf("/v1/agents/%s/files/%s?files_id=%" PRIu64 "&content_id=%" PRIu64,
+                        client->node, name, request->copy->files_id, version->content_id);
     g_autoptr(GString) text = g_string_new(NULL);
-    g_string_append_printf(path, "&copy_epoch=%" PRIu64 "&after=%" PRIu64 "&size_bytes=%" PRIu64,
-                           copy->copy_epoch, after, object->size_bytes);
-    if (object->base_id != 0) g_string_append_printf(path, "&base_id=%" PRIu64, object->base_id);
-    if (copy->epoch != 0) g_string_append_printf(path, "&epoch=%" PRIu64, copy->epoch);
-    if (is_unassigned) g_string_append(path, "&final=true");
     struct exchange exchange = {.client = client,
                                 .request = request,
-                                .path = path->str,
-                                .upload = object,
-                                .size_bytes = object->object_bytes,
+                                .path = path,
+                                .file = file,
+                                .size_bytes = version->size_bytes,
                                 .text = text};
-    if (!try_servers(&exchange, error)) return NULL;
-    struct fault fault;
-    Brood__SaveResponse *response = (void *)json_decode_tolerant(&brood__save_response__descriptor,
-                                                                 text->str, text->len, &fault);
-    bool is_committed =
-        response != NULL && response->result == BROOD__SAVE_RESPONSE__RESULT__COMMITTED;
-    const Brood__FilesVersion *version = response != NULL ? response->version : NULL;
-    bool is_valid = version != NULL ? version->number != 0 && version->base_id != 0 : !is_committed;
-    if (response != NULL && is_valid) return response;
+    return try_servers(&exchange, error);
+}
+
+/* ---------------------------------------------------------------- saves */
+
+static bool is_well_formed(const Brood__SaveResponse *response)
+{
+    const Brood__FilesVersion *version = response->version;
+    if (version != NULL) return version->number != 0 && version->content_id != 0;
+    return response->result != BROOD__SAVE_RESPONSE__RESULT__COMMITTED;
+}
+
+/* Takes ownership of `response`, which may be NULL. */
+static void answer(struct save *save, Brood__SaveResponse *response, const GError *error)
+{
+    if (error != NULL) save->error = g_error_copy(error);
+    else if (response == NULL || !is_well_formed(response))
+        error_set(&save->error, ERROR_AGAIN, "the server's response is malformed");
+    else if (response->result == BROOD__SAVE_RESPONSE__RESULT__DEFERRED)
+        error_set(&save->error, ERROR_AGAIN, "%s", response->reason ?: "the save was deferred");
+    else save->response = g_steal_pointer(&response);
     message_free(response);
-    error_set(error, ERROR_AGAIN, "the server's response is malformed");
-    return NULL;
+}
+
+/* Gives each of the saves a response or an error. */
+static void send_saves(struct save_client *client, const GPtrArray *saves)
+{
+    g_autoptr(GPtrArray) commits = g_ptr_array_new();
+    g_autoptr(GString) text = g_string_new(NULL);
+    g_autofree char *path = g_strdup_printf("/v1/agents/%s/saves", client->node);
+    struct exchange exchange = {.client = client, .path = path, .saves = saves, .text = text};
+    EACH_POINTER (struct save, save, saves) {
+        g_ptr_array_add(commits, &save->commit);
+        exchange.size_bytes += save->commit.object_bytes;
+        exchange.request = save->request; /* the latest knows the servers best */
+    }
+    Brood__CommitSaves message = BROOD__COMMIT_SAVES__INIT;
+    MESSAGE_BORROW_ARRAY(&message, saves, commits);
+    g_autofree char *json = json_encode_for_agent(&message.base, NULL);
+    g_autofree char *head = g_strconcat(json, "\n", NULL);
+    exchange.head = head;
+    exchange.size_bytes += strlen(head);
+    g_autoptr(GError) error = NULL;
+    message_autofree Brood__SaveResponses *all = NULL;
+    if (try_servers(&exchange, &error))
+        all = (void *)json_decode_tolerant(&brood__save_responses__descriptor, text->str, text->len,
+                                           &(struct fault){0});
+    bool has_all = all != NULL && all->n_responses == saves->len;
+    for (guint i = 0; i < saves->len; i++)
+        answer(saves->pdata[i], has_all ? all->responses[i] : NULL, error);
+    if (has_all) all->n_responses = 0;
+}
+
+/* With the mutex: takes the first waiting saves that fit one request. */
+static GPtrArray *take_waiting(struct save_client *client)
+{
+    GPtrArray *saves = g_ptr_array_new();
+    uint64_t bytes = 0, era_id = ((struct save *)client->waiting.head->data)->request->era_id;
+    for (struct save *save; (save = g_queue_peek_head(&client->waiting)) != NULL;) {
+        bytes += save->commit.object_bytes;
+        if (saves->len == LIMIT_BUNDLE_SAVES || bytes > LIMIT_BUNDLE_BYTES ||
+            save->request->era_id != era_id)
+            break;
+        save->stage = SAVE_TAKEN;
+        g_ptr_array_add(saves, g_queue_pop_head(&client->waiting));
+    }
+    return saves;
+}
+
+/* The thread of the first waiting save sends the next request. */
+static void send_together(struct save_client *client, struct save *save)
+{
+    LOCK_SCOPE(&client->mutex);
+    g_queue_push_tail(&client->waiting, save);
+    while (save->stage != SAVE_ANSWERED) {
+        if (save->stage == SAVE_WAITING && *save->request->cancelled) {
+            g_queue_remove(&client->waiting, save);
+            error_set(&save->error, ERROR_AGAIN, "the transfer was interrupted");
+            break;
+        }
+        if (client->is_sending || g_queue_peek_head(&client->waiting) != save) {
+            g_cond_wait_until(&save->changed, &client->mutex, g_get_monotonic_time() + POLL_US);
+            continue;
+        }
+        g_autoptr(GPtrArray) saves = take_waiting(client);
+        client->is_sending = true;
+        g_mutex_unlock(&client->mutex);
+        send_saves(client, saves);
+        g_mutex_lock(&client->mutex);
+        client->is_sending = false;
+        EACH_POINTER (struct save, answered, saves) {
+            answered->stage = SAVE_ANSWERED;
+            g_cond_signal(&answered->changed);
+        }
+    }
+    struct save *next = g_queue_peek_head(&client->waiting);
+    if (next != NULL && !client->is_sending) g_cond_signal(&next->changed);
+}
+
+/* `save` has what is particular to it. */
+static Brood__SaveResponse *send_save(struct save_client *client, struct save *save, GError **error)
+{
+    const Brood__FilesCopy *copy = save->request->copy;
+    save->commit.name = copy->name;
+    save->commit.files_id = copy->files_id;
+    save->commit.copy_epoch = copy->copy_epoch;
+    save->commit.after = copy_version_number(copy->version);
+    if (copy->epoch != 0) MESSAGE_SET(&save->commit, epoch, copy->epoch);
+    g_cond_init(&save->changed);
+    if (save->commit.object_bytes <= SHARED_BYTES_MAX) {
+        send_together(client, save);
+    } else {
+        g_autoptr(GPtrArray) alone = g_ptr_array_new();
+        g_ptr_array_add(alone, save);
+        send_saves(client, alone);
+    }
+    g_cond_clear(&save->changed);
+    if (save->error != NULL) g_propagate_error(error, save->error);
+    return save->response;
 }
 
 Brood__SaveResponse *save_client_upload(struct save_client *client,
@@ -364,36 +489,19 @@ Brood__SaveResponse *save_client_upload(struct save_client *client,
                                         const struct capture_object *object, bool is_unassigned,
                                         GError **error)
 {
-    uint64_t after = copy_version_number(request->copy->version);
-    return send_save(client, request, object, after, is_unassigned, error);
+    struct save save = {.request = request, .commit = BROOD__COMMIT_SAVE__INIT, .object = object->spool};
+    MESSAGE_SET(&save.commit, object_bytes, object->spool->size);
+    MESSAGE_SET(&save.commit, parent_id, object->parent_id);
+    MESSAGE_SET(&save.commit, bytes, object->bytes);
+    MESSAGE_SET(&save.commit, whole_bytes, object->whole_bytes);
+    MESSAGE_SET(&save.commit, size_bytes, object->size_bytes);
+    MESSAGE_SET(&save.commit, is_final, is_unassigned);
+    return send_save(client, &save, error);
 }
 
 Brood__SaveResponse *save_client_ask(struct save_client *client, const struct save_request *request,
                                      GError **error)
 {
-    int zeroes = open("/dev/zero", O_RDONLY | O_CLOEXEC);
-    if (zeroes < 0) {
-        fail_errno(error, "open", "/dev/zero");
-        return NULL;
-    }
-    const struct capture_object byte = {.descriptor = zeroes, .object_bytes = 1};
-    Brood__SaveResponse *response =
-        send_save(client, request, &byte, NO_SUCH_VERSION, false, error);
-    close(zeroes);
-    return response;
-}
-
-bool save_client_download(struct save_client *client, const struct save_request *request,
-                          uint64_t object_id, uint64_t size_bytes, int file, GError **error)
-{
-    g_autoptr(GString) path = path_new(client, request->copy);
-    g_autoptr(GString) text = g_string_new(NULL);
-    g_string_append_printf(path, "&object=%" PRIu64, object_id);
-    struct exchange exchange = {.client = client,
-                                .request = request,
-                                .path = path->str,
-                                .file = file,
-                                .size_bytes = size_bytes,
-                                .text = text};
-    return try_servers(&exchange, error);
+    struct save save = {.request = request, .commit = BROOD__COMMIT_SAVE__INIT};
+    return send_save(client, &save, error);
 }

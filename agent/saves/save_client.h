@@ -1,6 +1,9 @@
 /* save_client.h — uploads and downloads the objects of saved files, over connections that are kept
  * open. All functions block; any thread.
  *
+ * Small saves are sent one request at a time. Those that arrive meanwhile share the next one, as
+ * in a database's group commit.
+ *
  * A request tries each server once. ERROR_AGAIN means that a later attempt may succeed, and leaves
  * it unknown whether an upload was committed. The messages are for users. */
 #ifndef BROOD_AGENT_SAVES_SAVE_CLIENT_H
@@ -26,7 +29,7 @@ struct save_request {
 };
 
 /* Asks the leader to commit `object` as the next version. `is_unassigned` is CommitSave.is_final.
- * Returns the response, for message_free, or NULL. */
+ * Returns the response, for message_free, or NULL. A deferred save is an ERROR_AGAIN. */
 Brood__SaveResponse *save_client_upload(struct save_client *client,
                                         const struct save_request *request,
                                         const struct capture_object *object, bool is_unassigned,
@@ -35,9 +38,9 @@ Brood__SaveResponse *save_client_upload(struct save_client *client,
  * FENCED or OUT_OF_SEQUENCE. */
 Brood__SaveResponse *save_client_ask(struct save_client *client, const struct save_request *request,
                                      GError **error);
-/* Writes an object of about `size_bytes` to the open `file`, and rewinds that. Fails with
- * ERROR_NOT_FOUND if the object is missing or damaged. */
+/* Writes the version's chain to the open `file`, as file_restore.h reads it. Fails with
+ * ERROR_NOT_FOUND if an object is missing or damaged. */
 bool save_client_download(struct save_client *client, const struct save_request *request,
-                          uint64_t object_id, uint64_t size_bytes, int file, GError **error);
+                          const Brood__FilesVersion *version, int file, GError **error);
 
 #endif

@@ -4,6 +4,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/each.h"
 #include "lib/base/message.h"
+#include "lib/base/proc/proc.h"
 #include "lib/model/manifest/key_files.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -260,6 +261,9 @@ void saves_format_metrics(const struct saves *saves, GString *text)
                "Saved copies deleted because the disk was short.", counts->evictions);
     add_metric(text, "brood_node_copies", "Copies of saved files on the node.",
                g_hash_table_size(saves->copies));
+    add_metric(text, "brood_node_unwatched_copies",
+               "Copies in use whose changes are found by walking them.",
+               file_watcher_count_blind(saves->node->watcher));
 }
 
 /* ---------------------------------------------------------------- opening and closing */
@@ -293,6 +297,8 @@ static struct copy_node *node_new(const struct saves_options *options)
     node->unpacker = g_strdup(options->unpacker);
     node->scratch = g_strdup_printf("%s/data/.scratch/%08x", options->data_dir, g_random_int());
     node->client = save_client_new(options->node, options->tls);
+    /* The limit is shared with the user's other programs, such as systemd. */
+    node->watcher = file_watcher_new(proc_sysctl("fs/inotify/max_user_watches") / 2);
     return node;
 }
 

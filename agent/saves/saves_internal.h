@@ -12,7 +12,7 @@
 
 #define COPY_NOT_DUE UINT64_MAX
 
-/* Large directories have threads of their own, so that small ones never wait for them. */
+/* Slow checks and large restores have threads of their own, so that small ones never wait for them. */
 enum copy_lane { LANE_SMALL, LANE_LARGE, LANES };
 
 struct save_waiter {
@@ -64,8 +64,6 @@ struct copy {
 
 struct save_lane {
     struct job_pool *checks, *restores;
-    GQueue queued;   /* struct copy in COPY_QUEUED */
-    unsigned saving; /* copies from COPY_FREEZING to COPY_UPLOADING */
 };
 
 struct save_counts {
@@ -102,6 +100,7 @@ struct saves {
     uint64_t era_id; /* in which the records' versions were committed */
     struct job_pool *starts, *uploads, *removers;
     struct save_lane lanes[LANES];
+    GQueue queued[SAVE_SIZES]; /* struct copy in COPY_QUEUED, by the slot that they wait for */
     struct save_counts counts;
     struct {
         struct deadline next;

@@ -4,10 +4,13 @@ controlplane_objects_libobjects_a_SOURCES = \
 	controlplane/objects/bucket.c controlplane/objects/bucket.h \
 	controlplane/objects/bucket_xml.c controlplane/objects/bucket_xml.h \
 	controlplane/objects/object_batch.c controlplane/objects/object_batch.h \
+	controlplane/objects/object_bundle.c controlplane/objects/object_bundle.h \
+	controlplane/objects/object_chain.c controlplane/objects/object_chain.h \
 	controlplane/objects/object_cipher.c controlplane/objects/object_cipher.h \
 	controlplane/objects/object_collection.c controlplane/objects/object_collection.h \
 	controlplane/objects/object_disk.c controlplane/objects/object_disk.h \
 	controlplane/objects/object_http.c controlplane/objects/object_http.h \
+	controlplane/objects/object_merges.c controlplane/objects/object_merges.h \
 	controlplane/objects/object_migration.c controlplane/objects/object_migration.h \
 	controlplane/objects/object_name.c controlplane/objects/object_name.h \
 	controlplane/objects/object_read.c \
@@ -20,4 +23,4 @@ controlplane_objects_libobjects_a_SOURCES = \
 	controlplane/objects/object_upkeep.c controlplane/objects/object_upkeep.h \
 	controlplane/objects/object_upload.c \
 	controlplane/objects/version_archive.c controlplane/objects/version_archive.h
-OBJECTS_LIBS = controlplane/objects/libobjects.a $(CONTROLPLANE_LIBS) $(CLIENT_LIBS)
+OBJECTS_LIBS = controlplane/objects/libobjects.a lib/pack/libpack.a $(CONTROLPLANE_LIBS) $(CLIENT_LIBS)

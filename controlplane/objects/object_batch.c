@@ -1,5 +1,6 @@
 #include "controlplane/objects/object_batch.h"
 #include "lib/base/compare.h"
+#include "lib/base/hash.h"
 #include <stdlib.h>
 
 #define THREADS 8
@@ -14,14 +15,32 @@ GArray *object_batch_new(void)
     return g_array_new(FALSE, FALSE, sizeof(struct object_name));
 }
 
-void object_ids_sort(GArray *ids)
+static uint64_t hash_of(const struct object_name *name)
 {
-    g_array_sort(ids, compare_uint64s);
+    return hash_string(HASH_INIT, object_text_of(name).text);
 }
 
-bool object_ids_contain(const GArray *ids, uint64_t id)
+void object_listing_add(GArray *listing, const struct object_name *name)
 {
-    return ids->len > 0 && bsearch(&id, ids->data, ids->len, sizeof id, compare_uint64s) != NULL;
+    uint64_t hash = hash_of(name);
+    g_array_append_val(listing, hash);
+}
+
+void object_listing_sort(GArray *listing)
+{
+    g_array_sort(listing, compare_uint64s);
+}
+
+static bool has_hash(const GArray *listing, uint64_t hash)
+{
+    return listing->len > 0 &&
+           bsearch(&hash, listing->data, listing->len, sizeof hash, compare_uint64s) != NULL;
+}
+
+bool object_listing_has(const GArray *listing, const struct object_name *name)
+{
+    const struct object_name bundle = object_bundle_name(name->id);
+    return has_hash(listing, hash_of(name)) || has_hash(listing, hash_of(&bundle));
 }
 
 static void run_task(void *name, void *data)

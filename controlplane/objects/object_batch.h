@@ -11,9 +11,11 @@
 /* An empty array of struct object_name. */
 GArray *object_batch_new(void);
 
-/* An array of uint64_t stands for a listing, because ids are unique. Sort it before a search. */
-void object_ids_sort(GArray *ids);
-bool object_ids_contain(const GArray *ids, uint64_t id);
+/* An array of uint64_t stands for a listing, by the hashes of its names. Sort it before a search. */
+void object_listing_add(GArray *listing, const struct object_name *name);
+void object_listing_sort(GArray *listing);
+/* Whether it has the object, or its bundle. */
+bool object_listing_has(const GArray *listing, const struct object_name *name);
 
 typedef void object_task(const struct object_name *name, void *data);
 /* Calls `task` for each name in other threads, and returns when all calls have. */

@@ -1,9 +1,13 @@
 #include "controlplane/objects/object_collection.h"
 #include "controlplane/objects/object_batch.h"
+#include "controlplane/objects/object_bundle.h"
+#include "controlplane/objects/object_merges.h"
 #include "controlplane/objects/object_references.h"
 #include "lib/base/clock.h"
+#include "lib/base/error.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 
 #define DELAY_MS 5000 /* in which a reader can open the objects of the version that it has seen */
@@ -11,14 +15,25 @@
 #define PASS_DOOMED_MAX 10000 /* a pass pauses while so many are waiting */
 #define STEP_MS 1000          /* of deleting */
 #define ORPHANS_MS 60000      /* between two passes that failed uploads cause */
+#define BUNDLE_MS (MERGE_DELAY_MS + 60000) /* by then, merges have released most of its objects */
 
 struct doomed {
     struct object_name name;
     uint64_t due_ms;
 };
 
+/* A bundle that may have objects which are not needed. */
+struct bundle {
+    uint64_t id;
+    uint64_t unpack_ms; /* from then on, the others do not keep it */
+    bool is_committed;  /* an object of it has been released, so none will be committed later */
+    bool is_due;        /* it is in `due_bundles` */
+};
+
 struct place {
-    GQueue doomed; /* by due time */
+    GQueue doomed;       /* by due time */
+    GHashTable *bundles; /* id → struct bundle */
+    GQueue due_bundles;  /* those to examine */
     bool is_in_pass;
     char *cursor;
 };
@@ -30,6 +45,7 @@ struct object_collection {
     bool used_disks;        /* at the last step */
     uint64_t since_index;   /* likewise */
     uint64_t orphans_ms;    /* failed uploads cause no pass before then */
+    uint64_t sweep_index, bundles_ms; /* when all bundles were last made due */
     bool has_undecided;     /* a pass has found such objects since since_index was last raised */
     bool should_advance;    /* since_index, because a pass has begun */
     atomic_bool has_failed; /* to delete from the bucket, in this step */
@@ -54,20 +70,26 @@ struct object_collection *object_collection_new(struct object_store *store)
 {
     struct object_collection *collection = g_new0(struct object_collection, 1);
     collection->store = store;
+    EACH_IN (struct place, place, collection->places, OBJECT_PLACES)
+        place->bundles = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, g_free);
     return collection;
 }
 
 static void place_clear(struct place *place)
 {
     g_queue_clear_full(&place->doomed, g_free);
+    g_queue_clear(&place->due_bundles);
+    g_hash_table_remove_all(place->bundles);
     g_clear_pointer(&place->cursor, g_free);
     place->is_in_pass = false;
 }
 
 void object_collection_free(struct object_collection *collection)
 {
-    EACH_IN (struct place, place, collection->places, OBJECT_PLACES)
+    EACH_IN (struct place, place, collection->places, OBJECT_PLACES) {
         place_clear(place);
+        g_hash_table_unref(place->bundles);
+    }
     g_free(collection);
 }
 
@@ -104,6 +126,39 @@ static void doom(struct object_collection *collection, enum object_place place,
     if (queue->length < DOOMED_MAX) g_queue_push_tail(queue, g_memdup2(&doomed, sizeof doomed));
 }
 
+static void make_due(struct place *place, struct bundle *bundle)
+{
+    if (!bundle->is_due) g_queue_push_tail(&place->due_bundles, bundle);
+    bundle->is_due = true;
+}
+
+static void suspect_bundle(struct place *place, uint64_t id, bool is_committed)
+{
+    struct bundle *bundle = g_hash_table_lookup(place->bundles, &id);
+    if (bundle == NULL) {
+        bundle = g_new(struct bundle, 1);
+        *bundle = (struct bundle){.id = id, .unpack_ms = clock_boot_ms() + BUNDLE_MS};
+        g_hash_table_insert(place->bundles, &bundle->id, bundle);
+    }
+    bundle->is_committed |= is_committed;
+    make_due(place, bundle);
+}
+
+/* An object of erased files may have been released long before, so any bundle may have one. */
+static void follow_erasures(struct object_collection *collection)
+{
+    struct shared_state *shared = collection->store->plane->state;
+    uint64_t now_ms = clock_boot_ms(), sweep_index = state_sweep_index(shared_state_read(shared));
+    shared_state_done(shared);
+    bool has_erased = sweep_index != collection->sweep_index;
+    if (now_ms < collection->bundles_ms + (has_erased ? DELAY_MS : ORPHANS_MS)) return;
+    collection->sweep_index = sweep_index;
+    collection->bundles_ms = now_ms;
+    EACH_IN (struct place, place, collection->places, OBJECT_PLACES)
+        EACH_HASH_VALUE (struct bundle, bundle, place->bundles)
+            if (has_erased || now_ms >= bundle->unpack_ms) make_due(place, bundle);
+}
+
 /* A pass that fails is given up until the next one. */
 static void continue_pass(struct object_collection *collection, enum object_place which)
 {
@@ -119,6 +174,10 @@ static void continue_pass(struct object_collection *collection, enum object_plac
     }
     place->is_in_pass = place->cursor != NULL;
     EACH_ELEMENT (const struct object_name, name, names) {
+        if (object_is_bundle(name)) {
+            suspect_bundle(place, name->id, false);
+            continue;
+        }
         enum object_fate fate = fate_of(collection, name, which, false);
         if (fate == FATE_DELETE) doom(collection, which, name);
         collection->has_undecided |= fate == FATE_UNDECIDED;
@@ -186,8 +245,10 @@ static GArray *take_due(struct object_collection *collection, enum object_place 
     while (names->len < OBJECT_BATCH_NAMES && queue->length > 0) {
         if (((const struct doomed *)g_queue_peek_head(queue))->due_ms > now_ms) break;
         g_autofree struct doomed *doomed = g_queue_pop_head(queue);
-        if (fate_of(collection, &doomed->name, place, true) == FATE_DELETE)
-            g_array_append_val(names, doomed->name);
+        if (fate_of(collection, &doomed->name, place, true) != FATE_DELETE) continue;
+        g_array_append_val(names, doomed->name);
+        if ((doomed->name.id & OBJECT_BUNDLED) != 0)
+            suspect_bundle(&collection->places[place], doomed->name.id, true);
     }
     return names;
 }
@@ -209,12 +270,96 @@ static void delete_due(struct object_collection *collection, enum object_place p
     }
 }
 
+/* ------------------------------------------------------------------ bundles */
+
+/* The leader usually has a bucket's bundle on its disk too. */
+static struct object_file *open_bundle(const struct object_collection *collection,
+                                       enum object_place place, uint64_t id, GError **error)
+{
+    const struct object_name name = object_bundle_name(id);
+    struct object_file *file =
+        object_disk_read(collection->store->disk, &name, place == PLACE_DISK ? error : NULL);
+    if (file != NULL || place == PLACE_DISK) return file;
+    return store_get_bundle(collection->store, collection->view, collection->view->bucket, id, error);
+}
+
+/* A good copy is stored, wherever it is found. */
+static bool unpack(const struct object_collection *collection, enum object_place place,
+                   const struct object_name *name)
+{
+    struct object_store *store = collection->store;
+    struct object *object = store_find(store, collection->view, name, true, NULL);
+    if (object == NULL) return false;
+    g_autoptr(object_file_scope) file = NULL;
+    bool is_stored = false;
+    if (place == PLACE_BUCKET) is_stored = bucket_put(collection->view->bucket, name, object->file, NULL);
+    else if ((file = object_store_create_file(store, NULL)) != NULL)
+        is_stored = object_file_copy(file, object->file, 0, object->file->size, NULL) &&
+                    object_disk_keep(store->disk, file, name, NULL);
+    object_close(object);
+    return is_stored;
+}
+
+static bool is_erased(const struct object_collection *collection, const struct object_name *name)
+{
+    struct shared_state *shared = collection->store->plane->state;
+    struct files_owner owner;
+    bool exists = state_find_files(shared_state_read(shared), name->child, name->files_id, &owner);
+    shared_state_done(shared);
+    return !exists;
+}
+
+/* Returns whether the bundle can be forgotten. */
+static bool examine_bundle(struct object_collection *collection, enum object_place place,
+                           const struct bundle *bundle)
+{
+    g_autoptr(GError) error = NULL;
+    g_autoptr(GArray) names = object_batch_new(), needed = object_batch_new();
+    g_autoptr(object_file_scope) file = open_bundle(collection, place, bundle->id, &error);
+    /* Nobody knows what a damaged one has, so it stays. Its objects are repaired one by one. */
+    if (file == NULL || !object_bundle_list(file, names, &error))
+        return error_is(error, ERROR_NOT_FOUND) || error_is(error, ERROR_DAMAGED);
+    /* On the disk of a leader that uses a bucket, it only saves downloads. */
+    bool is_cached = place == PLACE_DISK && !collection->view->uses_disks;
+    bool must_go = clock_boot_ms() >= bundle->unpack_ms;
+    EACH_ELEMENT (const struct object_name, name, names) {
+        enum object_fate fate = fate_of(collection, name, place, bundle->is_committed);
+        collection->has_undecided |= fate == FATE_UNDECIDED;
+        if (fate == FATE_UNDECIDED) return true;
+        if (fate == FATE_KEEP || (is_cached && !must_go && store_is_referenced(collection->store, name)))
+            g_array_append_val(needed, *name);
+        else must_go |= is_erased(collection, name);
+    }
+    if (needed->len == names->len) return !is_cached;
+    if (needed->len > 0 && !must_go) return false;
+    EACH_ELEMENT (const struct object_name, name, needed)
+        if (fate_of(collection, name, place, true) == FATE_KEEP && !unpack(collection, place, name))
+            return false;
+    const struct object_name name = object_bundle_name(bundle->id);
+    if (place == PLACE_DISK) object_disk_delete(collection->store->disk, &name);
+    else delete_from_bucket(&name, collection);
+    return !collection->has_failed;
+}
+
+static void examine_bundles(struct object_collection *collection, enum object_place which)
+{
+    struct place *place = &collection->places[which];
+    uint64_t end_ms = clock_boot_ms() + STEP_MS;
+    while (place->due_bundles.length > 0 && !collection->has_failed && clock_boot_ms() < end_ms &&
+           !is_held(collection->store)) {
+        struct bundle *bundle = g_queue_pop_head(&place->due_bundles);
+        bundle->is_due = false;
+        if (examine_bundle(collection, which, bundle)) g_hash_table_remove(place->bundles, &bundle->id);
+    }
+}
+
 void object_collection_step(struct object_collection *collection, const struct store_view *view,
                             const GArray *released)
 {
     bool tends_bucket = view->bucket != NULL && view->status.leads;
     collection->view = view;
     follow_orphans(collection);
+    follow_erasures(collection);
     if (!tends_bucket) place_clear(&collection->places[PLACE_BUCKET]);
     if (collection->used_disks && !view->uses_disks) {
         place_clear(&collection->places[PLACE_DISK]);
@@ -222,7 +367,7 @@ void object_collection_step(struct object_collection *collection, const struct s
     }
     collection->used_disks = view->uses_disks;
     EACH_ELEMENT (const struct object_name, name, released) {
-        if (view->uses_disks) doom(collection, PLACE_DISK, name);
+        if (view->uses_disks || (name->id & OBJECT_BUNDLED) != 0) doom(collection, PLACE_DISK, name);
         if (tends_bucket) doom(collection, PLACE_BUCKET, name);
     }
     if (collection->should_advance) advance_since_index(collection);
@@ -230,5 +375,6 @@ void object_collection_step(struct object_collection *collection, const struct s
     for (enum object_place place = 0; place < OBJECT_PLACES; place++) {
         continue_pass(collection, place);
         delete_due(collection, place);
+        examine_bundles(collection, place);
     }
 }

@@ -1,6 +1,8 @@
 /* object_collection.h — deletes the objects that no version refers to: each server from its disk,
  * and the leader from the bucket. Released objects go after a few seconds, and a slow pass over the
- * store finds all others. raft_fsm/store/object_settings.h explains why that is safe. The upkeep's
+ * store finds all others. A bundle goes when its last object does. If that takes long, or
+ * one of them belongs to files that were erased, the others are first stored under their own names.
+ * raft_fsm/store/object_settings.h explains why that is safe. The upkeep's
  * thread only; the functions block, except for the first. */
 #ifndef BROOD_OBJECTS_OBJECT_COLLECTION_H
 #define BROOD_OBJECTS_OBJECT_COLLECTION_H

@@ -1,7 +1,9 @@
 #include "controlplane/objects/object_disk.h"
+#include "controlplane/objects/object_bundle.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/disk_space.h"
+#include "lib/base/files/memory_file.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/hash.h"
 #include <dirent.h>
@@ -33,10 +35,17 @@ void object_file_close(struct object_file *file)
     g_free(file);
 }
 
+struct object_file *object_file_new_in_memory(GError **error)
+{
+    const struct object_file file = {.descriptor = memory_file_open("object", "", 0)};
+    if (file.descriptor >= 0) return g_memdup2(&file, sizeof file);
+    error_set(error, ERROR_FAILED, "cannot create a file in memory: %s", g_strerror(errno));
+    return NULL;
+}
+
 bool object_file_append(struct object_file *file, const void *bytes, size_t size, GError **error)
 {
-    g_assert(file->temporary_path != NULL);
-    if (!disk_has_space(file->descriptor, size + file->reserve_bytes))
+    if (file->temporary_path != NULL && !disk_has_space(file->descriptor, size + file->reserve_bytes))
         return error_set(error, ERROR_NO_SPACE, "the server's disk is full");
     if (!new_file_write_all(file->descriptor, bytes, size))
         return error_set(error, error_code_from_errno(errno),
@@ -45,6 +54,19 @@ bool object_file_append(struct object_file *file, const void *bytes, size_t size
     file->size += size;
     if (before / WRITE_BEHIND_BYTES != file->size / WRITE_BEHIND_BYTES)
         sync_file_range(file->descriptor, 0, 0, SYNC_FILE_RANGE_WRITE);
+    return true;
+}
+
+bool object_file_copy(struct object_file *file, const struct object_file *from, uint64_t offset,
+                      uint64_t size, GError **error)
+{
+    uint8_t bytes[64 * 1024];
+    for (uint64_t done = 0; done < size; done += sizeof bytes) {
+        size_t part = (size_t)MIN(sizeof bytes, size - done);
+        if (pread(from->descriptor, bytes, part, (off_t)(offset + done)) != (ssize_t)part)
+            return error_set(error, ERROR_DAMAGED, "it is truncated, or cannot be read");
+        if (!object_file_append(file, bytes, part, error)) return false;
+    }
     return true;
 }
 
@@ -145,8 +167,8 @@ bool object_disk_keep(struct object_disk *disk, struct object_file *file,
     return new_file_sync_folder(shard, error);
 }
 
-struct object_file *object_disk_read(struct object_disk *disk, const struct object_name *name,
-                                     GError **error)
+static struct object_file *open_named(struct object_disk *disk, const struct object_name *name,
+                                      GError **error)
 {
     g_autofree char *path = path_of(disk, name);
     struct stat status;
@@ -161,10 +183,31 @@ struct object_file *object_disk_read(struct object_disk *disk, const struct obje
     return file;
 }
 
-bool object_disk_has(struct object_disk *disk, const struct object_name *name)
+static bool has_named(struct object_disk *disk, const struct object_name *name)
 {
     g_autofree char *path = path_of(disk, name);
     return access(path, F_OK) == 0;
+}
+
+/* A bundle is deleted only after the objects that are still needed have got files of their own. */
+struct object_file *object_disk_read(struct object_disk *disk, const struct object_name *name,
+                                     GError **error)
+{
+    const struct object_name bundle_name = object_bundle_name(name->id);
+    if ((name->id & OBJECT_BUNDLED) == 0 || object_is_bundle(name) || has_named(disk, name))
+        return open_named(disk, name, error);
+    g_autoptr(object_file_scope) bundle = open_named(disk, &bundle_name, NULL);
+    if (bundle == NULL) return open_named(disk, name, error);
+    g_autoptr(object_file_scope) file = object_file_new_in_memory(error);
+    if (file == NULL || !object_bundle_extract(bundle, name, file, error)) return NULL;
+    return g_steal_pointer(&file);
+}
+
+bool object_disk_has(struct object_disk *disk, const struct object_name *name)
+{
+    const struct object_name bundle_name = object_bundle_name(name->id);
+    return ((name->id & OBJECT_BUNDLED) != 0 && has_named(disk, &bundle_name)) ||
+           has_named(disk, name);
 }
 
 void object_disk_delete(struct object_disk *disk, const struct object_name *name)

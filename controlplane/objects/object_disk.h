@@ -19,8 +19,13 @@ struct object_file {
 void object_file_close(struct object_file *file);
 typedef struct object_file object_file_scope;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(object_file_scope, object_file_close)
+/* Creates a file in memory, which cannot be kept. NULL with an error. */
+struct object_file *object_file_new_in_memory(GError **error);
 /* Appends to a temporary file. ERROR_NO_SPACE if that would use the reserve. */
 bool object_file_append(struct object_file *file, const void *bytes, size_t size, GError **error);
+/* The same for a part of another file. ERROR_DAMAGED if that cannot be read. */
+bool object_file_copy(struct object_file *file, const struct object_file *from, uint64_t offset,
+                      uint64_t size, GError **error);
 
 /* The subdirectory of `folder` that the object belongs in, for g_free. */
 char *object_disk_subdirectory(const char *folder, const struct object_name *name);
@@ -37,7 +42,8 @@ struct object_file *object_disk_create(struct object_disk *disk, uint64_t reserv
 /* Stores a temporary file durably under the name, in place of any other copy. It stays open. */
 bool object_disk_keep(struct object_disk *disk, struct object_file *file,
                       const struct object_name *name, GError **error);
-/* Opens an object, which stays readable if it is deleted. NULL with ERROR_NOT_FOUND or another. */
+/* Opens an object, which stays readable if it is deleted. NULL with ERROR_NOT_FOUND or another. This
+ * function and the next also look in the object's bundle. */
 struct object_file *object_disk_read(struct object_disk *disk, const struct object_name *name,
                                      GError **error);
 bool object_disk_has(struct object_disk *disk, const struct object_name *name);

@@ -6,6 +6,7 @@
 
 #define FILES_ID_DIGITS 10 /* it is an index */
 #define ID_DIGITS 16
+#define BUNDLE_OWNER "bundle"
 G_STATIC_ASSERT(FILE_NAME_SIZE + 1 + FILES_ID_DIGITS + 1 + ID_DIGITS <= sizeof(struct object_text));
 
 struct object_name object_name_of(const char *child, uint64_t files_id, uint64_t id)
@@ -13,6 +14,16 @@ struct object_name object_name_of(const char *child, uint64_t files_id, uint64_t
     struct object_name name = {.files_id = files_id, .id = id};
     g_strlcpy(name.child, child, sizeof name.child);
     return name;
+}
+
+struct object_name object_bundle_name(uint64_t id)
+{
+    return object_name_of(BUNDLE_OWNER, 0, id);
+}
+
+bool object_is_bundle(const struct object_name *name)
+{
+    return name->files_id == 0 && g_str_equal(name->child, BUNDLE_OWNER);
 }
 
 struct object_text object_text_of(const struct object_name *name)

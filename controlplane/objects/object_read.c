@@ -1,5 +1,6 @@
 /* object_read.c — looks for a good copy of an object in each place that may have one. A copy is
  * verified as a whole before any of it is used, so that the next place can be tried instead. */
+#include "controlplane/objects/object_bundle.h"
 #include "controlplane/objects/object_store_internal.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
@@ -84,12 +85,45 @@ static struct object *try_peer(struct search *search, const struct store_server 
     return examine(search, place, file, error);
 }
 
+/* The leader keeps it on its disk, because the merges of the other children will need it too. */
+struct object_file *store_get_bundle(struct object_store *store, const struct store_view *view,
+                                     const struct bucket *bucket, uint64_t id, GError **error)
+{
+    const struct object_name name = object_bundle_name(id);
+    g_autoptr(object_file_scope) bundle = object_store_create_file(store, error);
+    if (bundle == NULL || !bucket_get(bucket, &name, 0, bundle, error)) return NULL;
+    g_autoptr(GArray) names = g_array_new(FALSE, FALSE, sizeof name);
+    if (!object_bundle_list(bundle, names, error)) return NULL;
+    if (view->status.leads && !object_disk_has(store->disk, &name))
+        object_disk_keep(store->disk, bundle, &name, NULL);
+    return g_steal_pointer(&bundle);
+}
+
+/* In the order of object_disk_read. */
+static bool get_from_bucket(const struct search *search, const struct bucket *bucket,
+                            struct object_file *file, GError **error)
+{
+    const struct object_name *name = search->name;
+    uint64_t first_bytes = search->wants_content ? 0 : OBJECT_HEAD_BYTES_MAX;
+    g_autoptr(GError) failure = NULL;
+    if (bucket_get(bucket, name, first_bytes, file, &failure)) return true;
+    if (error_is(failure, ERROR_NOT_FOUND) && (name->id & OBJECT_BUNDLED) != 0) {
+        g_clear_error(&failure);
+        g_autoptr(object_file_scope) bundle =
+            store_get_bundle(search->store, search->view, bucket, name->id, &failure);
+        if (bundle != NULL) return object_bundle_extract(bundle, name, file, error);
+        if (error_is(failure, ERROR_NOT_FOUND))
+            return bucket_get(bucket, name, first_bytes, file, error);
+    }
+    g_propagate_error(error, g_steal_pointer(&failure));
+    return false;
+}
+
 static struct object *try_bucket(struct search *search, const struct bucket *bucket)
 {
     GError *error = NULL;
-    uint64_t first_bytes = search->wants_content ? 0 : OBJECT_HEAD_BYTES_MAX;
     struct object_file *file = object_store_create_file(search->store, &error);
-    if (file != NULL) bucket_get(bucket, search->name, first_bytes, file, &error);
+    if (file != NULL) get_from_bucket(search, bucket, file, &error);
     if (error_is(error, ERROR_AGAIN)) search->store->suspects_bucket = true;
     return examine(search, "the bucket", file, error);
 }
@@ -177,8 +211,8 @@ static void tell_leader(struct object_store *store, const struct store_view *vie
 }
 
 /* If this fails, the next attempt repeats it. */
-static void report_loss(struct object_store *store, const struct store_view *view,
-                        struct object_name name)
+void store_report_loss(struct object_store *store, const struct store_view *view,
+                       struct object_name name)
 {
     Brood__MissingObjects lost = BROOD__MISSING_OBJECTS__INIT;
     lost.name = name.child;
@@ -206,7 +240,7 @@ void store_record_attempt(struct object_store *store, const struct store_view *v
                           const struct object_name *name, const GError *error)
 {
     object_troubles_record(store->troubles, name, error, clock_boot_ms());
-    if (is_loss(error) && view->is_reviewed) report_loss(store, view, *name);
+    if (is_loss(error) && view->is_reviewed) store_report_loss(store, view, *name);
 }
 
 /* ------------------------------------------------------------------ readers */

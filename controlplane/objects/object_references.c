@@ -13,11 +13,10 @@ void object_references_list(const struct state *state, char **cursor, GArray *na
 {
     g_autoptr(GPtrArray) page = state_files_page(state, cursor, PAGE_CHILDREN);
     EACH_POINTER (const struct named_files, owner, page) {
-        uint64_t ids[2 * SAVED_FILES_MAX];
-        size_t count = saved_files_objects(owner->files, ids);
-        EACH_IN (const uint64_t, id, ids, count) {
+        g_autoptr(GArray) links = saved_files_links(owner->files);
+        EACH_ELEMENT (const Brood__ChainLink, link, links) {
             struct object_name name =
-                object_name_of(owner->name, saved_files_id(owner->files), *id);
+                object_name_of(owner->name, saved_files_id(owner->files), link->object_id);
             g_array_append_val(names, name);
         }
     }

@@ -27,7 +27,7 @@ struct object_repair {
     unsigned share; /* of the files that the current walk verifies */
     /* A walk over a bucket to which nothing is being moved begins with its listing. */
     struct {
-        GArray *ids;                 /* NULL: it has not begun; sorted once it has ended */
+        GArray *names;               /* NULL: it has not begun; sorted once it has ended */
         char *cursor;                /* NULL: it has ended */
         uint64_t index, since_index; /* of the state when it began */
     } listing;
@@ -46,7 +46,7 @@ static void set_walk(struct object_repair *repair, enum walk walk)
     repair->walk = walk;
     g_clear_pointer(&repair->cursor, g_free);
     g_clear_pointer(&repair->listing.cursor, g_free);
-    g_clear_pointer(&repair->listing.ids, g_array_unref);
+    g_clear_pointer(&repair->listing.names, g_array_unref);
 }
 
 void object_repair_free(struct object_repair *repair)
@@ -71,14 +71,14 @@ static bool uses_listing(const struct object_repair *repair)
 
 static bool is_listing(const struct object_repair *repair)
 {
-    return uses_listing(repair) && (repair->listing.ids == NULL || repair->listing.cursor != NULL);
+    return uses_listing(repair) && (repair->listing.names == NULL || repair->listing.cursor != NULL);
 }
 
 /* After a failure, the walk is given up until the next pass. */
 static void list_page(struct object_repair *repair)
 {
-    if (repair->listing.ids == NULL) {
-        repair->listing.ids = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    if (repair->listing.names == NULL) {
+        repair->listing.names = g_array_new(FALSE, FALSE, sizeof(uint64_t));
         repair->listing.index = repair->view->index;
         repair->listing.since_index = repair->view->settings->since_index;
     }
@@ -90,19 +90,19 @@ static void list_page(struct object_repair *repair)
     }
     EACH_ELEMENT (const struct object_name, name, names) {
         uint64_t index = name->id >> OBJECT_INDEX_SHIFT;
-        g_array_append_val(repair->listing.ids, name->id);
+        object_listing_add(repair->listing.names, name);
         /* An earlier leader's last uploads are read back only once since_index has passed them. */
         if (index >= repair->listing.since_index && index < repair->listing.index)
             repair->store->has_uploaded = true;
     }
-    if (repair->listing.cursor == NULL) object_ids_sort(repair->listing.ids);
+    if (repair->listing.cursor == NULL) object_listing_sort(repair->listing.names);
 }
 
 /* An upload that was in progress may be absent too, so the object is then looked for. */
 static bool is_unlisted(const struct object_repair *repair, const struct object_name *name)
 {
     if (name->id >> OBJECT_INDEX_SHIFT >= repair->listing.index) return false;
-    return !object_ids_contain(repair->listing.ids, name->id);
+    return !object_listing_has(repair->listing.names, name);
 }
 
 /* ------------------------------------------------------------------ one object */

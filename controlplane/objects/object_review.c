@@ -1,5 +1,6 @@
 #include "controlplane/objects/object_review.h"
 #include "controlplane/objects/object_batch.h"
+#include "controlplane/objects/object_bundle.h"
 #include "lib/base/compare.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
@@ -14,8 +15,8 @@ struct review {
     struct object_store *store;
     struct store_view view; /* a shallow copy */
     struct era era;
-    GArray *present;    /* the ids of all objects, which are unique; sorted after the listing */
-    GArray *candidates; /* struct object_name that may complete a version that the state lacks */
+    GArray *present;    /* a listing of all objects, without the bundles themselves */
+    GArray *candidates; /* struct object_name that may be links which the state lacks */
     Brood__ReviewFiles *batch;
     size_t batch_bytes;
 };
@@ -63,10 +64,25 @@ static bool is_candidate(const struct state *state, const struct object_name *na
     struct files_owner owner;
     if (!state_find_files(state, name->child, name->files_id, &owner))
         return state_files_may_be_lost(state, name->files_id);
-    uint64_t ids[2 * SAVED_FILES_MAX];
-    size_t count = saved_files_objects(owner.files, ids);
-    for (size_t i = 0; i < count; i++)
-        if (ids[i] >= name->id) return false;
+    return !saved_files_has_object(owner.files, name->id);
+}
+
+/* Replaces each bundle with its objects. Those of one that is damaged or gone are missing. */
+static bool open_bundles(struct review *review, const struct bucket *bucket, GArray *names,
+                         GError **error)
+{
+    for (guint i = names->len; i > 0; i--) {
+        const struct object_name name = g_array_index(names, struct object_name, i - 1);
+        if (!object_is_bundle(&name)) continue;
+        g_array_remove_index_fast(names, i - 1);
+        g_autoptr(GError) failure = NULL;
+        g_autoptr(object_file_scope) file =
+            bucket != NULL ? store_get_bundle(review->store, &review->view, bucket, name.id, &failure)
+                           : object_disk_read(review->store->disk, &name, &failure);
+        if (file != NULL && object_bundle_list(file, names, &failure)) continue;
+        if (!error_is(failure, ERROR_NOT_FOUND) && !error_is(failure, ERROR_DAMAGED))
+            return error_set(error, ERROR_AGAIN, "%s", failure->message);
+    }
     return true;
 }
 
@@ -79,9 +95,10 @@ static bool list_place(struct review *review, const struct bucket *bucket, GErro
         g_autoptr(GArray) names = object_batch_new();
         if (bucket == NULL && !object_disk_list(store->disk, &cursor, names, error)) return false;
         if (bucket != NULL && !bucket_list(bucket, &cursor, names, error)) return false;
+        if (!open_bundles(review, bucket, names, error)) return false;
         const struct state *state = shared_state_read(store->plane->state);
         EACH_ELEMENT (const struct object_name, name, names) {
-            g_array_append_val(review->present, name->id);
+            object_listing_add(review->present, name);
             if (is_candidate(state, name)) g_array_append_val(review->candidates, *name);
         }
         shared_state_done(store->plane->state);
@@ -100,9 +117,20 @@ static bool list_all(struct review *review, GError **error)
         g_warning("recovering without the previous store: %s", failure->message);
         view->previous = NULL;
     }
-    object_ids_sort(review->present);
+    object_listing_sort(review->present);
     g_array_sort(review->candidates, compare_names);
     return true;
+}
+
+/* The leader may be a server that has joined since the recovery, and still lacks objects. */
+static bool is_missing(const struct review *review, const struct object_name *name, GError **error)
+{
+    if (object_listing_has(review->present, name)) return false;
+    if (review->view.peer_count == 0 || !review->view.uses_disks) return true;
+    struct object *object = store_find(review->store, &review->view, name, false, error);
+    bool is_absent = object == NULL;
+    object_close(object);
+    return is_absent;
 }
 
 /* ------------------------------------------------------------------ newer versions */
@@ -111,7 +139,7 @@ static bool list_all(struct review *review, GError **error)
 struct group {
     const struct object_name *names; /* oldest first */
     size_t count;
-    GPtrArray *copies; /* Brood__FilesCopy for each version to adopt, newest first */
+    GPtrArray *copies; /* Brood__FilesCopy for each version to adopt or to repair, newest first */
     GError *error;
 };
 
@@ -127,50 +155,150 @@ static bool is_of_own_history(const struct review *review, const Brood__ObjectHe
     return !header->may_be_rehearsal || header->era_id == review->era.files_era_id;
 }
 
-static bool has_base(const struct review *review, const struct object_name *name,
-                     const Brood__FilesVersion *version, bool verifies, GError **error)
+/* A link that exists in the store. */
+struct option {
+    Brood__ChainLink link;
+    Brood__FilesCopy *copy; /* its header; NULL if the state has the link */
+    bool is_verified;
+};
+
+static void option_clear(void *data)
 {
-    if (!version->has_difference_id) return true;
-    if (!verifies) return object_ids_contain(review->present, version->base_id);
-    const struct object_name base_name =
-        object_name_of(name->child, name->files_id, version->base_id);
-    struct object *base = store_find(review->store, &review->view, &base_name, true, error);
-    bool is_intact = base != NULL;
-    object_close(base);
-    return is_intact;
+    message_free(((struct option *)data)->copy);
 }
 
-/* Returns the description of the version that the object completes, for message_free; or NULL. A
- * bucket may acknowledge an object before it is durable, so the newest version is read in full. */
-static Brood__FilesCopy *read_version(const struct review *review, const struct object_name *name,
-                                      const Brood__FilesCopy *newer, GError **error)
+/* By content. Of those with the same, the one that the state has comes first, and then the latest.
+ */
+static int compare_options(const void *a, const void *b)
 {
-    struct object *object = store_find(review->store, &review->view, name, newer == NULL, error);
-    if (object == NULL) return NULL;
-    const Brood__ObjectHeader *header = object_reader_header(object->reader);
-    const Brood__FilesVersion *version = header->copy->version;
-    /* An upload that was never committed has the number of the next one. */
-    bool is_wanted = is_of_own_history(review, header) &&
-                     (newer == NULL || version->number < newer->version->number);
-    if (is_wanted) is_wanted = has_base(review, name, version, newer == NULL, error);
-    Brood__FilesCopy *copy = is_wanted ? message_copy(&header->copy->base) : NULL;
-    object_close(object);
-    return copy;
+    const struct option *one = a, *other = b;
+    if (one->link.content_id != other->link.content_id)
+        return compare_unsigned(one->link.content_id, other->link.content_id);
+    return (one->copy != NULL) - (other->copy != NULL)
+               ?: compare_unsigned(other->link.object_id, one->link.object_id);
+}
+
+static bool list_options(const struct review *review, const struct group *group,
+                         const struct saved_files *known, GArray *options, GError **error)
+{
+    g_autoptr(GArray) links = saved_files_links(known);
+    EACH_ELEMENT (const Brood__ChainLink, link, links) {
+        const struct object_name name =
+            object_name_of(group->names->child, group->names->files_id, link->object_id);
+        if (!is_missing(review, &name, error))
+            g_array_append_vals(options, &(struct option){*link, NULL, true}, 1);
+        if (*error != NULL) return false;
+    }
+    EACH_IN (const struct object_name, name, group->names, group->count) {
+        struct object *object = store_find(review->store, &review->view, name, false, error);
+        if (*error != NULL) return false;
+        const Brood__ObjectHeader *header = object != NULL ? object_reader_header(object->reader) : NULL;
+        if (header != NULL && header->copy->n_links == 1 && is_of_own_history(review, header)) {
+            struct option option = {*header->copy->links[0], message_copy(&header->copy->base), false};
+            option.link.base.n_unknown_fields = 0;
+            g_array_append_val(options, option);
+        }
+        object_close(object);
+    }
+    g_array_sort(options, compare_options);
+    return true;
+}
+
+/* Returns content id → the struct option to use, for each content that has a complete chain. Sets
+ * `*newest` to the last of them, or to NULL. */
+static GHashTable *choose_links(const GArray *options, struct option **newest)
+{
+    GHashTable *chosen = g_hash_table_new(g_int64_hash, g_int64_equal);
+    *newest = NULL;
+    EACH_ELEMENT (struct option, option, options) {
+        if (g_hash_table_contains(chosen, &option->link.content_id)) continue;
+        if (option->link.parent_id != 0 && !g_hash_table_contains(chosen, &option->link.parent_id))
+            continue;
+        g_hash_table_insert(chosen, &option->link.content_id, *newest = option);
+    }
+    return chosen;
+}
+
+#define EACH_IN_CHAIN(item, top, chosen)                                                           \
+    for (struct option *item = (top); item != NULL;                                                \
+         item = g_hash_table_lookup(chosen, &item->link.parent_id))
+
+/* A bucket may acknowledge an object before it is durable, so the newest version is read in full.
+ * Returns the same as choose_links, or NULL with an error. */
+static GHashTable *choose_intact_links(const struct review *review, struct object_name name,
+                                       GArray *options, GError **error)
+{
+    for (;;) {
+        struct option *newest, *damaged = NULL;
+        g_autoptr(GHashTable) chosen = choose_links(options, &newest);
+        EACH_IN_CHAIN (option, newest, chosen) {
+            if (option->is_verified) continue;
+            name.id = option->link.object_id;
+            struct object *object = store_find(review->store, &review->view, &name, true, error);
+            if (*error != NULL) return NULL;
+            option->is_verified = object != NULL;
+            if (object == NULL) damaged = option;
+            object_close(object);
+        }
+        if (damaged == NULL) return g_steal_pointer(&chosen);
+        g_array_remove_index(options, (guint)(damaged - (struct option *)(void *)options->data));
+    }
+}
+
+/* The claim of the version that `top` completes, with the links that the state lacks. They end at
+ * `until`, whose claim is applied just before, unless that is NULL. */
+static Brood__FilesCopy *claim_new(struct option *top, const struct option *until, GHashTable *chosen)
+{
+    Brood__FilesCopy copy = *top->copy;
+    g_autoptr(GPtrArray) links = g_ptr_array_new();
+    EACH_IN_CHAIN (option, top, chosen) {
+        if (option == until) break;
+        if (option->copy != NULL) g_ptr_array_insert(links, 0, &option->link);
+    }
+    MESSAGE_BORROW_ARRAY(&copy, links, links);
+    return message_copy(&copy.base);
+}
+
+static void add_claims(struct group *group, const struct saved_files *known, const GArray *options,
+                       GHashTable *chosen)
+{
+    g_autoptr(GPtrArray) tops = g_ptr_array_new(); /* newest first */
+    uint64_t known_number = saved_files_newest(known).number, newer_number = UINT64_MAX;
+    for (guint i = options->len; i > 0; i--) {
+        struct option *option = &g_array_index(options, struct option, i - 1);
+        if (option->copy == NULL || g_hash_table_lookup(chosen, &option->link.content_id) != option)
+            continue;
+        const Brood__FilesVersion *version = option->copy->version;
+        /* An upload that was never committed has the number of the next one. */
+        if (version->number >= newer_number) continue;
+        if (version->number <= known_number &&
+            saved_files_find(known, version->number).content_id != version->content_id)
+            continue;
+        newer_number = version->number;
+        g_ptr_array_add(tops, option);
+    }
+    /* The newest claim does not depend on whether the others are believed. */
+    for (guint i = 0; i < tops->len; i++) {
+        const struct option *until = i > 0 && i + 1 < tops->len ? tops->pdata[i + 1] : NULL;
+        g_ptr_array_add(group->copies, claim_new(tops->pdata[i], until, chosen));
+    }
 }
 
 static void examine_group(const struct object_name *first, void *data)
 {
     struct groups *groups = data;
+    const struct review *review = groups->review;
     struct group *group = &groups->items[first - (const struct object_name *)groups->firsts->data];
-    const Brood__FilesCopy *newer = NULL;
-    for (size_t i = group->count; i > 0 && group->copies->len < LIMIT_FILES_VERSIONS; i--) {
-        Brood__FilesCopy *copy =
-            read_version(groups->review, &group->names[i - 1], newer, &group->error);
-        if (group->error != NULL) return;
-        if (copy == NULL) continue;
-        g_ptr_array_add(group->copies, copy);
-        newer = copy;
-    }
+    struct shared_state *shared = review->store->plane->state;
+    struct files_owner owner = {.files = NULL};
+    state_find_files(shared_state_read(shared), first->child, first->files_id, &owner);
+    g_autoptr(saved_files_scope) known = saved_files_ref(owner.files);
+    shared_state_done(shared);
+    g_autoptr(GArray) options = g_array_new(FALSE, FALSE, sizeof(struct option));
+    g_array_set_clear_func(options, option_clear);
+    if (!list_options(review, group, known, options, &group->error)) return;
+    g_autoptr(GHashTable) chosen = choose_intact_links(review, *first, options, &group->error);
+    if (chosen != NULL) add_claims(group, known, options, chosen);
 }
 
 /* Takes groups from the candidates at `*position`, and advances that. */
@@ -221,24 +349,14 @@ static bool adopt_versions(struct review *review, GError **error)
 
 /* ------------------------------------------------------------------ missing objects */
 
-/* The leader may be a server that has joined since the recovery, and still lacks objects. */
-static bool is_missing(const struct review *review, const struct object_name *name, GError **error)
-{
-    if (object_ids_contain(review->present, name->id)) return false;
-    if (review->view.peer_count == 0 || !review->view.uses_disks) return true;
-    struct object *object = store_find(review->store, &review->view, name, false, error);
-    bool is_absent = object == NULL;
-    object_close(object);
-    return is_absent;
-}
-
 static bool add_missing(struct review *review, const struct named_files *named, GError **error)
 {
-    uint64_t ids[2 * SAVED_FILES_MAX];
-    size_t count = saved_files_objects(named->files, ids), lacking = 0;
-    for (size_t i = 0; i < count; i++) {
+    g_autoptr(GArray) links = saved_files_links(named->files);
+    g_autofree uint64_t *ids = g_new(uint64_t, links->len);
+    size_t lacking = 0;
+    EACH_ELEMENT (const Brood__ChainLink, link, links) {
         const struct object_name name =
-            object_name_of(named->name, saved_files_id(named->files), ids[i]);
+            object_name_of(named->name, saved_files_id(named->files), link->object_id);
         g_autoptr(GError) failure = NULL;
         if (is_missing(review, &name, &failure)) ids[lacking++] = name.id;
         if (failure != NULL) return error_set(error, ERROR_AGAIN, "%s", failure->message);
@@ -247,7 +365,7 @@ static bool add_missing(struct review *review, const struct named_files *named, 
     Brood__MissingObjects *missing = message_new(&brood__missing_objects__descriptor);
     missing->name = g_strdup(named->name);
     missing->files_id = saved_files_id(named->files);
-    missing->ids = g_memdup2(ids, lacking * sizeof ids[0]);
+    missing->ids = g_steal_pointer(&ids);
     missing->n_ids = lacking;
     MESSAGE_APPEND(review->batch, missing, missing);
     return send_if_full(review, &missing->base, error);

@@ -1,6 +1,7 @@
 #include "controlplane/objects/object_store.h"
 #include "controlplane/decide/problem_list.h"
 #include "controlplane/object_secrets.h"
+#include "controlplane/objects/object_merges.h"
 #include "controlplane/objects/object_references.h"
 #include "controlplane/objects/object_store_internal.h"
 #include "controlplane/objects/object_upkeep.h"
@@ -246,11 +247,14 @@ struct object_store *object_store_open(const struct object_store_options *option
     store->http = object_http_new(options->tls);
     store->troubles = object_troubles_new();
     store->replaced = g_hash_table_new(g_str_hash, g_str_equal);
+    store->turns = g_hash_table_new(g_str_hash, g_str_equal);
+    store->sought = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_cond_init(&store->turn_ended);
     store->pushes = job_pool_open(NULL, JOB_POOL_UNLIMITED);
     store->stragglers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     g_mutex_init(&store->mutex);
     store->upkeep = object_upkeep_open(store);
+    store->merges = object_merges_open(store);
     return store;
 }
 
@@ -259,6 +263,7 @@ void object_store_close(struct object_store *store)
     store->closed = true;
     object_http_cancel(store->http);
     g_clear_pointer(&store->upkeep, object_upkeep_close);
+    g_clear_pointer(&store->merges, object_merges_close);
 }
 
 void object_store_free(struct object_store *store)
@@ -267,6 +272,8 @@ void object_store_free(struct object_store *store)
     job_pool_wait(store->pushes, JOB_POOL_FOREVER);
     job_pool_close(store->pushes);
     g_hash_table_unref(store->replaced);
+    g_hash_table_unref(store->turns);
+    g_hash_table_unref(store->sought);
     g_cond_clear(&store->turn_ended);
     object_troubles_free(store->troubles);
     object_http_free(store->http);

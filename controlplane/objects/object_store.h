@@ -18,15 +18,16 @@ struct object_store_options {
     const char *data_dir;
     uint64_t server_id;
     uint64_t pass_ms;                      /* between two passes over all objects */
+    const char *unpacker;                  /* borrowed; the path of brood-unpack */
     struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP */
     const struct secret_keys *secret_keys; /* borrowed; may be NULL */
 };
 
 struct object_store;
-/* Starts the thread that repairs, migrates and collects objects. */
+/* Starts the threads that merge, repair, migrate and collect objects. */
 struct object_store *object_store_open(const struct object_store_options *options,
                                        struct controlplane *plane);
-/* Stops that thread. Calls in other threads, and later ones, fail within a second. */
+/* Stops those threads. Calls in other threads, and later ones, fail within a second. */
 void object_store_close(struct object_store *store);
 /* Once no call is in progress. */
 void object_store_free(struct object_store *store);
@@ -35,19 +36,29 @@ void object_store_free(struct object_store *store);
 
 struct object_upload;
 /* Names a new object of the files in `copy`, which becomes its header. copy->version is the version
- * that the object completes: with a base_id it is a difference, and otherwise a base. The new id is
- * filled in. NULL with an error.
+ * that the object completes, and copy->links has only the object's link. The new id is filled in.
+ * NULL with an error.
  *
- * A save does not block, and fails while the child's files are being replaced. Any other version is
+ * A link that has a content id is a merge. A save does not block, and fails while the child's files are being replaced. Any other version is
  * a replacement: it waits until the child's other uploads have ended, and is then given its number
  * and copy epoch. */
 struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
                                          GError **error);
+/* The same for the saves of different children, whose objects are then stored together. It fails
+ * only if all of them are refused. */
+struct object_upload *object_upload_open_saves(struct object_store *store,
+                                               Brood__FilesCopy *const *copies, size_t count,
+                                               GError **error);
+/* Ends one of these objects, and begins the next. */
+bool object_upload_next(struct object_upload *upload, GError **error);
+/* Why the save at this position must not be committed now, or NULL. Borrowed. It is final once the
+ * upload is finished. */
+const char *object_upload_refusal(const struct object_upload *upload, size_t position);
 uint64_t object_upload_id(const struct object_upload *upload);
 /* Adds plaintext. After an error here or below, the upload can only be closed. */
 bool object_upload_write(struct object_upload *upload, const void *bytes, size_t size,
                          GError **error);
-/* Returns true once the object is durable, and the base of a difference still exists. The caller
+/* Returns true once the objects are durable. The caller
  * then proposes the command that refers to it, which must call state_check_new_object. */
 bool object_upload_finish(struct object_upload *upload, GError **error);
 /* Admits the child's next upload. Call it after that command has been applied, or the command may
@@ -59,7 +70,7 @@ void object_upload_end_turn(struct object_upload *upload);
 void object_upload_close(struct object_upload *upload);
 
 /* ---- Reading, on any server. A released object is deleted after a few seconds, but stays readable
- * through an open file. So open a version's difference, which is small, before its base. */
+ * through an open file. */
 
 /* A verified object in a local file. One thread at a time. */
 struct object {

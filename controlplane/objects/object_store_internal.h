@@ -19,6 +19,7 @@ struct object_store {
     struct object_http *http;
     struct object_troubles *troubles;
     struct object_upkeep *upkeep;
+    struct object_merges *merges;
     struct job_pool *pushes;
     atomic_bool closed;
     atomic_bool suspects_bucket;   /* a request to it has failed since its last test */
@@ -34,6 +35,8 @@ struct object_store {
     } holds[STORE_HOLDS_MAX];
     uint64_t last_id;
     GQueue uploads;       /* the open struct object_upload, by id */
+    GHashTable *turns;    /* a child's name → its latest open save or replacement; borrowed */
+    GHashTable *sought;   /* the names, as text, of the bases that are being looked for */
     GHashTable *replaced; /* the names of the children whose files are being replaced; borrowed */
     GCond turn_ended;
     GArray *stragglers; /* a server's id for each push that has outlasted its upload */
@@ -88,6 +91,12 @@ struct object *store_fetch(struct object_store *store, const struct store_view *
  * version is lost with it, this also waits until the leader has recorded that in the state. */
 void store_record_attempt(struct object_store *store, const struct store_view *view,
                           const struct object_name *name, const GError *error);
+/* That report by itself, for an object that can be read but not used. */
+void store_report_loss(struct object_store *store, const struct store_view *view,
+                       struct object_name name);
+/* Downloads a bundle, and checks its index. NULL with an error. */
+struct object_file *store_get_bundle(struct object_store *store, const struct store_view *view,
+                                     const struct bucket *bucket, uint64_t id, GError **error);
 /* Looks for an object that need not belong to a version. Without `wants_content`, only its header
  * is fetched and verified. Returns NULL without an error if no place has a good copy. */
 struct object *store_find(struct object_store *store, const struct store_view *view,

@@ -1,6 +1,7 @@
-/* object_upload.c — encrypts a new object into a temporary file, and makes that durable. With the
+/* object_upload.c — encrypts new objects into a temporary file, and makes that durable. With the
  * disks, the leader's sync and the pushes to all other servers run at once, and the first majority
  * ends the wait. */
+#include "controlplane/objects/object_bundle.h"
 #include "controlplane/objects/object_store_internal.h"
 #include "lib/base/error.h"
 #include "lib/base/lock_scope.h"
@@ -17,18 +18,35 @@
 #define TERMS (1u << (OBJECT_INDEX_SHIFT - SEQUENCE_BITS))
 /* A server gets no further pushes while so many are overdue. It repairs itself later. */
 #define STRAGGLERS_MAX 16
+#define BASE_PROBES_MAX 8 /* requests to a bucket for one upload */
+#define SOUGHT_MAX 16
 #define POLL_US 100000
 #define TURN_WAIT_US (60 * G_TIME_SPAN_SECOND) /* of a replacement, for the saves in progress */
 #define NO_MAJORITY "cannot store the files on a majority of the servers"
 
+enum upload_kind { UPLOAD_SAVES, UPLOAD_REPLACEMENT, UPLOAD_MERGE };
+
+/* One object. */
+struct part {
+    struct object_name name;
+    Brood__FilesCopy *copy; /* for its header */
+    uint64_t base_id;       /* the object at the end of its chain; 0: it is a base, or a merge */
+    char *refusal;          /* NULL: it may be committed */
+};
+
 struct object_upload {
     struct object_store *store;
     struct store_view *view;
-    struct object_name name;
-    uint64_t base_id;    /* 0: it is a base itself */
-    bool is_replacement; /* and not a save */
-    GList link;          /* in store->uploads */
-    struct object_sealer *sealer;
+    enum upload_kind kind;
+    struct object_name name; /* of its file: its only part, or the bundle */
+    struct part *parts;
+    size_t count, position;   /* the part that is being written */
+    Brood__BundleIndex *index; /* of the parts before it */
+    uint64_t part_start;      /* its offset in the file */
+    struct era era;
+    bool is_replacing; /* it is in store->replaced */
+    GList link;        /* in store->uploads */
+    struct object_sealer *sealer; /* NULL while a refused part is being dropped */
     GByteArray *sealed;       /* not written yet */
     struct object_file *file; /* NULL until the first write */
     enum {
@@ -191,48 +209,51 @@ static bool store_on_disks(struct object_upload *upload, GError **error)
 
 /* ------------------------------------------------------------------ turns */
 
-/* A recovered cluster takes the object with the highest id for a child's newest version, because no
+/* A recovered cluster takes the object with the highest content id for a child's newest version, because no
  * object says whether it was committed. A replacement therefore has the child to itself, from
  * before it takes its id until its command has been applied. Of several saves, only the latest is
  * stored: one that its agent has given up may arrive late, and must not outrank its committed
- * retry. An earlier save is not awaited, because its connection may be dead. */
+ * retry. An earlier save is not awaited, because its connection may be dead. A merge
+ * makes no new version, and needs no turn. */
 
-/* With the store's mutex. */
-static bool has_open_upload(const struct object_store *store, const char *child)
+static void refuse(struct part *part, const char *format, ...) G_GNUC_PRINTF(2, 3);
+
+static void refuse(struct part *part, const char *format, ...)
 {
-    EACH_LINKED (const struct object_upload, upload, store->uploads.head)
-        if (g_str_equal(upload->name.child, child)) return true;
-    return false;
+    va_list arguments;
+    va_start(arguments, format);
+    if (part->refusal == NULL) part->refusal = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+}
+
+/* Fails with the first refusal unless a part may be committed. */
+static bool check_any_part(const struct object_upload *upload, GError **error)
+{
+    EACH_IN (const struct part, part, upload->parts, upload->count)
+        if (part->refusal == NULL) return true;
+    return error_set(error, ERROR_AGAIN, "%s", upload->parts[0].refusal);
 }
 
 /* With the store's mutex. */
-static bool check_not_replaced(const struct object_upload *upload, GError **error)
+static void take_turn(struct object_upload *upload, struct part *part)
 {
-    if (upload->is_replacement ||
-        !g_hash_table_contains(upload->store->replaced, upload->name.child))
-        return true;
-    return error_set(error, ERROR_AGAIN, "the files of '%s' are being replaced",
-                     upload->name.child);
-}
-
-/* With the store's mutex. */
-static bool supersede_saves(const struct object_upload *upload, GError **error)
-{
-    EACH_LINKED (struct object_upload, other, upload->store->uploads.head) {
-        if (!g_str_equal(other->name.child, upload->name.child)) continue;
-        if (other->phase == UPLOAD_STORING)
-            return error_set(error, ERROR_AGAIN, "another version of '%s' is still being stored",
-                             upload->name.child);
-        other->phase = UPLOAD_SUPERSEDED;
-    }
-    return true;
+    struct object_store *store = upload->store;
+    char *child = part->name.child;
+    struct object_upload *other = g_hash_table_lookup(store->turns, child);
+    if (!upload->is_replacing && g_hash_table_contains(store->replaced, child))
+        refuse(part, "the files of '%s' are being replaced", child);
+    if (other == upload || (other != NULL && other->phase == UPLOAD_STORING))
+        refuse(part, "another version of '%s' is still being stored", child);
+    if (part->refusal != NULL) return;
+    if (other != NULL) other->phase = UPLOAD_SUPERSEDED;
+    g_hash_table_replace(store->turns, child, upload);
 }
 
 static bool begin_storing(struct object_upload *upload, GError **error)
 {
     LOCK_SCOPE(&upload->store->mutex);
     if (upload->phase == UPLOAD_SUPERSEDED)
-        return error_set(error, ERROR_AGAIN, "a later save of '%s' has begun", upload->name.child);
+        return error_set(error, ERROR_AGAIN, "a later save of the same files has begun");
     upload->phase = UPLOAD_STORING;
     return true;
 }
@@ -243,31 +264,96 @@ static bool await_turn(struct object_upload *upload, GError **error)
     const gint64 end_us = g_get_monotonic_time() + TURN_WAIT_US;
     LOCK_SCOPE(&store->mutex);
     while (!store->closed && g_get_monotonic_time() < end_us) {
-        if (!upload->is_replacement && !g_hash_table_contains(store->replaced, upload->name.child))
-            upload->is_replacement = g_hash_table_add(store->replaced, upload->name.child);
-        if (upload->is_replacement && !has_open_upload(store, upload->name.child)) return true;
+        if (!upload->is_replacing && !g_hash_table_contains(store->replaced, upload->name.child))
+            upload->is_replacing = g_hash_table_add(store->replaced, upload->name.child);
+        if (upload->is_replacing && !g_hash_table_contains(store->turns, upload->name.child))
+            return true;
         g_cond_wait_until(&store->turn_ended, &store->mutex, g_get_monotonic_time() + POLL_US);
     }
     return error_set(error, ERROR_AGAIN, "another version of '%s' is still being stored",
                      upload->name.child);
 }
 
+/* ------------------------------------------------------------------ bases */
+
+/* A difference from a lost base could never be restored. One whose base is not where it should be
+ * is refused, and the base is looked for in the background. That either repairs it or records its
+ * loss, so the agent's next attempt gets further. */
+
+struct base_search {
+    struct object_store *store;
+    struct object_name name;
+};
+
+static void seek_base(void *data)
+{
+    g_autofree struct base_search *search = data;
+    object_close(object_store_read(search->store, &search->name, NULL));
+    LOCK_SCOPE(&search->store->mutex);
+    g_hash_table_remove(search->store->sought, object_text_of(&search->name).text);
+}
+
+static bool bucket_has(const struct bucket *bucket, const struct object_name *name)
+{
+    const struct object_name bundle = object_bundle_name(name->id);
+    return ((name->id & OBJECT_BUNDLED) != 0 && bucket_get(bucket, &bundle, 1, NULL, NULL)) ||
+           bucket_get(bucket, name, 1, NULL, NULL);
+}
+
+static void check_base(void *data, void *owner)
+{
+    struct part *part = data;
+    const struct object_upload *upload = owner;
+    struct object_store *store = upload->store;
+    struct base_search search = {store, part->name};
+    search.name.id = part->base_id;
+    if (upload->view->bucket != NULL ? bucket_has(upload->view->bucket, &search.name)
+                                     : object_disk_has(store->disk, &search.name))
+        return;
+    refuse(part, "object %s is missing from the store, or cannot be read yet",
+           object_text_of(&search.name).text);
+    LOCK_SCOPE(&store->mutex);
+    if (g_hash_table_size(store->sought) < SOUGHT_MAX &&
+        g_hash_table_add(store->sought, g_strdup(object_text_of(&search.name).text)))
+        job_pool_submit(store->pushes, seek_base, NULL, g_memdup2(&search, sizeof search));
+}
+
+/* The bases are checked meanwhile, so that a durable response waits for one round trip. Of a large
+ * bundle only some are, at random. */
+static bool store_in_bucket(struct object_upload *upload, GError **error)
+{
+    GThreadPool *checks = g_thread_pool_new(check_base, upload, BASE_PROBES_MAX, FALSE, NULL);
+    size_t first = g_random_int();
+    for (size_t i = 0; i < MIN(upload->count, BASE_PROBES_MAX); i++) {
+        struct part *part = &upload->parts[(first % upload->count + i) % upload->count];
+        if (part->base_id != 0 && part->refusal == NULL) g_thread_pool_push(checks, part, NULL);
+    }
+    bool is_stored = bucket_put(upload->view->bucket, &upload->name, upload->file, error);
+    g_thread_pool_free(checks, FALSE, TRUE);
+    if (!is_stored) upload->store->suspects_bucket = true;
+    return is_stored && check_any_part(upload, error);
+}
+
 /* ------------------------------------------------------------------ uploads */
 
 /* The view's index is a lower bound of the id, so that a later change of the store refuses it. */
-static bool take_id(struct object_upload *upload, GError **error)
+static bool take_id(struct object_upload *upload)
 {
     struct object_store *store = upload->store;
     const struct store_view *view = upload->view;
     uint64_t first = view->index << OBJECT_INDEX_SHIFT | (view->status.term % TERMS)
                                                              << SEQUENCE_BITS;
     LOCK_SCOPE(&store->mutex);
-    if (!check_not_replaced(upload, error)) return false;
     if (store->last_id >> OBJECT_INDEX_SHIFT > view->index) return false;
     bool continues = (store->last_id & ~SEQUENCE_MASK) == first;
     if (continues && (store->last_id & SEQUENCE_MASK) == SEQUENCE_MASK) return false;
-    if (!supersede_saves(upload, error)) return false;
-    upload->name.id = store->last_id = continues ? store->last_id + 1 : first;
+    uint64_t id = continues ? store->last_id + 1 : first;
+    store->last_id = id | OBJECT_BUNDLED;
+    upload->name.id = upload->count > 1 ? id | OBJECT_BUNDLED : id;
+    EACH_IN (struct part, part, upload->parts, upload->count) {
+        part->name.id = upload->name.id;
+        if (upload->kind != UPLOAD_MERGE) take_turn(upload, part);
+    }
     upload->link.data = upload;
     g_queue_push_tail_link(&store->uploads, &upload->link);
     store->has_uploaded = true;
@@ -283,63 +369,126 @@ static bool take_view_and_id(struct object_upload *upload, GError **error)
         if (upload->view == NULL) return false;
         if (!upload->view->status.leads)
             return error_set(error, ERROR_AGAIN, "this server is not the leader");
-        GError *refusal = NULL;
-        if (take_id(upload, &refusal)) return true;
-        if (refusal == NULL) continue;
-        g_propagate_error(error, refusal);
-        return false;
+        if (take_id(upload)) return true;
     }
     /* The ids of this index are used up. Any command raises it. */
     store_propose_settings(upload->store, *upload->view->settings);
     return error_set(error, ERROR_AGAIN, "too many saves have failed; try again");
 }
 
-static uint64_t next_number(const struct state *state, const struct object_name *name)
+/* Completes the header of a part that makes a new version. */
+static void number_part(const struct object_upload *upload, const struct state *state,
+                        struct part *part)
 {
-    struct files_owner owner;
-    if (!state_find_files(state, name->child, name->files_id, &owner)) return 1;
-    return saved_files_newest(owner.files).number + 1;
+    Brood__FilesVersion *version = part->copy->version;
+    Brood__ChainLink *link = part->copy->links[0];
+    struct files_owner owner = {.files = NULL};
+    state_find_files(state, part->name.child, part->name.files_id, &owner);
+    uint64_t number = saved_files_newest(owner.files).number + 1;
+    if (upload->kind == UPLOAD_SAVES && version->number != number)
+        refuse(part, "another version has just been committed");
+    /* A replacement supersedes every copy that a node has now. */
+    if (upload->kind == UPLOAD_REPLACEMENT) part->copy->copy_epoch = state_index(state) + 1;
+    version->number = number;
+    MESSAGE_SET(version, content_id, link->content_id = part->name.id);
+    g_autoptr(GArray) chain = saved_files_chain(owner.files, link->parent_id);
+    if (chain->len > 0)
+        part->base_id = g_array_index(chain, Brood__ChainLink, chain->len - 1).object_id;
 }
 
-static bool begin_sealing(struct object_upload *upload, const Brood__FilesCopy *copy,
-                          GError **error)
+static void describe_parts(struct object_upload *upload)
 {
-    Brood__ObjectHeader header = BROOD__OBJECT_HEADER__INIT;
-    Brood__FilesCopy described = *copy;
-    Brood__FilesVersion version = *copy->version;
-    if (version.has_base_id) MESSAGE_SET(&version, difference_id, upload->name.id);
-    else MESSAGE_SET(&version, base_id, upload->name.id);
-    described.version = &version;
-    header.copy = &described;
     const struct state *state = shared_state_read(upload->store->plane->state);
-    const struct era era = state_era(state);
-    version.number = next_number(state, &upload->name);
-    /* A replacement supersedes every copy that a node has now. */
-    if (upload->is_replacement) described.copy_epoch = state_index(state) + 1;
+    upload->era = state_era(state);
+    EACH_IN (struct part, part, upload->parts, upload->count) {
+        part->copy->links[0]->object_id = part->name.id;
+        if (upload->kind != UPLOAD_MERGE) number_part(upload, state, part);
+    }
     shared_state_done(upload->store->plane->state);
-    if (!upload->is_replacement && version.number != copy->version->number)
-        return error_set(error, ERROR_AGAIN, "another version has just been committed");
-    header.era_id = era.id;
-    if (era.number > 1 && !era.taken_over) MESSAGE_SET(&header, may_be_rehearsal, true);
+    EACH_IN (struct part, part, upload->parts, upload->count)
+        if (upload->view->bucket == NULL && part->base_id != 0) check_base(part, upload);
+}
+
+static uint64_t written_bytes(const struct object_upload *upload)
+{
+    return (upload->file != NULL ? upload->file->size : 0) + upload->sealed->len;
+}
+
+static bool begin_part(struct object_upload *upload, GError **error)
+{
+    const struct part *part = &upload->parts[upload->position];
+    if (part->refusal != NULL) return true;
+    Brood__ObjectHeader header = BROOD__OBJECT_HEADER__INIT;
+    header.copy = part->copy;
+    header.era_id = upload->era.id;
+    if (upload->era.number > 1 && !upload->era.taken_over)
+        MESSAGE_SET(&header, may_be_rehearsal, true);
+    upload->part_start = written_bytes(upload);
     upload->sealer =
-        object_sealer_new(upload->view->key, &upload->name, &header, upload->sealed, error);
+        object_sealer_new(upload->view->key, &part->name, &header, upload->sealed, error);
     return upload->sealer != NULL;
+}
+
+static void end_part(struct object_upload *upload)
+{
+    if (upload->sealer == NULL) return;
+    object_sealer_finish(upload->sealer, upload->sealed);
+    g_clear_pointer(&upload->sealer, object_sealer_free);
+    const struct object_text name = object_text_of(&upload->parts[upload->position].name);
+    MESSAGE_APPEND(upload->index, names, g_strdup(name.text));
+    MESSAGE_APPEND(upload->index, sizes, written_bytes(upload) - upload->part_start);
+}
+
+static struct object_upload *open_parts(struct object_store *store, enum upload_kind kind,
+                                        const Brood__FilesCopy *const *copies, size_t count,
+                                        GError **error)
+{
+    struct object_upload *upload = g_new(struct object_upload, 1);
+    *upload = (struct object_upload){.store = store,
+                                     .kind = kind,
+                                     .parts = g_new0(struct part, count),
+                                     .count = count,
+                                     .index = message_new(&brood__bundle_index__descriptor),
+                                     .sealed = g_byte_array_new()};
+    for (size_t i = 0; i < count; i++) {
+        upload->parts[i].name = object_name_of(copies[i]->name, copies[i]->files_id, 0);
+        upload->parts[i].copy = message_copy(&copies[i]->base);
+    }
+    upload->name = count > 1 ? object_bundle_name(0) : upload->parts[0].name;
+    bool is_open = kind != UPLOAD_REPLACEMENT || await_turn(upload, error);
+    if (is_open) is_open = take_view_and_id(upload, error);
+    if (is_open) describe_parts(upload);
+    if (is_open && check_any_part(upload, error) && begin_part(upload, error)) return upload;
+    object_upload_close(upload);
+    return NULL;
 }
 
 struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
                                          GError **error)
 {
-    struct object_upload *upload = g_new0(struct object_upload, 1);
-    upload->store = store;
-    upload->name = object_name_of(copy->name, copy->files_id, 0);
-    upload->sealed = g_byte_array_new();
-    upload->base_id = copy->version->base_id;
-    bool is_open = copy->version->origin == ORIGIN(SAVE) || await_turn(upload, error);
-    if (is_open) is_open = take_view_and_id(upload, error);
-    if (is_open) is_open = begin_sealing(upload, copy, error);
-    if (is_open) return upload;
-    object_upload_close(upload);
-    return NULL;
+    enum upload_kind kind = copy->version->origin == ORIGIN(SAVE) ? UPLOAD_SAVES : UPLOAD_REPLACEMENT;
+    if (copy->links[0]->content_id != 0) kind = UPLOAD_MERGE;
+    return open_parts(store, kind, &copy, 1, error);
+}
+
+struct object_upload *object_upload_open_saves(struct object_store *store,
+                                               Brood__FilesCopy *const *copies, size_t count,
+                                               GError **error)
+{
+    return open_parts(store, UPLOAD_SAVES, (const Brood__FilesCopy *const *)copies, count, error);
+}
+
+bool object_upload_next(struct object_upload *upload, GError **error)
+{
+    end_part(upload);
+    upload->position++;
+    g_assert(upload->position < upload->count);
+    return begin_part(upload, error);
+}
+
+const char *object_upload_refusal(const struct object_upload *upload, size_t position)
+{
+    return upload->parts[position].refusal;
 }
 
 uint64_t object_upload_id(const struct object_upload *upload)
@@ -368,48 +517,18 @@ static bool flush(struct object_upload *upload, GError **error)
 bool object_upload_write(struct object_upload *upload, const void *bytes, size_t size,
                          GError **error)
 {
-    object_sealer_add(upload->sealer, bytes, size, upload->sealed);
+    if (upload->sealer != NULL) object_sealer_add(upload->sealer, bytes, size, upload->sealed);
     if (upload->sealed->len < OBJECT_RECORD_BYTES) return true;
     return flush(upload, error);
 }
 
-/* A difference from a lost base could never be restored. Returns a GError, or NULL if the base
- * exists. It is verified, and its loss is reported, only if it is not where it should be. */
-static void *check_base(void *data)
-{
-    const struct object_upload *upload = data;
-    const struct store_view *view = upload->view;
-    const struct object_name base =
-        object_name_of(upload->name.child, upload->name.files_id, upload->base_id);
-    if (view->uses_disks && object_disk_has(upload->store->disk, &base)) return NULL;
-    if (view->bucket != NULL && bucket_get(view->bucket, &base, 1, NULL, NULL)) return NULL;
-    if (view->previous != NULL && view->phase == STORE_COPYING &&
-        bucket_get(view->previous, &base, 1, NULL, NULL))
-        return NULL;
-    GError *error = NULL;
-    object_close(object_store_read(upload->store, &base, &error));
-    return error;
-}
-
-/* The base is checked meanwhile, so that a durable response waits for one round trip. */
-static bool store_in_bucket(struct object_upload *upload, GError **error)
-{
-    GThread *check = upload->base_id != 0 ? g_thread_new("base", check_base, upload) : NULL;
-    bool is_stored = bucket_put(upload->view->bucket, &upload->name, upload->file, error);
-    g_autoptr(GError) failure = check != NULL ? g_thread_join(check) : NULL;
-    if (!is_stored) upload->store->suspects_bucket = true;
-    if (!is_stored || failure == NULL) return is_stored;
-    return error_set(error, ERROR_AGAIN, "%s", failure->message);
-}
-
 bool object_upload_finish(struct object_upload *upload, GError **error)
 {
-    object_sealer_finish(upload->sealer, upload->sealed);
+    end_part(upload);
+    if (upload->count > 1) object_bundle_finish(upload->index, upload->sealed);
     if (!flush(upload, error)) return false;
     if (!begin_storing(upload, error)) return false;
     if (upload->view->bucket != NULL) return store_in_bucket(upload, error);
-    g_autoptr(GError) failure = upload->base_id != 0 ? check_base(upload) : NULL;
-    if (failure != NULL) return error_set(error, ERROR_AGAIN, "%s", failure->message);
     return store_on_disks(upload, error);
 }
 
@@ -425,19 +544,39 @@ void object_upload_end_turn(struct object_upload *upload)
     struct object_store *store = upload->store;
     LOCK_SCOPE(&store->mutex);
     if (upload->link.data != NULL) g_queue_unlink(&store->uploads, &upload->link);
-    if (upload->is_replacement) g_hash_table_remove(store->replaced, upload->name.child);
+    if (upload->is_replacing) g_hash_table_remove(store->replaced, upload->name.child);
+    EACH_IN (const struct part, part, upload->parts, upload->count)
+        if (g_hash_table_lookup(store->turns, part->name.child) == upload)
+            g_hash_table_remove(store->turns, part->name.child);
     upload->link.data = NULL;
-    upload->is_replacement = false;
+    upload->is_replacing = false;
     g_cond_broadcast(&store->turn_ended);
+}
+
+static bool is_committed(const struct object_upload *upload)
+{
+    EACH_IN (const struct part, part, upload->parts, upload->count)
+        if (store_is_referenced(upload->store, &part->name)) return true;
+    return false;
 }
 
 void object_upload_close(struct object_upload *upload)
 {
     if (upload == NULL) return;
+    struct object_store *store = upload->store;
     object_upload_end_turn(upload);
-    if (upload->phase == UPLOAD_STORING && !upload->store->closed &&
-        !store_is_referenced(upload->store, &upload->name))
-        upload->store->has_orphans = true;
+    if (upload->phase == UPLOAD_STORING && !store->closed) {
+        if (!is_committed(upload)) store->has_orphans = true;
+        /* The merges would otherwise download the bundle once for each of its objects. */
+        else if (upload->view->bucket != NULL && upload->count > 1)
+            object_disk_keep(store->disk, upload->file, &upload->name, NULL);
+    }
+    EACH_IN (struct part, part, upload->parts, upload->count) {
+        message_free(part->copy);
+        g_free(part->refusal);
+    }
+    g_free(upload->parts);
+    message_free(upload->index);
     object_file_close(upload->file);
     object_sealer_free(upload->sealer);
     g_byte_array_unref(upload->sealed);

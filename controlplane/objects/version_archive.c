@@ -1,6 +1,7 @@
 /* The kernel kills brood-unpack when the thread that has started it exits, which a thread of a pool
  * may do between two calls. So each archive has a thread of its own for that process. */
 #include "controlplane/objects/version_archive.h"
+#include "controlplane/objects/object_chain.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/random.h"
@@ -9,28 +10,16 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* A thread, and the error with which it has ended. */
-struct task {
-    GThread *thread; /* NULL: it has not been started, or has been joined */
-    GError *error;
-};
-
-/* Decrypts one object for brood-unpack, which reads a base and its difference alternately. */
-struct feeder {
-    struct task task;
-    struct object *object;
-    int socket;
-};
-
 struct version_archive {
     struct object_store *store;
     atomic_bool cancelled;
     struct unpacker_options options; /* `helper` closes these descriptors */
-    struct task helper;
+    GThread *helper;                 /* NULL: it has not been started, or has been joined */
+    GError *error;                   /* with which it has ended */
     uint64_t size_bytes; /* as it has reported */
     int socket;          /* its output for a stored version, and its input for an upload */
 
-    struct feeder base, difference;
+    struct object_chain *chain; /* of a stored version */
 
     /* An object's header has the size of its files, which an upload reveals only at its end. Until
      * then it is kept in a temporary file, under a key that exists only here. */
@@ -44,18 +33,12 @@ static const struct object_name spool_name = {.child = "upload"};
 
 /* ------------------------------------------------------------------ threads and sockets */
 
-static bool task_start(struct task *task, GThreadFunc run, void *data, GError **error)
-{
-    task->thread = g_thread_try_new("archive", run, data, error);
-    return task->thread != NULL;
-}
-
 /* Can be repeated. */
-static bool task_join(struct task *task, GError **error)
+static bool join_helper(struct version_archive *archive, GError **error)
 {
-    if (task->thread != NULL) g_thread_join(g_steal_pointer(&task->thread));
-    if (task->error == NULL) return true;
-    g_propagate_error(error, g_error_copy(task->error));
+    if (archive->helper != NULL) g_thread_join(g_steal_pointer(&archive->helper));
+    if (archive->error == NULL) return true;
+    g_propagate_error(error, g_error_copy(archive->error));
     return false;
 }
 
@@ -78,7 +61,6 @@ static void close_socket(int *socket)
 static void close_sockets_of_helper(struct version_archive *archive)
 {
     close_socket(&archive->options.input);
-    close_socket(&archive->options.difference);
     close_socket(&archive->options.output);
 }
 
@@ -127,7 +109,7 @@ static bool spool_output(struct version_archive *archive, struct unpacker *unpac
 static void *run_helper(void *data)
 {
     struct version_archive *archive = data;
-    GError **error = &archive->helper.error;
+    GError **error = &archive->error;
     struct unpacker *unpacker = unpacker_start(&archive->options, error);
     close_sockets_of_helper(archive);
     bool is_sound = unpacker != NULL;
@@ -137,18 +119,22 @@ static void *run_helper(void *data)
     return NULL;
 }
 
+static bool start_helper(struct version_archive *archive, GError **error)
+{
+    archive->helper = g_thread_try_new("archive", run_helper, archive, error);
+    return archive->helper != NULL;
+}
+
 struct version_archive *version_archive_new(struct object_store *store, const char *unpacker)
 {
     struct version_archive *archive = g_new0(struct version_archive, 1);
     archive->store = store;
     archive->options = (struct unpacker_options){.program = unpacker,
-                                                 .mode = UNPACKER_REWRITE,
                                                  .input = -1,
-                                                 .difference = -1,
                                                  .output = -1,
                                                  .max_bytes = LIMIT_FILES_BYTES,
                                                  .cancelled = &archive->cancelled};
-    archive->socket = archive->base.socket = archive->difference.socket = -1;
+    archive->socket = -1;
     return archive;
 }
 
@@ -157,24 +143,15 @@ void version_archive_cancel(struct version_archive *archive)
     archive->cancelled = true;
 }
 
-static void feeder_clear(struct feeder *feeder)
-{
-    task_join(&feeder->task, NULL);
-    g_clear_error(&feeder->task.error);
-    close_socket(&feeder->socket);
-    object_close(feeder->object);
-}
-
 void version_archive_free(struct version_archive *archive)
 {
     if (archive == NULL) return;
     version_archive_cancel(archive);
     close_socket(&archive->socket);
-    task_join(&archive->helper, NULL);
-    g_clear_error(&archive->helper.error);
-    close_sockets_of_helper(archive); /* a feeder may be waiting for a process that never began */
-    feeder_clear(&archive->base);
-    feeder_clear(&archive->difference);
+    join_helper(archive, NULL);
+    g_clear_error(&archive->error);
+    close_sockets_of_helper(archive);
+    object_chain_close(archive->chain);
     object_reader_close(archive->spool_reader);
     object_file_close(archive->spool);
     g_free(archive->spool_key);
@@ -183,54 +160,26 @@ void version_archive_free(struct version_archive *archive)
 
 /* ------------------------------------------------------------------ a stored version */
 
-static void *run_feeder(void *data)
-{
-    struct feeder *feeder = data;
-    g_autofree uint8_t *buffer = g_malloc(OBJECT_RECORD_BYTES);
-    for (uint64_t offset = 0;;) {
-        ssize_t count = object_reader_read(feeder->object->reader, buffer, OBJECT_RECORD_BYTES,
-                                           offset, &feeder->task.error);
-        if (count <= 0) break;
-        if (!send_all(feeder->socket, buffer, (size_t)count)) break;
-        offset += (uint64_t)count;
-    }
-    shutdown(feeder->socket, SHUT_WR);
-    return NULL;
-}
-
-static bool feeder_open(struct feeder *feeder, struct object_store *store, struct object_name name,
-                        int *theirs, GError **error)
-{
-    feeder->object = object_store_read(store, &name, error);
-    if (feeder->object == NULL) return false;
-    if (!open_sockets(&feeder->socket, theirs, error)) return false;
-    return task_start(&feeder->task, run_feeder, feeder, error);
-}
-
 bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
-                          const Brood__FilesVersion *version, GError **error)
+                          const Brood__FilesVersion *version, bool as_base, GError **error)
 {
     struct unpacker_options *options = &archive->options;
-    if (version->has_difference_id) {
-        struct object_name name = object_name_of(child, files_id, version->difference_id);
-        if (!feeder_open(&archive->difference, archive->store, name, &options->difference, error))
-            return false;
-    }
-    struct object_name name = object_name_of(child, files_id, version->base_id);
-    if (!feeder_open(&archive->base, archive->store, name, &options->input, error)) return false;
+    archive->chain = object_chain_open(archive->store, child, files_id, version->content_id, 0, error);
+    if (archive->chain == NULL) return false;
+    options->mode = as_base ? UNPACKER_REBASE : UNPACKER_EXPORT;
+    options->link_count = archive->chain->count;
+    options->read_link = object_chain_read;
+    options->data = archive->chain;
     if (!open_sockets(&archive->socket, &options->output, error)) return false;
-    return task_start(&archive->helper, run_helper, archive, error);
+    return start_helper(archive, error);
 }
 
-/* The error of a feeder comes first, because it is the cause of the helper's. */
 static bool check_merged(struct version_archive *archive, GError **error)
 {
     g_autoptr(GError) cause = NULL;
-    task_join(&archive->helper, &cause);
-    if (!task_join(&archive->base.task, error)) return false;
-    if (!task_join(&archive->difference.task, error)) return false;
-    if (cause == NULL) return true;
-    bool is_damaged = error_is(cause, ERROR_INVALID) || error_is(cause, ERROR_TOO_LARGE);
+    if (join_helper(archive, &cause)) return true;
+    bool is_damaged = error_is(cause, ERROR_INVALID) || error_is(cause, ERROR_TOO_LARGE) ||
+                      error_is(cause, ERROR_DAMAGED);
     return error_set(error, is_damaged ? ERROR_DAMAGED : ERROR_AGAIN, "%s", cause->message);
 }
 
@@ -251,6 +200,7 @@ static ssize_t read_merged(struct version_archive *archive, void *out, size_t si
 
 bool version_archive_begin(struct version_archive *archive, uint64_t max_bytes, GError **error)
 {
+    archive->options.mode = UNPACKER_IMPORT;
     archive->options.max_bytes = max_bytes;
     archive->options.output = UNPACKER_CALLER;
     archive->spool_key = random_key_new(error);
@@ -258,7 +208,7 @@ bool version_archive_begin(struct version_archive *archive, uint64_t max_bytes, 
     archive->spool = object_store_create_file(archive->store, error);
     if (archive->spool == NULL) return false;
     if (!open_sockets(&archive->socket, &archive->options.input, error)) return false;
-    return task_start(&archive->helper, run_helper, archive, error);
+    return start_helper(archive, error);
 }
 
 bool version_archive_write(struct version_archive *archive, const void *bytes, size_t size,
@@ -267,13 +217,13 @@ bool version_archive_write(struct version_archive *archive, const void *bytes, s
     if (send_all(archive->socket, bytes, size)) return true;
     /* An archive may be followed by padding, which is not needed. */
     shutdown(archive->socket, SHUT_WR);
-    return task_join(&archive->helper, error);
+    return join_helper(archive, error);
 }
 
 bool version_archive_finish(struct version_archive *archive, uint64_t *size_bytes, GError **error)
 {
     shutdown(archive->socket, SHUT_WR);
-    if (!task_join(&archive->helper, error)) return false;
+    if (!join_helper(archive, error)) return false;
     *size_bytes = archive->size_bytes;
     archive->spool_reader =
         object_reader_open(archive->spool->descriptor, archive->spool_key, &spool_name, error);

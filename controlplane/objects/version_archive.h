@@ -1,5 +1,5 @@
-/* version_archive.h — the files of one version as a single tar.zst that brood-unpack has written,
- * either from stored objects or from an archive that a user sends. No plaintext reaches the disk.
+/* version_archive.h — the files of one version as a single tar.zst or base that brood-unpack has
+ * written, either from stored objects or from an archive that a user sends. No plaintext reaches the disk.
  *
  * The functions block; one thread at a time for each archive. Errors are for users. */
 #ifndef BROOD_OBJECTS_VERSION_ARCHIVE_H
@@ -17,16 +17,17 @@ void version_archive_cancel(struct version_archive *archive);
 /* Accepts NULL. */
 void version_archive_free(struct version_archive *archive);
 
-/* Begins to merge the objects of a version. Has the errors of object_store_read. */
+/* Begins to merge the objects of a version, into a base or else a tar.zst. Has the errors of
+ * object_chain_open. */
 bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
-                          const Brood__FilesVersion *version, GError **error);
+                          const Brood__FilesVersion *version, bool as_base, GError **error);
 
-/* Begins to rewrite any tar archive, whose files may have `max_bytes` in all. With this and the
+/* Begins to make a base of any tar archive, whose files may occupy `max_bytes` in all. With this and the
  * next two functions, ERROR_INVALID and ERROR_TOO_LARGE mean that the archive is refused. */
 bool version_archive_begin(struct version_archive *archive, uint64_t max_bytes, GError **error);
 bool version_archive_write(struct version_archive *archive, const void *bytes, size_t size,
                            GError **error);
-/* Sets `*size_bytes` to the sum of the files' sizes. The archive can then be read. */
+/* Sets `*size_bytes` to what the files occupy. The archive can then be read. */
 bool version_archive_finish(struct version_archive *archive, uint64_t *size_bytes, GError **error);
 
 /* Like read. Returns 0 only if all that it has returned is complete and correct. */

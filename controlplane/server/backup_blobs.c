@@ -256,11 +256,11 @@ static void visit_object(const struct object_walk *walk, const struct object_nam
 
 static void visit_files(const char *child, const struct saved_files *files, void *walk)
 {
-    const Brood__FilesVersion newest = saved_files_newest(files);
-    struct object_name name = object_name_of(child, saved_files_id(files), newest.base_id);
-    visit_object(walk, &name);
-    name.id = newest.difference_id;
-    if (newest.has_difference_id) visit_object(walk, &name);
+    g_autoptr(GArray) chain = saved_files_chain(files, saved_files_newest(files).content_id);
+    EACH_ELEMENT (const Brood__ChainLink, link, chain) {
+        const struct object_name name = object_name_of(child, saved_files_id(files), link->object_id);
+        visit_object(walk, &name);
+    }
 }
 
 /* An ERROR_DAMAGED of `visit` counts as a lost object. */
@@ -464,9 +464,9 @@ static bool is_unwanted(const struct backup_blobs *blobs, GHashTable *wanted, co
 static void add_wanted(const char *child G_GNUC_UNUSED, const struct saved_files *files,
                        void *wanted)
 {
-    const Brood__FilesVersion newest = saved_files_newest(files);
-    add_sum(wanted, newest.base_id, "");
-    if (newest.has_difference_id) add_sum(wanted, newest.difference_id, "");
+    g_autoptr(GArray) chain = saved_files_chain(files, saved_files_newest(files).content_id);
+    EACH_ELEMENT (const Brood__ChainLink, link, chain)
+        add_sum(wanted, link->object_id, "");
 }
 
 void backup_blobs_trim(struct backup_blobs *blobs)

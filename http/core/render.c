@@ -203,7 +203,7 @@ static Brood__SavedFiles *saved_files_of(const struct child_record *child, size_
     if (count == 0 && !child->spec->saved) return NULL;
     Brood__SavedFiles *files = message_new(&brood__saved_files__descriptor);
     for (size_t i = 0; i < MIN(count, versions_max); i++) {
-        versions[i].has_base_id = versions[i].has_difference_id = false;
+        versions[i].has_content_id = false;
         MESSAGE_APPEND(files, versions, message_copy(&versions[i].base));
     }
     files->error = g_strdup(child->rare->save_error);

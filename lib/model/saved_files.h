@@ -1,10 +1,15 @@
 /* saved_files.h — the versions of one child's saved files, and which of them are kept
- * (docs/design/files.md). Pure; any thread. */
+ * (docs/design/files.md). Pure; any thread.
+ *
+ * A version names its files by a *content id*. A *link* is the stored object that leads to a
+ * content: a base, or a difference from the earlier content that is its parent. The links from a
+ * content down to a base are its *chain*. Versions share links, and a list has only those that they
+ * need. A merge replaces several links by one, and changes no content id. */
 #ifndef BROOD_MODEL_SAVED_FILES_H
 #define BROOD_MODEL_SAVED_FILES_H
 
 #include "lib/model/limits.h"
-#include "lib/model/schema/status.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 
@@ -13,9 +18,11 @@
  */
 #define OBJECT_INDEX_SHIFT 16
 #define SAVED_FILES_MAX (LIMIT_FILES_VERSIONS + LIMIT_FILES_RETAINED)
+/* A recovery may combine the links of a backup with those that have replaced them. */
+#define SAVED_DIFFERENCES_MAX (2 * LIMIT_FILES_LINKS)
 
-/* The id of the object that completes the version, or 0 for NULL. */
-uint64_t files_version_last_object(const Brood__FilesVersion *version);
+/* Returns 0 for NULL. */
+uint64_t files_version_content(const Brood__FilesVersion *version);
 /* Whether `version` may have been saved after `other`. Either may be NULL, which is earlier than
  * all. Numbers alone cannot tell, because they repeat after a recovery from a backup. */
 bool files_version_is_later(const Brood__FilesVersion *version, const Brood__FilesVersion *other);
@@ -23,9 +30,9 @@ bool files_version_is_later(const Brood__FilesVersion *version, const Brood__Fil
 /* Immutable and reference-counted. Functions accept NULL, which has no versions, unless noted. */
 struct saved_files {
     gatomicrefcount references;
-    uint16_t size;
-    /* The files_id, and then each version as its difference from the next newer one. A server holds
-     * this for every sleeping key. */
+    uint32_t size;
+    /* The files_id, the versions and the links, each as its difference from the next newer one. A
+     * server holds this for every sleeping key. */
     uint8_t packed[];
 };
 /* A list without versions. */
@@ -52,17 +59,31 @@ size_t saved_files_list(const struct saved_files *files,
 Brood__FilesVersion saved_files_newest(const struct saved_files *files);
 /* The version with this number, or one whose `number` is 0. */
 Brood__FilesVersion saved_files_find(const struct saved_files *files, uint64_t number);
-/* Fills `ids` with the objects of all versions, each once, newest first. Returns their number. */
-size_t saved_files_objects(const struct saved_files *files, uint64_t ids[2 * SAVED_FILES_MAX]);
+/* All links, as Brood__ChainLink by descending content id. The caller unrefs the array. */
+GArray *saved_files_links(const struct saved_files *files);
+/* Likewise the chain of a content. It is empty if the list has no such content. */
+GArray *saved_files_chain(const struct saved_files *files, uint64_t content_id);
 bool saved_files_has_object(const struct saved_files *files, uint64_t object_id);
+bool saved_files_has_content(const struct saved_files *files, uint64_t content_id);
+
+/* The link that a merge should make next, or one whose `content_id` is 0. Its `bytes` is an upper
+ * bound. Links up to the content `floor_id` are left alone, and those up to `old_id` do not wait
+ * for more. Either may be 0. Cost: O(links · log links). */
+Brood__ChainLink saved_files_plan_merge(const struct saved_files *files, uint64_t floor_id,
+                                        uint64_t old_id);
 
 /* The remaining functions return a new list. `files` must not be NULL. */
 
-/* Adds `version`, whose number must be higher than the others. At most `keep` versions remain
- * besides the retained ones: the newest, and older ones at intervals that grow with their age. */
+/* Adds `version`, whose number must be higher than the others, unless it is NULL. At most `keep`
+ * versions remain besides the retained ones: the newest, and older ones at intervals that grow with
+ * their age. Each of the `links` replaces any with the same content. Returns NULL if a chain would
+ * be incomplete, or there would be more than SAVED_DIFFERENCES_MAX differences. */
 struct saved_files *saved_files_add(const struct saved_files *files,
-                                    const Brood__FilesVersion *version, uint32_t keep);
-/* Adds a restored version, dated `at_ms`, that has the same objects as `earlier`. */
+                                    const Brood__FilesVersion *version,
+                                    Brood__ChainLink *const *links, size_t link_count,
+                                    uint32_t keep);
+/* Adds a restored version, dated `at_ms`, that has the same content as `earlier`, which is one of
+ * the list's versions. */
 struct saved_files *saved_files_repeat(const struct saved_files *files,
                                        const Brood__FilesVersion *earlier, uint64_t at_ms);
 /* Marks the newest version, which must exist, as retained. Beyond LIMIT_FILES_RETAINED, the oldest
@@ -73,5 +94,7 @@ struct saved_files *saved_files_lose_newest(const struct saved_files *files);
 /* Drops the versions that need any of these objects. */
 struct saved_files *saved_files_without(const struct saved_files *files, const uint64_t *ids,
                                         size_t id_count);
+/* Drops all versions but the newest, which must exist. */
+struct saved_files *saved_files_only_newest(const struct saved_files *files);
 
 #endif

@@ -29,23 +29,40 @@ static unsigned depth_of(const char *path)
     return depth;
 }
 
-bool entry_totals_add(struct entry_totals *totals, const struct entry *entry, GError **error)
+void entry_totals_count(struct entry_totals *totals, const struct entry *entry, uint64_t size_bytes,
+                        int sign)
 {
-    uint64_t max_bytes = MIN(totals->max_bytes, LIMIT_FILES_BYTES);
-    if (!entry_check(entry, error)) return false;
-    if (depth_of(entry->path) > ENTRY_DEPTH_MAX)
-        return error_set(error, ERROR_TOO_LARGE, "'%s' is more than %d levels deep",
-                         printable(entry->path).text, ENTRY_DEPTH_MAX);
-    if (entry->size > max_bytes - totals->size_bytes) return fail_size(max_bytes, error);
-    if (totals->count == LIMIT_FILES_ENTRIES) return entry_fail_count(error);
-    totals->count++;
-    totals->size_bytes += entry->size;
-    totals->names_bytes += strlen(entry->path);
-    if (entry->target != NULL) totals->names_bytes += strlen(entry->target);
+    uint64_t factor = (uint64_t)(int64_t)sign; /* unsigned arithmetic wraps around */
+    size_t target_size = entry->target != NULL ? strlen(entry->target) : 0;
+    totals->count += factor;
+    totals->size_bytes += factor * size_bytes;
+    totals->length_bytes += factor * entry->size;
+    totals->names_bytes += factor * (strlen(entry->path) + target_size);
+}
+
+bool entry_totals_check(const struct entry_totals *totals, uint64_t max_bytes, GError **error)
+{
+    max_bytes = MIN(max_bytes, LIMIT_FILES_BYTES);
+    if (totals->size_bytes > max_bytes) return fail_size(max_bytes, error);
+    if (totals->count > LIMIT_FILES_ENTRIES) return entry_fail_count(error);
+    if (totals->length_bytes > LIMIT_FILES_LENGTH_BYTES)
+        return error_set(error, ERROR_TOO_LARGE, "with their holes, the files are longer than %s",
+                         size_text(LIMIT_FILES_LENGTH_BYTES).text);
     if (totals->names_bytes > ENTRY_NAMES_BYTES)
         return error_set(error, ERROR_TOO_LARGE, "the paths of the files add up to more than %s",
                          size_text(ENTRY_NAMES_BYTES).text);
     return true;
+}
+
+bool entry_totals_add(struct entry_totals *totals, const struct entry *entry, uint64_t size_bytes,
+                      uint64_t max_bytes, GError **error)
+{
+    if (!entry_check(entry, error)) return false;
+    if (depth_of(entry->path) > ENTRY_DEPTH_MAX)
+        return error_set(error, ERROR_TOO_LARGE, "'%s' is more than %d levels deep",
+                         printable(entry->path).text, ENTRY_DEPTH_MAX);
+    entry_totals_count(totals, entry, size_bytes, 1);
+    return entry_totals_check(totals, max_bytes, error);
 }
 
 /* ---------------------------------------------------------------- the tree */
@@ -53,7 +70,7 @@ bool entry_totals_add(struct entry_totals *totals, const struct entry *entry, GE
 void entry_tree_init(struct entry_tree *tree, uint64_t max_bytes)
 {
     *tree = (struct entry_tree){
-        .totals = {.max_bytes = max_bytes},
+        .max_bytes = max_bytes,
         .types = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL),
     };
 }
@@ -76,16 +93,13 @@ static bool has_parent(const struct entry_tree *tree, const char *path)
     return entry_tree_type(tree, parent) == ENTRY_DIRECTORY;
 }
 
-bool entry_tree_add(struct entry_tree *tree, const struct entry *entry, GError **error)
+bool entry_tree_add(struct entry_tree *tree, const struct entry *entry, uint64_t size_bytes,
+                    GError **error)
 {
-    if (entry->type == ENTRY_REMOVED) {
-        if (tree->removed_count == 2 * LIMIT_FILES_ENTRIES) return entry_fail_count(error);
-        tree->removed_count++;
-        return true;
-    }
-    if (!entry_totals_add(&tree->totals, entry, error)) return false;
+    if (!entry_totals_add(&tree->totals, entry, size_bytes, tree->max_bytes, error)) return false;
     const char *wrong = NULL;
-    if (entry_tree_type(tree, entry->path) != ENTRY_END) wrong = "occurs twice";
+    if (entry->type == ENTRY_REMOVED) wrong = "is removed from nothing";
+    else if (entry_tree_type(tree, entry->path) != ENTRY_END) wrong = "occurs twice";
     else if (!has_parent(tree, entry->path)) wrong = "is below something that is not a directory";
     else if (entry->type == ENTRY_HARD_LINK && entry_tree_type(tree, entry->target) != ENTRY_FILE)
         wrong = "is a hard link, but not to an earlier regular file";

@@ -6,9 +6,9 @@
 #include <limits.h>
 #include <string.h>
 
-#define MAGIC "brood-e1"
+#define MAGIC "brood-e2"
 #define MAGIC_BYTES (sizeof MAGIC - 1)
-#define HEADER_BYTES 24
+#define HEADER_BYTES 23
 #define NS_PER_SECOND 1000000000
 #define SECONDS_MAX ((INT64_C(1) << 33) - 1) /* the most that a tar header holds */
 
@@ -29,12 +29,12 @@ struct entry entry_copy(const struct entry *entry)
     return copy;
 }
 
-static size_t blocks_of(uint64_t bytes)
+static uint64_t blocks_of(uint64_t bytes)
 {
-    return (size_t)((bytes + ENTRY_BLOCK_BYTES - 1) / ENTRY_BLOCK_BYTES);
+    return (bytes + ENTRY_BLOCK_BYTES - 1) / ENTRY_BLOCK_BYTES;
 }
 
-size_t entry_blocks(const struct entry *entry)
+uint64_t entry_blocks(const struct entry *entry)
 {
     return blocks_of(entry->size);
 }
@@ -122,6 +122,14 @@ void runs_extend(GArray *runs, enum run_kind kind, uint64_t end)
     }
 }
 
+uint64_t runs_content_bytes(const GArray *runs)
+{
+    uint64_t bytes = 0;
+    EACH_ELEMENT (const struct run, run, runs)
+        if (run->kind == RUN_NEW) bytes += run->size;
+    return bytes;
+}
+
 /* ---------------------------------------------------------------- writing */
 
 void entry_stream_write_start(struct byte_sink *sink)
@@ -133,12 +141,12 @@ void entry_write(struct byte_sink *sink, const struct entry *entry)
 {
     size_t path_size = entry->path != NULL ? strlen(entry->path) : 0;
     size_t target_size = entry->target != NULL ? strlen(entry->target) : 0;
-    uint8_t header[HEADER_BYTES] = {(uint8_t)entry->type, entry->is_changed};
-    little_endian_put(header + 2, entry->mode, 2);
-    little_endian_put(header + 4, entry->mtime_ns, 8);
-    little_endian_put(header + 12, entry->size, 8);
-    little_endian_put(header + 20, path_size, 2);
-    little_endian_put(header + 22, target_size, 2);
+    uint8_t header[HEADER_BYTES] = {(uint8_t)entry->type};
+    little_endian_put(header + 1, entry->mode, 2);
+    little_endian_put(header + 3, entry->mtime_ns, 8);
+    little_endian_put(header + 11, entry->size, 8);
+    little_endian_put(header + 19, path_size, 2);
+    little_endian_put(header + 21, target_size, 2);
     byte_sink_write(sink, header, sizeof header);
     byte_sink_write(sink, entry->path, path_size);
     byte_sink_write(sink, entry->target, target_size);
@@ -180,15 +188,14 @@ bool entry_read(struct byte_source *source, struct entry *entry, GError **error)
     if (!byte_source_read(source, header, sizeof header, error)) return false;
     if (header[0] == ENTRY_END) return true;
     *entry = (struct entry){.type = header[0],
-                            .is_changed = header[1] != 0,
-                            .mode = (unsigned)little_endian_get(header + 2, 2),
-                            .mtime_ns = little_endian_get(header + 4, 8),
-                            .size = little_endian_get(header + 12, 8)};
-    if (entry->size > LIMIT_FILES_BYTES)
+                            .mode = (unsigned)little_endian_get(header + 1, 2),
+                            .mtime_ns = little_endian_get(header + 3, 8),
+                            .size = little_endian_get(header + 11, 8)};
+    if (entry->size > LIMIT_FILES_LENGTH_BYTES)
         return error_set(error, ERROR_INVALID, "an entry has an invalid size");
-    if (!read_text(source, (size_t)little_endian_get(header + 20, 2), &entry->path, error))
+    if (!read_text(source, (size_t)little_endian_get(header + 19, 2), &entry->path, error))
         return false;
-    if (!read_text(source, (size_t)little_endian_get(header + 22, 2), &entry->target, error))
+    if (!read_text(source, (size_t)little_endian_get(header + 21, 2), &entry->target, error))
         return false;
     return entry_check(entry, error);
 }

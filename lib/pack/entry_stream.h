@@ -1,14 +1,14 @@
-/* entry_stream.h — the format in which the agent and brood-unpack exchange a directory. A
- * *difference* is such a stream, compressed with zstd. Numbers are little-endian.
+/* entry_stream.h — the format in which the agent and brood-unpack exchange a directory. An object
+ * of saved files is such a stream, compressed with zstd. Numbers are little-endian.
  *
- *     stream = "brood-e1" { entry [ runs bytes ] } end     runs and bytes follow a file's entry
- *     entry  = type:1 is_changed:1 mode:2 mtime_ns:8 size:8 path_size:2 target_size:2 path target
+ *     stream = "brood-e2" { entry [ runs bytes ] } end     runs and bytes follow a file's entry
+ *     entry  = type:1 mode:2 mtime_ns:8 size:8 path_size:2 target_size:2 path target
  *     runs   = { kind:1 blocks:4 }                         until they cover the file
- *     bytes  = the content of the runs that have one, in order
+ *     bytes  = the content of the runs of kind RUN_NEW, in order
  *     end    = an entry of type ENTRY_END
  *
- * A difference has only the entries that differ from the base. Both are in the order of
- * entry_path_compare, so they can be merged in one pass.
+ * A *base* has all entries. A *difference* has only those that differ from its parent. All links of
+ * a chain are in the order of entry_path_compare, so they can be merged in one pass.
  *
  * The readers accept hostile input, and report it as ERROR_INVALID. Any thread. */
 #ifndef BROOD_PACK_ENTRY_STREAM_H
@@ -19,6 +19,7 @@
 #define ENTRY_BLOCK_BYTES 4096
 #define ENTRY_CHUNK_BYTES (32 * ENTRY_BLOCK_BYTES) /* a good size for one read or write */
 #define ENTRY_PATH_BYTES 4095                      /* of a path or a target, without the NUL */
+#define ENTRY_OVERHEAD_BYTES 32                    /* of a stream, besides paths and content */
 #define ENTRY_MODE_BITS 01777                      /* neither setuid nor setgid */
 
 /* These numbers are stored. */
@@ -29,12 +30,11 @@ enum entry_type {
     ENTRY_SYMBOLIC_LINK,
     ENTRY_HARD_LINK, /* its target is the path of an earlier ENTRY_FILE */
     ENTRY_FIFO,
-    ENTRY_REMOVED, /* hides the base's entry of this path, if it has one */
+    ENTRY_REMOVED, /* hides the parent's entry of this path, if it has one */
 };
 
 struct entry {
     enum entry_type type;
-    bool is_changed; /* since the base */
     unsigned mode;
     uint64_t mtime_ns;
     uint64_t size; /* in bytes; 0 unless it is a file */
@@ -47,7 +47,7 @@ void entry_clear(struct entry *entry);
 /* A deep copy, for entry_clear. */
 struct entry entry_copy(const struct entry *entry);
 /* The number of blocks of a file; the last one may be short. */
-size_t entry_blocks(const struct entry *entry);
+uint64_t entry_blocks(const struct entry *entry);
 /* The value of `mtime_ns` for a time, which is limited to the years 1970 to 2242. */
 uint64_t entry_time(int64_t seconds, int64_t nanoseconds);
 /* Orders paths as a walk does that sorts each directory by strcmp. */
@@ -66,7 +66,7 @@ struct printable printable(const char *bytes);
 enum run_kind {
     RUN_HOLE, /* zeros, without content in the stream */
     RUN_NEW,
-    RUN_OLD, /* as in the base's file of the same path; a difference omits the content */
+    RUN_OLD, /* as in the parent's file of the same path */
 };
 
 struct run {
@@ -76,6 +76,8 @@ struct run {
 
 /* Extends `runs`, an array of struct run, up to the offset `end`, if it does not reach that yet. */
 void runs_extend(GArray *runs, enum run_kind kind, uint64_t end);
+/* The bytes that a stream has for these runs. */
+uint64_t runs_content_bytes(const GArray *runs);
 
 void entry_stream_write_start(struct byte_sink *sink);
 void entry_write(struct byte_sink *sink, const struct entry *entry);

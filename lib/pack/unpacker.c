@@ -18,11 +18,12 @@
 struct unpacker {
     pid_t pid; /* 0 once it has been reaped, and `status` and `report` are set */
     int status;
-    int channel;      /* the socket for UNPACKER_CALLER, or -1; a pipe would raise SIGPIPE */
+    int channel;      /* the socket for UNPACKER_CALLER, or -1 */
     int errors;       /* its standard error, which ends when it exits */
     char report[256]; /* the size after a success, and otherwise the reason */
-    uint64_t max_bytes;
-    const atomic_bool *cancelled;
+    int requests;     /* the socket on which it asks for pieces, or -1 */
+    uint64_t *offsets; /* of the next piece of each link */
+    struct unpacker_options options;
 };
 
 /* ---------------------------------------------------------------- starting */
@@ -30,26 +31,23 @@ struct unpacker {
 const char *unpacker_mode_name(enum unpacker_mode mode)
 {
     static const char *const names[] = {
-        [UNPACKER_PACK] = "pack", [UNPACKER_READ] = "read", [UNPACKER_REWRITE] = "rewrite"};
+        [UNPACKER_IMPORT] = "import", [UNPACKER_EXPORT] = "export", [UNPACKER_READ] = "read",
+        [UNPACKER_REBASE] = "rebase", [UNPACKER_MERGE] = "merge"};
     return names[mode];
 }
 
 /* Unlike fork, posix_spawn does not copy the page tables of a large server. Returns an errno. */
-static int spawn(const struct unpacker_options *options, int channel, int errors, pid_t *pid)
+static int spawn(const struct unpacker_options *options, int requests, int channel, int errors,
+                 pid_t *pid)
 {
-    bool has_difference = options->difference >= 0;
     g_autofree char *max_bytes = g_strdup_printf("%" G_GUINT64_FORMAT, options->max_bytes);
-    const char *arguments[] = {options->program,
-                               "--filter",
-                               unpacker_mode_name(options->mode),
-                               max_bytes,
-                               has_difference ? "difference" : NULL,
-                               NULL};
+    g_autofree char *link_count = g_strdup_printf("%zu", options->link_count);
+    const char *arguments[] = {options->program, "--filter", unpacker_mode_name(options->mode),
+                               max_bytes,        link_count, NULL};
     const int descriptors[] = {
-        [STDIN_FILENO] = options->input == UNPACKER_CALLER ? channel : options->input,
+        [STDIN_FILENO] = options->mode == UNPACKER_IMPORT ? options->input : requests,
         [STDOUT_FILENO] = options->output == UNPACKER_CALLER ? channel : options->output,
         [STDERR_FILENO] = errors,
-        [UNPACKER_DIFFERENCE_FILENO] = has_difference ? options->difference : errors,
     };
     posix_spawn_file_actions_t actions;
     int cause = posix_spawn_file_actions_init(&actions);
@@ -70,19 +68,23 @@ static void close_if_open(int descriptor)
 
 struct unpacker *unpacker_start(const struct unpacker_options *options, GError **error)
 {
-    g_assert(options->input != UNPACKER_CALLER || options->output != UNPACKER_CALLER);
-    int errors[2] = {-1, -1}, channel[2] = {-1, -1}, cause = 0;
+    int errors[2] = {-1, -1}, channel[2] = {-1, -1}, requests[2] = {-1, -1}, cause = 0;
     pid_t pid = 0;
     if (pipe2(errors, O_CLOEXEC) != 0) cause = errno;
-    if (cause == 0 && (options->input == UNPACKER_CALLER || options->output == UNPACKER_CALLER)) {
+    if (cause == 0 && options->output == UNPACKER_CALLER) {
         if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, channel) != 0) cause = errno;
     }
-    if (cause == 0) cause = spawn(options, channel[1], errors[1], &pid);
+    if (cause == 0 && options->mode != UNPACKER_IMPORT) {
+        if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, requests) != 0) cause = errno;
+    }
+    if (cause == 0) cause = spawn(options, requests[1], channel[1], errors[1], &pid);
     close_if_open(errors[1]);
     close_if_open(channel[1]);
+    close_if_open(requests[1]);
     if (cause != 0) {
         close_if_open(errors[0]);
         close_if_open(channel[0]);
+        close_if_open(requests[0]);
         error_set(error, ERROR_FAILED, "cannot run '%s': %s", options->program, g_strerror(cause));
         return NULL;
     }
@@ -90,21 +92,46 @@ struct unpacker *unpacker_start(const struct unpacker_options *options, GError *
     *unpacker = (struct unpacker){.pid = pid,
                                   .channel = channel[0],
                                   .errors = errors[0],
-                                  .max_bytes = options->max_bytes,
-                                  .cancelled = options->cancelled};
+                                  .requests = requests[0],
+                                  .offsets = g_new0(uint64_t, options->link_count),
+                                  .options = *options};
     return unpacker;
 }
 
 /* ---------------------------------------------------------------- ending */
 
-/* A hang-up ends the wait whatever `events` is. */
-static bool await(const struct unpacker *unpacker, int descriptor, short events, GError **error)
+/* After any other request, the process finds its input closed, and fails. */
+static bool send_piece(struct unpacker *unpacker, GError **error)
 {
-    struct pollfd wanted = {.fd = descriptor, .events = events};
+    const struct unpacker_options *options = &unpacker->options;
+    uint32_t position;
+    if (recv(unpacker->requests, &position, sizeof position, MSG_DONTWAIT) == sizeof position &&
+        position < options->link_count) {
+        g_autofree uint8_t *piece = g_malloc(UNPACKER_PIECE_BYTES);
+        ssize_t size = options->read_link(options->data, position, piece, UNPACKER_PIECE_BYTES,
+                                          unpacker->offsets[position], error);
+        if (size < 0) return false;
+        unpacker->offsets[position] += (uint64_t)size;
+        if (send(unpacker->requests, piece, (size_t)size, MSG_DONTWAIT | MSG_NOSIGNAL) == size)
+            return true;
+    }
+    close(unpacker->requests);
+    unpacker->requests = -1;
+    return true;
+}
+
+/* Supplies the process meanwhile. A hang-up ends the wait whatever `events` is. */
+static bool await(struct unpacker *unpacker, int descriptor, short events, GError **error)
+{
+    const atomic_bool *cancelled = unpacker->options.cancelled;
     for (uint64_t deadline_ms = clock_boot_ms() + WAIT_MS; clock_boot_ms() < deadline_ms;) {
-        if (unpacker->cancelled != NULL && *unpacker->cancelled)
+        struct pollfd wanted[] = {{.fd = descriptor, .events = events},
+                                  {.fd = unpacker->requests, .events = POLLIN}};
+        if (cancelled != NULL && *cancelled)
             return error_set(error, ERROR_AGAIN, "the operation was cancelled");
-        if (poll(&wanted, 1, POLL_MS) > 0) return true;
+        if (poll(wanted, G_N_ELEMENTS(wanted), POLL_MS) <= 0) continue;
+        if (wanted[1].revents != 0 && !send_piece(unpacker, error)) return false;
+        if (wanted[0].revents != 0) return true;
     }
     return error_set(error, ERROR_AGAIN, "brood-unpack does not respond");
 }
@@ -134,7 +161,6 @@ static bool fail_as_reported(const struct unpacker *unpacker, GError **error)
 bool unpacker_finish(struct unpacker *unpacker, uint64_t *size_bytes, GError **error)
 {
     if (unpacker->pid != 0) {
-        if (unpacker->channel >= 0) shutdown(unpacker->channel, SHUT_WR);
         if (!await(unpacker, unpacker->errors, 0, error)) return false;
         reap(unpacker);
         if (read(unpacker->errors, unpacker->report, sizeof unpacker->report - 1) > 0)
@@ -142,7 +168,9 @@ bool unpacker_finish(struct unpacker *unpacker, uint64_t *size_bytes, GError **e
     }
     if (unpacker->status != 0) return fail_as_reported(unpacker, error);
     guint64 size;
-    if (!g_ascii_string_to_unsigned(unpacker->report, 10, 0, unpacker->max_bytes, &size, NULL))
+    uint64_t most =
+        unpacker->options.mode == UNPACKER_IMPORT ? unpacker->options.max_bytes : INT64_MAX;
+    if (!g_ascii_string_to_unsigned(unpacker->report, 10, 0, most, &size, NULL))
         return error_set(error, ERROR_FAILED, "brood-unpack reported an invalid size");
     if (size_bytes != NULL) *size_bytes = size;
     return true;
@@ -153,7 +181,9 @@ void unpacker_free(struct unpacker *unpacker)
     if (unpacker == NULL) return;
     if (unpacker->pid != 0) reap(unpacker);
     close_if_open(unpacker->channel);
+    close_if_open(unpacker->requests);
     close(unpacker->errors);
+    g_free(unpacker->offsets);
     g_free(unpacker);
 }
 
@@ -171,23 +201,4 @@ ssize_t unpacker_read(void *data, void *bytes, size_t size, GError **error)
         break;
     }
     return -1;
-}
-
-bool unpacker_write(void *data, const void *bytes, size_t size, GError **error)
-{
-    struct unpacker *unpacker = data;
-    for (size_t done = 0; done < size;) {
-        if (!await(unpacker, unpacker->channel, POLLOUT, error)) return false;
-        ssize_t count = send(unpacker->channel, (const uint8_t *)bytes + done, size - done,
-                             MSG_DONTWAIT | MSG_NOSIGNAL);
-        if (count >= 0) {
-            done += (size_t)count;
-        } else if (errno == EPIPE || errno == ECONNRESET) {
-            /* An archive may be followed by padding, which is not needed. */
-            return unpacker_finish(unpacker, NULL, error);
-        } else if (errno != EAGAIN && errno != EINTR) {
-            return fail_errno(error, "write to", "brood-unpack");
-        }
-    }
-    return true;
 }

@@ -11,45 +11,54 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+/* entry_stream.h has the terms. All modes but the first read a chain. */
 enum unpacker_mode {
-    UNPACKER_PACK, /* a stream of entry_stream.h → a base */
-    UNPACKER_READ, /* a base, and optionally a difference → a stream of entry_stream.h */
-    /* A tar archive (plain, gzip, xz or zstd), and optionally a difference from it → a base, which
-     * is a plain tar.zst. It serves downloads and uploads of versions. Owners, setuid bits, devices
-     * and sockets are dropped, and missing directories are added. */
-    UNPACKER_REWRITE,
+    /* A tar archive (plain, gzip, xz or zstd) → a base, in the archive's order. Owners, setuid bits,
+     * devices and sockets are dropped, and missing directories are added. */
+    UNPACKER_IMPORT,
+    UNPACKER_EXPORT, /* → a tar.zst */
+    UNPACKER_READ,   /* → a stream that is not compressed */
+    UNPACKER_REBASE, /* → a base */
+    UNPACKER_MERGE,  /* differences without their base → one difference */
+    UNPACKER_MODES
 };
 
 /* The argument of brood-unpack for a mode. */
 const char *unpacker_mode_name(enum unpacker_mode mode);
 
-#define UNPACKER_DIFFERENCE_FILENO 3
-/* Stands for `input` or `output`, if the caller uses unpacker_write or unpacker_read. */
+/* The process reads the links of a chain alternately. It asks for each piece by sending the link's
+ * position, as a uint32_t, on its standard input. The response is one packet. */
+#define UNPACKER_PIECE_BYTES 65536
+/* Stands for `output`, if the caller uses unpacker_read. */
 #define UNPACKER_CALLER (-2)
 
 struct unpacker_options {
     const char *program; /* the path of brood-unpack */
     enum unpacker_mode mode;
     /* Files, pipes or sockets, in blocking mode and above 2. They remain the caller's, who may
-     * close them after the start. `difference` is -1 if there is none. It and the base are read
-     * alternately, so one thread cannot feed both through pipes. */
-    int input, difference, output;
-    uint64_t max_bytes;           /* of the sum of the files' sizes */
+     * close them after the start. Only UNPACKER_IMPORT has an `input`. */
+    int input, output;
+    /* The chain, newest first. `read_link` is like pread, and is called from the functions below. */
+    size_t link_count;
+    ssize_t (*read_link)(void *data, size_t position, void *bytes, size_t size, uint64_t offset,
+                         GError **error);
+    void *data;
+    uint64_t max_bytes;           /* that the files may occupy */
     const atomic_bool *cancelled; /* may be NULL; borrowed until the process is freed */
 };
 
 struct unpacker;
 
-/* Returns NULL with an error. Only one of `input` and `output` may be UNPACKER_CALLER. */
+/* Returns NULL with an error. `output` may be UNPACKER_CALLER. */
 struct unpacker *unpacker_start(const struct unpacker_options *options, GError **error);
 
-/* The callbacks of byte_stream.h; `unpacker` is a struct unpacker. If the process has failed, they
- * give the error of unpacker_finish. So a read returns 0 only if the output is complete. */
+/* A `read` of byte_stream.h; `unpacker` is a struct unpacker. If the process has failed, it gives
+ * the error of unpacker_finish. So it returns 0 only if the output is complete. */
 ssize_t unpacker_read(void *unpacker, void *bytes, size_t size, GError **error);
-bool unpacker_write(void *unpacker, const void *bytes, size_t size, GError **error);
 
-/* Ends the input from unpacker_write, and waits for the process. Its output is valid only if this
- * succeeds. `*size_bytes`, unless NULL, is then the sum of the files' sizes.
+/* Waits for the process. Its output is valid only if this
+ * succeeds. `*size_bytes`, unless NULL, is then what the files occupy after UNPACKER_IMPORT, and
+ * otherwise the size of the output before compression.
  *
  * ERROR_INVALID means bad input, ERROR_TOO_LARGE a limit, and ERROR_NO_SPACE a full disk. Their
  * texts are for users. ERROR_AGAIN means a cancellation, or an hour of waiting. */

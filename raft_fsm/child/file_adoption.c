@@ -18,7 +18,7 @@
 
 static uint64_t upload_index(const Brood__FilesVersion *version)
 {
-    return files_version_last_object(version) >> OBJECT_INDEX_SHIFT;
+    return files_version_content(version) >> OBJECT_INDEX_SHIFT;
 }
 
 /* ------------------------------------------------------------------ records */
@@ -154,7 +154,7 @@ static bool is_plausible(const struct state *state, const struct claim *claim)
     const Brood__FilesCopy *copy = claim->copy;
     if (copy->name == NULL || !child_name_is_valid(copy->name) || copy->set_aside) return false;
     if (copy->files_id == 0 || claim->epoch >= state->era.index) return false;
-    if (claim->node == NULL) return copy->version != NULL && copy->version->has_base_id;
+    if (claim->node == NULL) return copy->version != NULL && copy->version->has_content_id;
     if (copy->copy_epoch == 0 && !(copy->is_local && key_name_key(copy->name) != NULL))
         return false;
     return copy->key_index <= claim->epoch &&
@@ -252,6 +252,14 @@ static bool begin_lineage(const struct state *state, struct holder *holder,
     return true;
 }
 
+/* The objects that the backup has named for this version have since been merged into others. */
+static bool replace_links(struct key_record *record, const Brood__FilesCopy *copy)
+{
+    struct saved_files *files = saved_files_add(record->files, NULL, copy->links, copy->n_links, 0);
+    if (files != NULL) saved_files_set(&record->files, files);
+    return files != NULL;
+}
+
 /* The leader has checked that the copy was valid when the upload began. If that was before the
  * backup, a save may have been fenced since. */
 static bool merge_version(const struct state *state, struct holder *holder,
@@ -262,15 +270,20 @@ static bool merge_version(const struct state *state, struct holder *holder,
     Brood__FilesVersion newest = saved_files_newest(record->files);
     bool is_own =
         copy_is_issued(record->copy_state) && record->copy_epoch == claim->copy->copy_epoch;
+    if (saved_files_find(record->files, version.number).content_id == version.content_id)
+        return replace_links(record, claim->copy);
     if (!is_own && !is_replacement(claim) &&
         !state_files_may_be_lost(state, upload_index(&version)))
         return false;
     if (version.number <= newest.number ||
-        files_version_last_object(&version) <= files_version_last_object(&newest))
+        files_version_content(&version) <= files_version_content(&newest))
         return false;
     if (is_replacement(claim) && newest.number != 0)
         saved_files_set(&record->files, saved_files_retain_newest(record->files));
-    saved_files_set(&record->files, saved_files_add(record->files, &version, LIMIT_FILES_VERSIONS));
+    struct saved_files *files = saved_files_add(record->files, &version, claim->copy->links,
+                                                claim->copy->n_links, LIMIT_FILES_VERSIONS);
+    if (files == NULL) return false;
+    saved_files_set(&record->files, files);
     /* It covers what had not been saved at the time of the backup. */
     if (is_own && copy_has_failed(record->copy_state) &&
         state_files_may_be_lost(state, upload_index(&version)))
@@ -294,7 +307,7 @@ static bool was_replaced(const struct key_record *record, const Brood__FilesCopy
 {
     Brood__FilesVersion newest = saved_files_newest(record->files);
     return newest.origin != ORIGIN(SAVE) &&
-           files_version_last_object(copy->version) < newest.base_id;
+           files_version_content(copy->version) < newest.content_id;
 }
 
 /* Binds the child to the node, which then saves the copy again. */
@@ -419,7 +432,7 @@ bool file_adoption_has_missed(const struct state *state, const char *node,
         return state_files_may_be_lost(state, copy->files_id);
     if (copy->is_local || files_copy_is_valid(state, &owner, node, copy->copy_epoch)) return false;
     if (!copy->unsaved &&
-        saved_files_has_object(owner.files, files_version_last_object(copy->version)))
+        saved_files_has_content(owner.files, files_version_content(copy->version)))
         return false;
     return state_files_may_be_lost(state, MAX(claim.epoch, upload_index(copy->version)));
 }
@@ -468,7 +481,7 @@ static void drop_versions(struct state *state, const Brood__MissingObjects *miss
     bool is_removed = owner.key != NULL && owner.table->head->kind != TABLE(SLEEPERS);
     bool awaits_node =
         number == 0 && files_copy_is_valid(state, &owner, owner.copy.node, owner.copy.epoch);
-    if (number == 0 && !awaits_node) saved_files_set(&rest, saved_files_add(rest, &newest, 1));
+    if (number == 0 && !awaits_node) saved_files_set(&rest, saved_files_only_newest(owner.files));
     owner_record_save(state, &owner, rest, false);
     state_find_files(state, missing->name, missing->files_id, &owner);
     if (awaits_node) {

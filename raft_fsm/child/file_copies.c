@@ -73,7 +73,7 @@ static void retain_before_release(const struct state *state, struct child_record
 {
     Brood__FilesVersion newest = saved_files_newest(next->files);
     const struct workload *workload = state_workload_of(state, next);
-    uint64_t index = files_version_last_object(&newest) >> OBJECT_INDEX_SHIFT;
+    uint64_t index = files_version_content(&newest) >> OBJECT_INDEX_SHIFT;
     bool is_own = release_has_spec_of(state, newest.release, next) &&
                   (workload == NULL || index >= workload->spec_index);
     if (newest.number == 0 || newest.retained || is_own) return;

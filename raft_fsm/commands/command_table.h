@@ -68,7 +68,9 @@
         permit_admin, no_specs)                                                                    \
     ROW(FORGET_DATA, forget_data, apply_forget_data, check_forget_data, USES_RESERVE,              \
         permit_admin, no_specs)                                                                    \
-    ROW(COMMIT_SAVE, commit_save, apply_commit_save, no_dry_run, NEEDS_SPACE, permit_commit_save,  \
+    ROW(COMMIT_SAVES, commit_saves, apply_commit_saves, no_dry_run, NEEDS_SPACE,                   \
+        permit_commit_saves, no_specs)                                                             \
+    ROW(MERGE_LINKS, merge_links, apply_merge_links, no_dry_run, USES_RESERVE, permit_admin,       \
         no_specs)                                                                                  \
     ROW(REPLACE_FILES, replace_files, apply_replace_files, check_replace_files, NEEDS_SPACE,       \
         permit_replace_files, no_specs)                                                            \

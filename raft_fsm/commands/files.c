@@ -25,18 +25,20 @@ static Brood__ChildSpec *unpack_spec(const struct state *state, const struct fil
     return service != NULL ? spec_unpack(service->wanted->spec) : NULL;
 }
 
-/* Returns a new list, in which `version` has the next number and the present time. */
+/* Returns a new list, in which `version` has the next number, the present time and the content that
+ * `link` leads to. The link's parent must exist. */
 static struct saved_files *add_version(const struct state *state, const struct saved_files *files,
                                        uint64_t files_id, Brood__FilesVersion version,
-                                       const Brood__ChildSpec *spec)
+                                       Brood__ChainLink *link, const Brood__ChildSpec *spec)
 {
     g_autoptr(saved_files_scope) old =
         files != NULL ? saved_files_ref(files) : saved_files_new(files_id);
     version.number = saved_files_newest(old).number + 1;
     version.saved_at = state->stamp_ms;
+    MESSAGE_SET(&version, content_id, link->content_id);
     /* Another spec says nothing about versions, and its rollback should find them all. */
     bool has_limit = spec != NULL && spec_is_saved(spec);
-    return saved_files_add(old, &version,
+    return saved_files_add(old, &version, &link, 1,
                            has_limit ? spec_saves(spec)->keep : LIMIT_FILES_VERSIONS);
 }
 
@@ -69,29 +71,56 @@ static Brood__SaveResponse *save_response_new(Brood__SaveResponse__Result result
     return response;
 }
 
-Brood__SaveResponse *files_check_save(const struct state *state, const Brood__CommitSave *save)
+Brood__SaveResponse *files_defer_save(const char *reason)
 {
-    struct files_owner owner;
-    if (!state_find_files(state, save->name, save->files_id, &owner) ||
-        !files_copy_is_valid(state, &owner, save->node, save->copy_epoch))
-        return save_response_new(SAVE_RESULT(FENCED), NULL);
-    Brood__FilesVersion newest = saved_files_newest(owner.files);
-    bool has_base = !save->has_difference_id ||
-                    (newest.number != 0 && !newest.lost && save->base_id == newest.base_id);
-    if (save->after == newest.number && has_base) return NULL;
-    Brood__SaveResponse *response = save_response_new(SAVE_RESULT(OUT_OF_SEQUENCE), owner.files);
-    if (g_strcmp0(owner.unsaved_on, save->node) == 0) MESSAGE_SET(response, unsaved, true);
+    Brood__SaveResponse *response = save_response_new(SAVE_RESULT(DEFERRED), NULL);
+    response->reason = g_strdup(reason);
     return response;
 }
 
+/* While objects are being moved, nobody knows whether the previous store will ever supply them. */
+static bool can_supply(const struct state *state, const struct saved_files *files,
+                       uint64_t content_id)
+{
+    g_autoptr(GArray) chain = saved_files_chain(files, content_id);
+    if (chain->len == 0 || saved_files_newest(files).lost) return false;
+    const Brood__ObjectStoreSettings *settings = state_object_settings(state);
+    if (settings == NULL || object_settings_phase(settings) != STORE_COPYING) return true;
+    EACH_ELEMENT (const Brood__ChainLink, link, chain)
+        if (!state_accepts_object(state, link->object_id)) return false;
+    return true;
+}
+
+Brood__SaveResponse *files_check_save(const struct state *state, const char *node,
+                                      const Brood__CommitSave *save)
+{
+    struct files_owner owner;
+    if (!state_find_files(state, save->name, save->files_id, &owner) ||
+        !files_copy_is_valid(state, &owner, node, save->copy_epoch))
+        return save_response_new(SAVE_RESULT(FENCED), NULL);
+    if (save->object_bytes == 0 || save->after != saved_files_newest(owner.files).number) {
+        Brood__SaveResponse *response =
+            save_response_new(SAVE_RESULT(OUT_OF_SEQUENCE), owner.files);
+        if (g_strcmp0(owner.unsaved_on, node) == 0) MESSAGE_SET(response, unsaved, true);
+        return response;
+    }
+    if (save->parent_id == 0) return NULL;
+    if (!can_supply(state, owner.files, save->parent_id))
+        return save_response_new(SAVE_RESULT(NEEDS_BASE), owner.files);
+    g_autoptr(GArray) links = saved_files_links(owner.files);
+    if (links->len < LIMIT_FILES_LINKS) return NULL;
+    return files_defer_save("the leader has not merged its earlier saves yet");
+}
+
 /* An upload can be delayed until later processes have changed the copy again. */
-static bool covers_unsaved_files(const struct files_owner *owner, const Brood__CommitSave *save)
+static bool covers_unsaved_files(const struct files_owner *owner, const char *node,
+                                 const Brood__CommitSave *save)
 {
     if (owner->unsaved_on == NULL) return true;
     if (save->has_epoch && save->epoch != unsaved_epoch(owner))
         return save->epoch > unsaved_epoch(owner);
     if (save->is_final) return copy_has_failed(owner->copy.state);
-    return !save->has_epoch && is_assigned_to(owner, save->node) &&
+    return !save->has_epoch && is_assigned_to(owner, node) &&
            owner->child->assigned->saves_release != 0;
 }
 
@@ -108,25 +137,58 @@ static uint64_t writing_release(const struct state *state, const struct files_ow
     return newest.number != 0 ? newest.release : owner->child->release;
 }
 
-void apply_commit_save(struct state *state, const Brood__CommitSave *command,
+static Brood__SaveResponse *commit_save(struct state *state, const Brood__CommitSaves *command,
+                                        const Brood__CommitSave *save)
+{
+    const char *node = command->node != NULL ? command->node : "";
+    Brood__SaveResponse *response = files_check_save(state, node, save);
+    if (response != NULL) return response;
+    struct fault fault;
+    if (!state_check_new_object(state, command->object_id, &fault))
+        return files_defer_save(fault.detail);
+    struct files_owner owner;
+    state_find_files(state, save->name, save->files_id, &owner);
+    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
+    version.size_bytes = save->size_bytes;
+    version.release = writing_release(state, &owner, save);
+    Brood__ChainLink link = BROOD__CHAIN_LINK__INIT;
+    link.content_id = link.object_id = command->object_id;
+    link.parent_id = save->parent_id;
+    link.bytes = save->bytes;
+    link.whole_bytes = save->whole_bytes;
+    message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
+    struct saved_files *files = NULL;
+    if (!saved_files_has_content(owner.files, link.content_id))
+        files = add_version(state, owner.files, save->files_id, version, &link, spec);
+    if (files == NULL) return files_defer_save("its object does not fit the earlier ones");
+    response = save_response_new(SAVE_RESULT(COMMITTED), files);
+    owner_record_save(state, &owner, files, covers_unsaved_files(&owner, node, save));
+    return response;
+}
+
+void apply_commit_saves(struct state *state, const Brood__CommitSaves *command,
+                        struct apply_result *result)
+{
+    result->saves = message_new(&brood__save_responses__descriptor);
+    EACH_REPEATED (const Brood__CommitSave, save, command, saves) {
+        Brood__SaveResponse *response = commit_save(state, command, save);
+        result->changed |= response->result == SAVE_RESULT(COMMITTED);
+        MESSAGE_APPEND(result->saves, responses, response);
+    }
+}
+
+void apply_merge_links(struct state *state, const Brood__MergeLinks *command,
                        struct apply_result *result)
 {
-    result->save = files_check_save(state, command);
-    if (result->save != NULL) return;
-    uint64_t new_id = command->has_difference_id ? command->difference_id : command->base_id;
-    if (!state_check_new_object(state, new_id, &result->fault)) return;
+    if (!state_check_new_object(state, command->link->object_id, &result->fault)) return;
     struct files_owner owner;
-    state_find_files(state, command->name, command->files_id, &owner);
-    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
-    version.size_bytes = command->size_bytes;
-    version.release = writing_release(state, &owner, command);
-    MESSAGE_SET(&version, base_id, command->base_id);
-    if (command->has_difference_id) MESSAGE_SET(&version, difference_id, command->difference_id);
-    message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
-    struct saved_files *files = add_version(state, owner.files, command->files_id, version, spec);
-    result->save = save_response_new(SAVE_RESULT(COMMITTED), files);
-    result->changed = true;
-    owner_record_save(state, &owner, files, covers_unsaved_files(&owner, command));
+    struct saved_files *files = NULL;
+    if (state_find_files(state, command->name, command->files_id, &owner) &&
+        saved_files_has_content(owner.files, command->link->content_id))
+        files = saved_files_add(owner.files, NULL, &command->link, 1, 0);
+    result->changed = files != NULL;
+    if (files != NULL) owner_record_save(state, &owner, files, false);
+    else fault_set(&result->fault, FAULT_CONFLICT, "", "no version needs these links any more");
 }
 
 /* ------------------------------------------------------------- replacements */
@@ -156,7 +218,7 @@ static struct child_record *find_replaced(const struct state *state, const char 
 static bool check_source(const Brood__ReplaceFiles *command, const struct spec *spec,
                          struct fault *fault)
 {
-    if (command->origin == ORIGIN(SAVE) || command->files_id == 0 || !command->has_base_id)
+    if (command->origin == ORIGIN(SAVE) || command->files_id == 0 || command->base_id == 0)
         return fault_set(fault, FAULT_INVALID, "", "the new files have not been stored");
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
     if (command->size_bytes > spec_saves(message)->max_size_bytes)
@@ -244,12 +306,15 @@ static void replace_versions(struct state *state, struct child_record *next,
     Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
     version.size_bytes = command->size_bytes;
     version.release = child_release_label(state, next).number;
-    MESSAGE_SET(&version, base_id, command->base_id);
     version.origin = command->origin;
+    Brood__ChainLink link = BROOD__CHAIN_LINK__INIT;
+    link.content_id = link.object_id = command->base_id;
+    link.bytes = link.whole_bytes = command->size_bytes;
     if (saved_files_has_versions(next->files))
         saved_files_set(&next->files, saved_files_retain_newest(next->files));
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    struct saved_files *files = add_version(state, next->files, command->files_id, version, spec);
+    struct saved_files *files = add_version(state, next->files, command->files_id, version, &link, spec);
+    g_assert(files != NULL); /* a base needs no other link */
     files_record_change(state, next->name, next->files, files);
     saved_files_set(&next->files, files);
 }
@@ -284,7 +349,6 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
     string_set(&next->rare->restore_error, NULL);
     bool restarts = next->node != NULL && !next->want_down;
     if (restarts) child_plan_stop(state, next, STOP_FOR(RESTART), "its files were replaced");
-    result->save = save_response_new(SAVE_RESULT(COMMITTED), next->files);
     child_store(state, next, restarts ? "restart" : NULL);
     result->child = child_ref(state_child(state, command->name));
 }
@@ -363,7 +427,7 @@ Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
     response->version = newest_version_new(owner.files);
     if (response->verdict != VERDICT(CURRENT)) return response;
     message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
-    if (spec != NULL) MESSAGE_SET(response, max_size_bytes, spec_saves(spec)->max_size_bytes);
+    if (spec != NULL) response->saves = message_copy(&spec_saves(spec)->base);
     return response;
 }
 
@@ -482,10 +546,8 @@ bool files_loss_is_news(const struct state *state, const Brood__MissingObjects *
     if (!state_find_files(state, lost->name, lost->files_id, &owner)) return false;
     Brood__FilesVersion newest = saved_files_newest(owner.files);
     if (newest.number == 0 || newest.lost) return false;
-    EACH_IN (const uint64_t, id, lost->ids, lost->n_ids)
-        if (*id == newest.base_id || (newest.has_difference_id && *id == newest.difference_id))
-            return true;
-    return false;
+    g_autoptr(saved_files_scope) rest = saved_files_without(owner.files, lost->ids, lost->n_ids);
+    return saved_files_newest(rest).number != newest.number;
 }
 
 /* The version stays in the list, because its object may be put back, and because the child must not

@@ -1,8 +1,8 @@
 /* files.h — what a server tells an agent about saves and copies, without changing the state. See
  * store/child_files.h for the terms. Pure; the state's lock guards it.
  *
- * CommitSave is never refused with a fault because its copy is outdated. That outcome is the
- * `save` of its apply_result. */
+ * CommitSaves is never refused with a fault because a copy is outdated. That outcome is in the
+ * `saves` of its apply_result. MergeLinks is refused if the contents at its ends are gone. */
 #ifndef BROOD_RAFT_FSM_COMMANDS_FILES_H
 #define BROOD_RAFT_FSM_COMMANDS_FILES_H
 
@@ -11,9 +11,12 @@
 #define SAVE_RESULT(result) BROOD__SAVE_RESPONSE__RESULT__##result
 #define VERDICT(verdict) BROOD__FILES_COPY__VERDICT__##verdict
 
-/* Returns NULL if the save would be committed now, and otherwise the response that refuses it, for
- * message_free. Of the ids of new objects, it reads only whether there is a difference. */
-Brood__SaveResponse *files_check_save(const struct state *state, const Brood__CommitSave *save);
+/* Returns NULL if the save of `node` would be committed now, and otherwise the response that refuses
+ * it, for message_free. */
+Brood__SaveResponse *files_check_save(const struct state *state, const char *node,
+                                      const Brood__CommitSave *save);
+/* A response with the result DEFERRED, for message_free. */
+Brood__SaveResponse *files_defer_save(const char *reason);
 
 /* The response about a copy that `node` has reported in a sweep, for message_free. A server that
  * lags may return KEEP or CURRENT for too long, but never STALE or ERASE too early. */

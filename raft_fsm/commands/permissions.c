@@ -924,7 +924,7 @@ static const char *reporting_node(const Brood__Command *command)
 
 static const char *saving_node(const Brood__Command *command)
 {
-    return command->commit_save->node;
+    return command->commit_saves->node != NULL ? command->commit_saves->node : "";
 }
 
 static const char *sweeping_node(const Brood__Command *command)
@@ -944,7 +944,7 @@ struct permission {
 const struct permission permit_admin = {.user = is_admin};
 const struct permission permit_apply_manifest = {.user = may_apply, .deploys = true};
 const struct permission permit_child_request = {.user = may_request_child};
-const struct permission permit_commit_save = {.user = is_admin, .node = saving_node};
+const struct permission permit_commit_saves = {.user = is_admin, .node = saving_node};
 const struct permission permit_create_token = {.user = may_create};
 const struct permission permit_delete_name = {.user = may_delete_name};
 const struct permission permit_delete_supervisor = {.user = may_remove_supervisor};

@@ -20,7 +20,7 @@ struct apply_result {
     Brood__AgentRegistered *registered;
     GPtrArray *states;         /* Report: Brood__StateResponse *; freed with the result */
     bool awaits_surge;         /* Report: as in ReportResponse */
-    Brood__SaveResponse *save; /* Commit save, and Replace files: with the newest version */
+    Brood__SaveResponses *saves; /* Commit saves */
     Brood__LeaseGrant *grant;  /* of a renewal, which the leader grants without a command */
     /* Apply manifest, and dry runs that concern a rollout: Brood__PlanStep *; freed with the
      * result. */

@@ -4,7 +4,7 @@
 #include "raft_fsm/store/keys_internal.h"
 #include <string.h>
 
-#define JOURNAL_ENTRIES 8192
+#define JOURNAL_ENTRIES 65536 /* each save adds one, and its merge another */
 /* The objects of a larger table are not listed, because a command must take little time. */
 #define JOURNAL_TABLE_KEYS 200
 
@@ -139,7 +139,7 @@ bool state_object_is_referenced(const struct state *state, const char *name, uin
 }
 
 bool files_may_read(const struct state *state, const char *node, const char *name,
-                    uint64_t files_id, uint64_t object_id)
+                    uint64_t files_id, uint64_t content_id)
 {
     const struct child_record *child = state_child(state, name);
     struct files_owner owner;
@@ -152,7 +152,7 @@ bool files_may_read(const struct state *state, const char *node, const char *nam
         message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
         if (node_unmet_constraint(state_node(state, node), spec) != NULL) return false;
     }
-    return saved_files_has_object(owner.files, object_id);
+    return saved_files_has_content(owner.files, content_id);
 }
 
 /* -------------------------------------------------------------------- pages */
@@ -267,30 +267,43 @@ void files_journal_restart(struct state *state)
     journal->known_after = journal->sweep_index = state->index;
 }
 
-/* Records the objects of `files` that `other` lacks. */
-static void record_objects(struct state *state, const char *name, const struct saved_files *files,
-                           const struct saved_files *other)
+static void record_object(struct state *state, const char *name, uint64_t files_id,
+                          uint64_t object_id)
 {
     struct files_journal *journal = state->files_journal;
-    uint64_t ids[2 * SAVED_FILES_MAX];
-    size_t count = saved_files_objects(files, ids), size = strlen(name) + 1;
-    for (size_t i = 0; i < count; i++) {
-        if (saved_files_has_object(other, ids[i])) continue;
-        struct journal_entry *entry = g_malloc(sizeof *entry + size);
-        *entry = (struct journal_entry){state->index, saved_files_id(files), ids[i]};
-        memcpy(entry->name, name, size);
-        g_queue_push_tail(&journal->entries, entry);
-        if (journal->entries.length <= JOURNAL_ENTRIES) continue;
-        g_autofree struct journal_entry *oldest = g_queue_pop_head(&journal->entries);
-        journal->known_after = oldest->index;
+    size_t size = strlen(name) + 1;
+    struct journal_entry *entry = g_malloc(sizeof *entry + size);
+    *entry = (struct journal_entry){state->index, files_id, object_id};
+    memcpy(entry->name, name, size);
+    g_queue_push_tail(&journal->entries, entry);
+    if (journal->entries.length <= JOURNAL_ENTRIES) return;
+    g_autofree struct journal_entry *oldest = g_queue_pop_head(&journal->entries);
+    journal->known_after = oldest->index;
+}
+
+/* Records the objects of `links` that `others` lacks. Both are in the order of saved_files_links.
+ */
+static void record_objects(struct state *state, const char *name, uint64_t files_id,
+                           const GArray *links, const GArray *others)
+{
+    guint at = 0;
+    EACH_ELEMENT (const Brood__ChainLink, link, links) {
+        const Brood__ChainLink *other = NULL;
+        for (; at < others->len; at++) {
+            other = &g_array_index(others, Brood__ChainLink, at);
+            if (other->content_id <= link->content_id) break;
+        }
+        if (other == NULL || other->object_id != link->object_id)
+            record_object(state, name, files_id, link->object_id);
     }
 }
 
 void files_record_change(struct state *state, const char *name, const struct saved_files *old,
                          const struct saved_files *next)
 {
-    record_objects(state, name, next, old);
-    record_objects(state, name, old, next);
+    g_autoptr(GArray) old_links = saved_files_links(old), next_links = saved_files_links(next);
+    record_objects(state, name, saved_files_id(next), next_links, old_links);
+    record_objects(state, name, saved_files_id(old), old_links, next_links);
 }
 
 void files_request_sweep(struct state *state)
@@ -303,7 +316,7 @@ void files_record_release(struct state *state, const char *name, const struct sa
 {
     if (files == NULL && copy_epoch == 0) return;
     files_request_sweep(state);
-    record_objects(state, name, files, NULL);
+    files_record_change(state, name, files, NULL);
 }
 
 void files_record_dropped_table(struct state *state, const struct key_table *table)

@@ -41,10 +41,10 @@ bool files_copy_is_valid(const struct state *state, const struct files_owner *ow
 /* Whether a version has the object, even one of a removed child that may come back. */
 bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,
                                 uint64_t object_id);
-/* Whether the object is referenced, and the child is assigned to the node with the valid copy of
+/* Whether a version has the content, and the child is assigned to the node with the valid copy of
  * those files. A node that has claimed the child in a recovery must also meet its constraints. */
 bool files_may_read(const struct state *state, const char *node, const char *name,
-                    uint64_t files_id, uint64_t object_id);
+                    uint64_t files_id, uint64_t content_id);
 
 /* ---- All lists, in pages. */
 

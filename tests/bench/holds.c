@@ -281,7 +281,8 @@ static void administration(void)
     situation = "one record";
     submit(put_child("single", "x"));
     submit(put_member("group", "single", false));
-    submit_json("commit_save", "{'node':'n0','name':'single','files_id':1,'copy_epoch':1}");
+    submit_json("commit_saves", "{'node':'n0','saves':[{'name':'single','copy_epoch':1}]}");
+    submit_json("merge_links", "{'name':'single','link':{'content_id':1}}");
     submit_json("replace_files", "{'name':'single','origin':'restore','number':1}");
     submit_json("review_files", "{'node':'n0','copies':[{'name':'single'}]}");
     submit(child_request("single", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));

@@ -46,13 +46,15 @@ static void submit(Brood__Command *command)
  * cluster. Every third save makes a new base. */
 static void add_versions(const char *name, unsigned count)
 {
-    uint64_t base_id = 0;
+    uint64_t parent_id = 0;
     for (unsigned i = 0; i < count; i++) {
         uint64_t id = (state_index(state) * ENTRIES_PER_SAVE) << OBJECT_INDEX_SHIFT;
-        if (i % 3 == 0) base_id = id;
-        Brood__Command *command = commit_save(state, name, base_id);
-        if (id != base_id) MESSAGE_SET(command->commit_save, difference_id, id);
-        command->commit_save->size_bytes = 1000000 + 4096 * i;
+        Brood__Command *command = commit_save(state, name, id);
+        Brood__CommitSave *save = command->commit_saves->saves[0];
+        MESSAGE_SET(save, parent_id, i % 3 != 0 ? parent_id : 0);
+        MESSAGE_SET(save, bytes, i % 3 != 0 ? 20000 : 1000000);
+        MESSAGE_SET(save, whole_bytes, save->size_bytes = 1000000 + 4096 * i);
+        parent_id = id;
         now_ms += SAVE_INTERVAL_MS;
         submit(command);
     }

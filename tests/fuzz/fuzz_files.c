@@ -1,5 +1,5 @@
-/* fuzz_files.c — any bytes as a decompressed difference of saved files, and as an index. What is
- * accepted stays inside the directory, and survives being encoded again. */
+/* fuzz_files.c — any bytes as a decompressed difference of saved files, and as a record of an
+ * index. What is accepted stays inside the directory. */
 #include "agent/saves/file_index_internal.h"
 #include "lib/base/each.h"
 #include "lib/pack/entry_rules.h"
@@ -12,10 +12,15 @@ static void expect_inside(const char *path)
     g_assert(strstr(enclosed, "//") == NULL && strstr(enclosed, "/../") == NULL);
 }
 
-static bool read_file(struct byte_source *source, const struct entry *entry)
+static bool read_file(struct byte_source *source, struct entry_tree *tree, const struct entry *entry,
+                      GError **error)
 {
     g_autoptr(GArray) runs = g_array_new(false, false, sizeof(struct run));
     if (!runs_read(source, entry, runs, NULL)) return false;
+    if (entry->type != ENTRY_REMOVED && !entry_tree_add(tree, entry, runs_content_bytes(runs), error))
+        return false;
+    g_assert(tree->totals.size_bytes <= tree->max_bytes);
+    if (entry->type == ENTRY_HARD_LINK) expect_inside(entry->target);
     uint64_t end = 0;
     EACH_ELEMENT (const struct run, run, runs) {
         g_assert(run->offset == end && end % ENTRY_BLOCK_BYTES == 0 && run->size > 0);
@@ -40,11 +45,8 @@ static void read_stream(const uint8_t *data, size_t size)
     entry_tree_init(&tree, 1 << 20);
     while (entry_read(&source, &entry, &error) && entry.type != ENTRY_END) {
         expect_inside(entry.path);
-        if (!entry_tree_add(&tree, &entry, &error)) break;
-        if (entry.type == ENTRY_HARD_LINK) expect_inside(entry.target);
-        if (!read_file(&source, &entry)) break;
+        if (!read_file(&source, &tree, &entry, &error)) break;
     }
-    g_assert(tree.totals.size_bytes <= 1 << 20);
     g_assert(error == NULL || g_utf8_validate(error->message, -1, NULL));
     entry_clear(&entry);
     entry_tree_clear(&tree);
@@ -52,14 +54,10 @@ static void read_stream(const uint8_t *data, size_t size)
 
 static void read_index(const uint8_t *data, size_t size)
 {
-    struct file_index *index = file_index_decode(data, size, NULL);
-    if (index == NULL) return;
-    g_autoptr(GByteArray) bytes = file_index_encode(index);
-    struct file_index *again = file_index_decode(bytes->data, bytes->len, NULL);
-    g_assert(again != NULL && bytes->len == size);
-    g_assert(file_index_difference_cost(again) == file_index_difference_cost(index));
-    g_assert(file_index_needs_base(again) == file_index_needs_base(index));
-    file_index_free(again);
+    struct file_index *index = file_index_new();
+    /* The second time, the record changes the entries of the first. */
+    if (file_index_decode(index, data, size, NULL)) g_assert(file_index_decode(index, data, size, NULL));
+    g_assert(file_index_count(index) == (uint64_t)g_tree_nnodes(index->files));
     file_index_free(index);
 }
 
@@ -76,24 +74,26 @@ void fuzz_seed(GPtrArray *corpus)
         {.type = ENTRY_DIRECTORY, .path = "d", .mode = 0755},
         {.type = ENTRY_FILE,
          .path = "d/..f",
-         .size = 2 * ENTRY_BLOCK_BYTES + 3,
-         .is_changed = true},
+         .size = 2 * ENTRY_BLOCK_BYTES + 3},
         {.type = ENTRY_HARD_LINK, .path = "h", .target = "d/..f"},
         {.type = ENTRY_SYMBOLIC_LINK, .path = "l", .target = "/etc"},
         {.type = ENTRY_FIFO, .path = "p"},
-        {.type = ENTRY_REMOVED, .path = "r", .is_changed = true},
+        {.type = ENTRY_REMOVED, .path = "r"},
     };
     GByteArray *stream = g_byte_array_new();
     struct byte_sink sink = {.write = byte_array_write, .data = stream};
     struct file_index *index = file_index_new();
+    g_autoptr(GPtrArray) changes = g_ptr_array_new();
     index->seed = 1;
+    index->unstored = g_byte_array_new();
     entry_stream_write_start(&sink);
     EACH_IN (const struct entry, entry, entries, G_N_ELEMENTS(entries)) {
-        struct indexed_file file = {entry_copy(entry), .blocks = g_new0(uint64_t, 3)};
-        g_array_append_val(index->files, file);
+        struct indexed_file *file = indexed_file_new(entry);
+        g_ptr_array_add(changes, file);
         entry_write(&sink, entry);
         if (entry->type != ENTRY_FILE) continue;
-        g_autoptr(GArray) runs = g_array_new(false, false, sizeof(struct run));
+        GArray *runs = file->runs;
+        g_array_append_vals(file->blocks, &(struct block){2, 77}, 1);
         runs_extend(runs, RUN_OLD, ENTRY_BLOCK_BYTES);
         runs_extend(runs, RUN_HOLE, 2 * ENTRY_BLOCK_BYTES);
         runs_extend(runs, RUN_NEW, entry->size);
@@ -103,6 +103,9 @@ void fuzz_seed(GPtrArray *corpus)
     entry_write(&sink, &(struct entry){.type = ENTRY_END});
     byte_sink_flush(&sink, NULL);
     g_ptr_array_add(corpus, g_byte_array_free_to_bytes(stream));
-    g_ptr_array_add(corpus, g_byte_array_free_to_bytes(file_index_encode(index)));
+    file_index_commit(index, changes, false, 1);
+    const guint frame_bytes = 16;
+    g_ptr_array_add(corpus, g_bytes_new(index->unstored->data + frame_bytes,
+                                        index->unstored->len - frame_bytes));
     file_index_free(index);
 }

@@ -137,6 +137,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_BACK_AT_UNSAVED_FILES] = "started with unsaved files",
     [COVERED_OBJECT_COLLECTED] = "object collected",
     [COVERED_LOST_VERSION_SAVED] = "lost version saved again",
+    [COVERED_LINKS_MERGED] = "links of saved files merged",
 };
 
 const char *coverage_name(enum covered what)

@@ -20,6 +20,7 @@ struct directory {
     uint64_t contents, flushed;
     /* A loss of power takes contents, not names: unsaved files that vanish need an operator. */
     bool has_debris;
+    bool needs_base;
     Brood__CopyRecord *record;  /* or NULL */
     const struct task *program; /* that is using it, or NULL */
 };
@@ -185,6 +186,18 @@ struct save_client *save_client_new(const char *node, struct tls_watch *tls)
     return NULL;
 }
 
+struct file_watcher *file_watcher_new(uint64_t inodes_max)
+{
+    (void)inodes_max;
+    return NULL;
+}
+
+unsigned file_watcher_count_blind(struct file_watcher *watcher)
+{
+    (void)watcher;
+    return 0;
+}
+
 static void node_clear(void *data)
 {
     struct copy_node *node = data;
@@ -232,6 +245,7 @@ void copy_job_free(struct copy_job *job)
     child_processes_free(job->processes);
     message_free(job->record);
     message_free(job->assignment);
+    message_free(job->saves);
     message_free(job->aside_record);
     g_free(job->aside_name);
     g_clear_error(&job->error);
@@ -300,7 +314,8 @@ static void on_response(void *data, const struct response *response)
 
 /* Returns the leader's response to `save`. Returns NULL if the step must return now, either to wait
  * for that or with an error. */
-static const Brood__SaveResponse *exchange(struct copy_job *job, Brood__CommitSave save)
+static const Brood__SaveResponse *exchange(struct copy_job *job, Brood__CommitSave save,
+                                          uint64_t object_id)
 {
     struct step_run *step = copies.current;
     if (step->stage == STEP_RESUMED) {
@@ -308,9 +323,14 @@ static const Brood__SaveResponse *exchange(struct copy_job *job, Brood__CommitSa
         return step->response;
     }
     Brood__Command command = BROOD__COMMAND__INIT;
-    command.kind_case = BROOD__COMMAND__KIND_COMMIT_SAVE;
-    command.commit_save = &save;
-    save.node = step->node->machine.name;
+    Brood__CommitSaves all = BROOD__COMMIT_SAVES__INIT;
+    command.kind_case = BROOD__COMMAND__KIND_COMMIT_SAVES;
+    command.commit_saves = &all;
+    all.saves = (Brood__CommitSave *[]){&save};
+    all.n_saves = 1;
+    all.node = step->node->machine.name;
+    MESSAGE_SET(&all, object_id, object_id);
+    MESSAGE_SET(&save, object_bytes, object_id != 0);
     save.name = job->name;
     struct request *request = g_new(struct request, 1);
     *request = (struct request){.from = step->node->network,
@@ -335,8 +355,7 @@ static bool ask_for_newest(struct copy_job *job)
     Brood__CommitSave save = BROOD__COMMIT_SAVE__INIT;
     save.files_id = files->files_id;
     save.copy_epoch = files->copy_epoch;
-    save.after = INT64_MAX;
-    const Brood__SaveResponse *response = exchange(job, save);
+    const Brood__SaveResponse *response = exchange(job, save, 0);
     if (response == NULL) return false;
     if (response->result == SAVE_RESULT(FENCED)) {
         job->outcome = OUTCOME_FENCED;
@@ -490,6 +509,15 @@ void copy_job_check(void *data)
 void copy_job_capture(void *data)
 {
     struct copy_job *job = data;
+    /* Some saves are large, and all slots of that size may be taken. */
+    g_autofree char *epoch = g_strdup_printf("size %" G_GUINT64_FORMAT, job->record->copy->epoch);
+    job->wanted_size = random_of(epoch) % 3 == 0 ? SAVE_LARGE : job->slot;
+    if (job->wanted_size != job->slot &&
+        (random_happens(RANDOM_FILES, 300) ||
+         !save_slots_exchange(&job->node->slots, &job->slot, job->wanted_size))) {
+        job->outcome = OUTCOME_CROWDED;
+        return;
+    }
     job->capture = g_new(struct file_capture, 1);
     job->capture->contents = directory_of(job)->contents;
     job->outcome = OUTCOME_CHANGED;
@@ -501,19 +529,16 @@ static bool is_store_failing(void)
     return world_now() < copies.failures_until && random_of(period) % 4 == 0;
 }
 
-/* Stores the capture as a base, or as a difference. */
-static Brood__CommitSave store_capture(const struct copy_job *job)
+/* Describes the capture as a base, or as a difference. */
+static Brood__CommitSave describe_capture(const struct copy_job *job)
 {
     const Brood__FilesCopy *copy = job->record->copy;
     Brood__CommitSave save = BROOD__COMMIT_SAVE__INIT;
     save.files_id = copy->files_id;
     save.copy_epoch = copy->copy_epoch;
     save.after = copy->version != NULL ? copy->version->number : 0;
-    save.base_id = objects_put(job->capture->contents);
-    if (copy->version != NULL && random_happens(RANDOM_FILES, 700)) {
-        MESSAGE_SET(&save, difference_id, save.base_id);
-        save.base_id = copy->version->base_id;
-    }
+    if (copy->version != NULL && random_happens(RANDOM_FILES, 800))
+        MESSAGE_SET(&save, parent_id, copy->version->content_id);
     MESSAGE_SET(&save, epoch, copy->epoch);
     MESSAGE_SET(&save, is_final, job->is_unassigned);
     return save;
@@ -523,6 +548,7 @@ void copy_job_upload(void *data)
 {
     struct copy_job *job = data;
     Brood__CommitSave save = BROOD__COMMIT_SAVE__INIT;
+    uint64_t object_id = 0;
     if (copies.current->stage == STEP_FIRST) {
         write_sometimes(directory_of(job), directory_of(job)->program);
         copy_record_doubt(job->record, job->record->copy->version);
@@ -531,12 +557,17 @@ void copy_job_upload(void *data)
             error_set(&job->error, ERROR_NO_SPACE, "the store is full");
             return;
         }
-        save = store_capture(job);
+        save = describe_capture(job);
+        if (directory_of(job)->needs_base) save.parent_id = 0;
+        object_id = objects_put(job->capture->contents);
     }
-    const Brood__SaveResponse *response = exchange(job, save);
+    const Brood__SaveResponse *response = exchange(job, save, object_id);
     if (response == NULL) return;
+    directory_of(job)->needs_base = response->result == SAVE_RESULT(NEEDS_BASE);
     if (response->result == SAVE_RESULT(FENCED)) {
         job->outcome = OUTCOME_FENCED;
+    } else if (response->result == SAVE_RESULT(DEFERRED)) {
+        error_set(&job->error, ERROR_AGAIN, "%s", response->reason);
     } else if (response->result == SAVE_RESULT(COMMITTED)) {
         record_saved(job, response->version);
     } else {

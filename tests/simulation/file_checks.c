@@ -16,7 +16,10 @@ enum object_state { OBJECT_UPLOADED, OBJECT_COMMITTED, OBJECT_COLLECTED };
 struct object {
     uint64_t contents;
     enum object_state state;
-    Brood__FilesCopy *header; /* once it is committed */
+    /* Once it is committed. The header of a merged object is that of its content. */
+    Brood__FilesCopy *header;
+    uint64_t parent_id;
+    uint64_t merged_id; /* the next object with the same content, or 0 */
 };
 
 /* What the next process of one name must find. */
@@ -68,7 +71,7 @@ static struct object *object_of(uint64_t id)
 
 uint64_t objects_put(uint64_t contents)
 {
-    struct object object = {contents, OBJECT_UPLOADED, NULL};
+    struct object object = {.contents = contents, .state = OBJECT_UPLOADED};
     g_array_append_val(files.objects, object);
     return files.index << OBJECT_INDEX_SHIFT | (files.objects->len - 1);
 }
@@ -76,13 +79,29 @@ uint64_t objects_put(uint64_t contents)
 uint64_t objects_contents(const Brood__FilesVersion *version)
 {
     if (version == NULL) return 0;
-    return object_of(version->difference_id ?: version->base_id)->contents;
+    return object_of(version->content_id)->contents;
+}
+
+/* Returns whether the store has a chain for the content, and appends it to `copy` unless that is
+ * NULL. */
+static bool find_chain(uint64_t content_id, Brood__FilesCopy *copy)
+{
+    if (content_id == 0) return true;
+    for (uint64_t id = content_id; id != 0; id = object_of(id)->merged_id) {
+        Brood__ChainLink link = BROOD__CHAIN_LINK__INIT;
+        link.content_id = content_id;
+        link.parent_id = object_of(id)->parent_id;
+        link.object_id = id;
+        if (object_of(id)->state == OBJECT_COLLECTED || !find_chain(link.parent_id, copy)) continue;
+        if (copy != NULL) MESSAGE_APPEND(copy, links, message_copy(&link.base));
+        return true;
+    }
+    return false;
 }
 
 bool objects_have(const Brood__FilesVersion *version)
 {
-    return object_of(version->base_id)->state != OBJECT_COLLECTED &&
-           object_of(version->difference_id)->state != OBJECT_COLLECTED;
+    return find_chain(version->content_id, NULL);
 }
 
 /* A server that follows only the journal must have exactly the objects that the lists name. */
@@ -92,9 +111,11 @@ static void check_objects(const struct state *state)
     g_autofree char *after = NULL;
     g_autoptr(GPtrArray) lists = state_files_page(state, &after, SIZE_MAX);
     EACH_POINTER (const struct named_files, list, lists) {
-        uint64_t ids[2 * SAVED_FILES_MAX];
-        for (size_t count = saved_files_objects(list->files, ids); count > 0; count--) {
-            const struct object *object = object_of(ids[count - 1]);
+        g_autoptr(GArray) links = saved_files_links(list->files);
+        EACH_ELEMENT (const Brood__ChainLink, link, links) {
+            const struct object *object = object_of(link->object_id);
+            if (object->contents != object_of(link->content_id)->contents)
+                world_fail("a link of %s has the object of another content", list->name);
             g_hash_table_add(listed, (void *)object);
             if (object->state != OBJECT_COMMITTED)
                 world_fail("a version of %s has an object that was collected, or not announced",
@@ -133,17 +154,17 @@ static void review_list(Brood__ReviewFiles *review, const struct named_files *li
 {
     Brood__FilesVersion newest = saved_files_newest(list->files);
     Brood__MissingObjects *missing = message_new(&brood__missing_objects__descriptor);
-    uint64_t ids[2 * SAVED_FILES_MAX];
-    size_t count = saved_files_objects(list->files, ids);
+    g_autoptr(GArray) links = saved_files_links(list->files);
+    g_autoptr(GArray) chain = saved_files_chain(list->files, newest.content_id);
     missing->name = g_strdup(list->name);
     missing->files_id = saved_files_id(list->files);
-    missing->ids = g_new(uint64_t, count);
-    EACH_IN (const uint64_t, id, ids, count) {
-        struct object *object = object_of(*id);
-        if (*id == newest.base_id || *id == newest.difference_id) object->state = OBJECT_COMMITTED;
-        else if (object->state == OBJECT_COLLECTED || !store_survives())
-            missing->ids[missing->n_ids++] = *id;
-    }
+    EACH_ELEMENT (const Brood__ChainLink, link, links)
+        if (!store_survives()) object_of(link->object_id)->state = OBJECT_COLLECTED;
+    EACH_ELEMENT (const Brood__ChainLink, link, chain)
+        object_of(link->object_id)->state = OBJECT_COMMITTED;
+    EACH_ELEMENT (const Brood__ChainLink, link, links)
+        if (object_of(link->object_id)->state == OBJECT_COLLECTED)
+            MESSAGE_APPEND(missing, ids, link->object_id);
     MESSAGE_APPEND(review, missing, missing);
 }
 
@@ -158,9 +179,12 @@ Brood__Command *objects_review(const struct state *state)
     g_autoptr(GPtrArray) lists = state_files_page(state, &after, SIZE_MAX);
     EACH_POINTER (const struct named_files, list, lists)
         review_list(review, list);
-    EACH_ELEMENT (const struct object, object, files.objects)
-        if (store_survives() && object->header != NULL && objects_have(object->header->version))
-            MESSAGE_APPEND(review, copies, message_copy(&object->header->base));
+    EACH_ELEMENT (const struct object, object, files.objects) {
+        if (!store_survives() || object->header == NULL) continue;
+        message_autofree Brood__FilesCopy *claim = message_copy(&object->header->base);
+        if (find_chain(claim->version->content_id, claim))
+            MESSAGE_APPEND(review, copies, g_steal_pointer(&claim));
+    }
     return command;
 }
 
@@ -242,7 +266,7 @@ void file_checks_bound(const struct state *state, const Brood__FilesCopy *copy, 
 {
     const Brood__FilesVersion *version = copy->version;
     if (version == NULL) return;
-    uint64_t index = MAX(version->base_id, version->difference_id) >> OBJECT_INDEX_SHIFT;
+    uint64_t index = version->content_id >> OBJECT_INDEX_SHIFT;
     if (index >= state_era(state).index) return; /* that save has released the child again */
     uint64_t saved = objects_contents(version);
     if (descends_from(contents, saved) && !descends_from(flushed, saved))
@@ -319,14 +343,15 @@ static void follow_restores(const struct state *state, const Brood__Command *com
 
 /* Gives the last object of the child's new version its header. */
 static void follow_commit(const struct state *state, const char *name, uint64_t files_id,
-                          uint64_t copy_epoch)
+                          uint64_t copy_epoch, uint64_t parent_id)
 {
     struct files_owner owner;
     promise_of(name)->committed = NULL;
     if (!state_find_files(state, name, files_id, &owner)) return;
     Brood__FilesVersion newest = saved_files_newest(owner.files);
-    struct object *object = object_of(newest.difference_id ?: newest.base_id);
+    struct object *object = object_of(newest.content_id);
     if (object->header != NULL) return;
+    object->parent_id = parent_id;
     Brood__FilesCopy *header = object->header = message_new(&brood__files_copy__descriptor);
     header->name = g_strdup(name);
     header->files_id = files_id;
@@ -337,14 +362,27 @@ static void follow_commit(const struct state *state, const char *name, uint64_t 
     if (newest.origin == ORIGIN(SAVE)) promise_of(name)->committed = header;
 }
 
+static void follow_merge(const Brood__ChainLink *link)
+{
+    struct object *first = object_of(link->content_id), *merged = object_of(link->object_id);
+    if (merged->state != OBJECT_UPLOADED || first->merged_id == link->object_id) return;
+    coverage_count(COVERED_LINKS_MERGED);
+    merged->parent_id = link->parent_id;
+    merged->merged_id = first->merged_id;
+    first->merged_id = link->object_id;
+}
+
 static void follow_versions(const struct state *state, const Brood__Command *command)
 {
-    if (command->kind_case == BROOD__COMMAND__KIND_COMMIT_SAVE)
-        follow_commit(state, command->commit_save->name, command->commit_save->files_id,
-                      command->commit_save->copy_epoch);
-    else
+    if (command->kind_case == BROOD__COMMAND__KIND_COMMIT_SAVES) {
+        const Brood__CommitSave *save = command->commit_saves->saves[0];
+        follow_commit(state, save->name, save->files_id, save->copy_epoch, save->parent_id);
+    } else if (command->kind_case == BROOD__COMMAND__KIND_REPLACE_FILES) {
         follow_commit(state, command->replace_files->name, command->replace_files->files_id,
-                      state_index(state));
+                      state_index(state), 0);
+    } else if (command->kind_case == BROOD__COMMAND__KIND_MERGE_LINKS) {
+        follow_merge(command->merge_links->link);
+    }
 }
 
 /* Most children never start again after a recovery, so their versions are checked too. */
@@ -356,8 +394,7 @@ static void check_adopted_versions(const struct state *state)
         if (last == NULL || !objects_have(last->version) ||
             !state_find_files(state, last->name, last->files_id, &owner))
             continue;
-        if (!saved_files_has_object(owner.files,
-                                    last->version->difference_id ?: last->version->base_id))
+        if (!saved_files_has_content(owner.files, last->version->content_id))
             world_fail("the recovery has missed version %" PRIu64 " of %s, which the store has",
                        last->version->number, last->name);
     }
@@ -378,7 +415,7 @@ static void count_save(const struct state *state, const Brood__CommitSave *save)
     if (!state_find_files(state, save->name, save->files_id, &owner)) return;
     if (!saved_files_find(owner.files, save->after).lost) return;
     coverage_count(COVERED_LOST_VERSION_SAVED);
-    if (save->has_difference_id)
+    if (save->parent_id != 0)
         world_fail("%s has saved a difference from a lost base", save->name);
 }
 
@@ -388,8 +425,8 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
     files.index = state_index(state);
     if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA)
         files.copy_lacks_store = state_object_settings(state) == NULL;
-    if (result->save != NULL && result->save->result == SAVE_RESULT(COMMITTED))
-        follow_versions(state, command);
+    bool is_applied = result->fault.code == FAULT_NONE && result->changed && result->original_index == 0;
+    if (is_applied) follow_versions(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST && files.recoveries > 0 &&
         result->fault.code == FAULT_NONE)
         follow_removal(command->key_request);
@@ -403,13 +440,14 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
         if (command->child_request->rebind) abandon(command->child_request->name);
         break;
     case BROOD__COMMAND__KIND_REPLACE_FILES:
-        if (result->save == NULL) break; /* it was repeated */
+        if (!is_applied) break;
         coverage_count(COVERED_FILES_REPLACED);
         abandon(command->replace_files->name);
         break;
-    case BROOD__COMMAND__KIND_COMMIT_SAVE:
-        if (result->save->result == SAVE_RESULT(COMMITTED)) count_save(state, command->commit_save);
-        if (result->save->result == SAVE_RESULT(FENCED)) coverage_count(COVERED_SAVE_FENCED);
+    case BROOD__COMMAND__KIND_COMMIT_SAVES:
+        if (is_applied) count_save(state, command->commit_saves->saves[0]);
+        if (result->saves->responses[0]->result == SAVE_RESULT(FENCED))
+            coverage_count(COVERED_SAVE_FENCED);
         break;
     default: break;
     }
@@ -442,7 +480,8 @@ static Brood__Command *replacement_new(const struct named_files *list)
 /* The object stays readable, as if it had been put back, so every other promise must still hold. */
 static Brood__Command *loss_new(const struct named_files *list)
 {
-    uint64_t id = saved_files_newest(list->files).base_id;
+    g_autoptr(GArray) chain = saved_files_chain(list->files, saved_files_newest(list->files).content_id);
+    uint64_t id = g_array_index(chain, Brood__ChainLink, random_below(RANDOM_FILES, chain->len)).object_id;
     Brood__MissingObjects *lost = message_new(&brood__missing_objects__descriptor);
     lost->name = g_strdup(list->name);
     lost->files_id = saved_files_id(list->files);
@@ -457,6 +496,22 @@ static Brood__Command *loss_new(const struct named_files *list)
     return command;
 }
 
+/* As the leader would. The command may be applied after later saves, or other merges. */
+static void merge_links(const struct named_files *list)
+{
+    Brood__ChainLink link = saved_files_plan_merge(list->files, 0, UINT64_MAX);
+    if (link.content_id == 0) return;
+    link.object_id = objects_put(object_of(link.content_id)->contents);
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_MERGE_LINKS;
+    command->merge_links = message_new(&brood__merge_links__descriptor);
+    command->merge_links->name = g_strdup(list->name);
+    command->merge_links->files_id = saved_files_id(list->files);
+    command->merge_links->link = message_copy(&link.base);
+    command->idempotency_key = g_strdup_printf("merge links (%u)", files.objects->len);
+    workload_submit(command, NULL, NULL);
+}
+
 static void replace_some(void *data)
 {
     if (world_now() >= files.replacements_until) return;
@@ -465,6 +520,8 @@ static void replace_some(void *data)
     g_autofree char *after = NULL;
     g_autoptr(GPtrArray) lists = state_files_page(server_state(servers_leader()), &after, SIZE_MAX);
     if (lists->len == 0) return;
+    EACH_POINTER (const struct named_files, list, lists)
+        merge_links(list);
     workload_submit(replacement_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL,
                     NULL);
     workload_submit(loss_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL, NULL);

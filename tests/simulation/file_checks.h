@@ -31,7 +31,7 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
 uint64_t objects_put(uint64_t contents);
 /* The contents of a version, which may be NULL. */
 uint64_t objects_contents(const Brood__FilesVersion *version);
-/* Whether neither of its objects has been collected. */
+/* Whether the objects that have not been collected make a chain for it. */
 bool objects_have(const Brood__FilesVersion *version);
 
 /* Whether the store has all that was saved before the recovery, of which there was only one. */

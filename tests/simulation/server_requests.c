@@ -129,7 +129,7 @@ static char *granted_text(const struct server *server, const struct operation *o
 
 static char *reported_text(const struct apply_result *result)
 {
-    if (result->save != NULL) return json_encode_text(&result->save->base, NULL);
+    if (result->saves != NULL) return json_encode_text(&result->saves->responses[0]->base, NULL);
     Brood__ReportResponse message = BROOD__REPORT_RESPONSE__INIT;
     message.index = result->index;
     if (result->awaits_surge) MESSAGE_SET(&message, awaits_surge, true);
@@ -437,7 +437,7 @@ static void handle_command(struct server *server, struct request *request)
 {
     Brood__Command *command = brood__command__unpack(NULL, request->command_size, request->command);
     struct operation *operation = &pending_new(server, request)->operation;
-    if (command->kind_case == BROOD__COMMAND__KIND_COMMIT_SAVE &&
+    if (command->kind_case == BROOD__COMMAND__KIND_COMMIT_SAVES &&
         !state_has_reviewed_store(shared_state_peek(server->plane->state))) {
         fault_set(&operation->result.fault, FAULT_UNAVAILABLE, "", REASON_STORE_UNREVIEWED);
         on_done(operation);

@@ -6,6 +6,7 @@
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
 #include "lib/model/limits.h"
+#include "lib/pack/compression.h"
 #include "lib/pack/entry_rules.h"
 #include "lib/pack/unpacker.h"
 #include <errno.h>
@@ -14,33 +15,101 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include <zstd.h>
 
-/* The current entry of one input; ENTRY_END after the last, or if there is no such input. */
-struct cursor {
+#define COMPRESSION_LEVEL 3
+
+/* The archive, or one link of the chain. */
+struct input {
+    struct tar_reader *archive; /* NULL if it is `stream` */
+    struct byte_source stream;
+    /* Its current entry; ENTRY_END after the last. */
     struct entry entry;
     GArray *runs;
+    guint run;               /* the first that may still be needed */
+    uint64_t skipped_bytes;  /* the content of the runs before that */
+    uint64_t consumed_bytes; /* of the entry's content in `stream` */
 };
 
-/* Every mode merges an archive with a stream of changes, of which one may be absent. */
+/* Content of the file that is being written. */
+struct piece {
+    uint64_t offset, size;
+    struct input *input;
+    uint64_t position; /* in the content of the input's entry */
+};
+
 struct filter {
-    struct tar_reader *archive;
-    struct byte_source changes;
-    struct cursor old, new; /* in the archive, and in the changes */
+    enum unpacker_mode mode;
+    struct input *inputs; /* newest first */
+    size_t input_count;
+    /* For the current path: the inputs that have it, and what they add up to. */
+    GPtrArray *matches;
+    GArray *runs, *pieces;
+
     struct archive *writer; /* NULL if the output is `stream` */
     struct byte_sink stream;
-    struct entry_tree tree; /* of the output */
+    struct compressor *compressor; /* of `stream`; may be NULL */
+    uint64_t stream_bytes;
+    struct entry_tree tree; /* of the output, unless that is a difference */
     uint64_t repeated_count;
 };
 
-/* ---------------------------------------------------------------- bytes */
+static uint8_t buffer[ENTRY_CHUNK_BYTES];
 
-static ssize_t read_descriptor(void *data, void *bytes, size_t size, GError **error)
+/* ---------------------------------------------------------------- the inputs */
+
+static ssize_t read_link(void *data, void *bytes, size_t size, GError **error)
 {
-    ssize_t count = read(GPOINTER_TO_INT(data), bytes, size);
+    uint32_t position = GPOINTER_TO_UINT(data);
+    ssize_t count = write(STDIN_FILENO, &position, sizeof position);
+    if (count >= 0) count = read(STDIN_FILENO, bytes, size);
     if (count < 0) error_set(error, ERROR_FAILED, "cannot read the input: %s", strerror(errno));
     return count;
 }
+
+/* Passes the content that later links have replaced. */
+static bool skip_to(struct input *input, uint64_t position, GError **error)
+{
+    while (input->consumed_bytes < position) {
+        size_t size = (size_t)MIN(sizeof buffer, position - input->consumed_bytes);
+        if (!byte_source_read(&input->stream, buffer, size, error)) return false;
+        input->consumed_bytes += size;
+    }
+    return true;
+}
+
+/* A base may be in any order, unless differences are merged into it. */
+static bool next_entry(const struct filter *filter, struct input *input, GError **error)
+{
+    g_autofree char *previous = g_steal_pointer(&input->entry.path);
+    if (input->archive == NULL && !skip_to(input, runs_content_bytes(input->runs), error))
+        return false;
+    input->consumed_bytes = input->skipped_bytes = input->run = 0;
+    if (input->archive != NULL)
+        return tar_reader_next(input->archive, &input->entry, input->runs, error);
+    if (!entry_read(&input->stream, &input->entry, error)) return false;
+    if (input->entry.type == ENTRY_END) return byte_source_expect_end(&input->stream, error);
+    if (filter->input_count > 1 && previous != NULL &&
+        entry_path_compare(previous, input->entry.path) >= 0)
+        return error_set(error, ERROR_INVALID, "'%s' is out of order",
+                         printable(input->entry.path).text);
+    return runs_read(&input->stream, &input->entry, input->runs, error);
+}
+
+static bool open_input(const struct filter *filter, struct input *input, GError **error)
+{
+    input->runs = g_array_new(false, false, sizeof(struct run));
+    if (filter->mode == UNPACKER_IMPORT) {
+        input->archive = tar_reader_open(STDIN_FILENO, error);
+        if (input->archive == NULL) return false;
+    } else {
+        input->stream.read = decompressor_read;
+        input->stream.data = decompressor_new(read_link, GSIZE_TO_POINTER(input - filter->inputs));
+        if (!entry_stream_read_start(&input->stream, error)) return false;
+    }
+    return next_entry(filter, input, error);
+}
+
+/* ---------------------------------------------------------------- the output */
 
 static bool write_output(G_GNUC_UNUSED void *data, const void *bytes, size_t size, GError **error)
 {
@@ -48,48 +117,24 @@ static bool write_output(G_GNUC_UNUSED void *data, const void *bytes, size_t siz
     return fail_errno(error, "write to", "stdout");
 }
 
-struct decompression {
-    ZSTD_DStream *stream;
-    ZSTD_inBuffer input;
-    bool is_complete; /* the frame has ended, with the right checksum */
-    uint8_t buffer[ENTRY_CHUNK_BYTES];
-};
-
-static ssize_t read_difference(void *data, void *bytes, size_t size, GError **error)
+static bool write_stream(void *data, const void *bytes, size_t size, GError **error)
 {
-    struct decompression *state = data;
-    ZSTD_outBuffer output = {.dst = bytes, .size = size};
-    while (!state->is_complete) {
-        size_t result = ZSTD_decompressStream(state->stream, &output, &state->input);
-        if (ZSTD_isError(result)) {
-            error_set(error, ERROR_INVALID, "%s", ZSTD_getErrorName(result));
-            return -1;
-        }
-        state->is_complete = result == 0;
-        if (output.pos > 0 || state->is_complete) break;
-        if (state->input.pos < state->input.size) continue;
-        ssize_t count = read_descriptor(GINT_TO_POINTER(UNPACKER_DIFFERENCE_FILENO), state->buffer,
-                                        sizeof state->buffer, error);
-        if (count == 0) error_set(error, ERROR_INVALID, "the data is truncated");
-        if (count <= 0) return -1;
-        state->input = (ZSTD_inBuffer){.src = state->buffer, .size = (size_t)count};
-    }
-    return (ssize_t)output.pos;
+    struct filter *filter = data;
+    filter->stream_bytes += size;
+    if (filter->compressor != NULL) return compressor_write(filter->compressor, bytes, size, error);
+    return write_output(NULL, bytes, size, error);
 }
-
-/* ---------------------------------------------------------------- the output */
 
 static bool write_header(struct filter *filter, const struct entry *entry, const GArray *runs,
                          GError **error)
 {
-    if (!entry_tree_add(&filter->tree, entry, error)) return false;
-    if (filter->writer == NULL) {
-        entry_write(&filter->stream, entry);
-        runs_write(&filter->stream, runs);
-        return true;
-    }
-    if (entry->type == ENTRY_REMOVED) return true;
-    return tar_writer_add(filter->writer, entry, runs, error);
+    if (filter->mode != UNPACKER_MERGE &&
+        !entry_tree_add(&filter->tree, entry, runs_content_bytes(runs), error))
+        return false;
+    if (filter->writer != NULL) return tar_writer_add(filter->writer, entry, runs, error);
+    entry_write(&filter->stream, entry);
+    runs_write(&filter->stream, runs);
+    return true;
 }
 
 /* An archive that somebody has uploaded need not list its directories. */
@@ -106,133 +151,139 @@ static bool write_missing_parents(struct filter *filter, const struct entry *ent
     return true;
 }
 
-static bool copy_run(struct filter *filter, const struct run *run, GError **error)
+/* Only an archive needs the zeros. */
+static bool write_hole(const struct filter *filter, uint64_t size, GError **error)
 {
-    static uint8_t zeros[ENTRY_CHUNK_BYTES], buffer[ENTRY_CHUNK_BYTES];
-    if (run->kind == RUN_HOLE && filter->writer == NULL) return true;
-    const uint8_t *bytes = run->kind == RUN_HOLE ? zeros : buffer;
-    for (uint64_t done = 0; done < run->size; done += sizeof buffer) {
-        size_t size = (size_t)MIN(sizeof buffer, run->size - done);
-        bool ok = true;
-        if (run->kind == RUN_NEW) ok = byte_source_read(&filter->changes, buffer, size, error);
-        else if (run->kind == RUN_OLD)
-            ok = tar_reader_read(filter->archive, run->offset + done, buffer, size, error);
-        if (!ok) return false;
-        if (filter->writer == NULL) byte_sink_write(&filter->stream, bytes, size);
-        else if (!tar_writer_write(filter->writer, bytes, size, error)) return false;
+    static uint8_t zeros[64 * ENTRY_CHUNK_BYTES];
+    for (uint64_t done = 0; filter->writer != NULL && done < size; done += sizeof zeros)
+        if (!tar_writer_write(filter->writer, zeros, (size_t)MIN(sizeof zeros, size - done), error))
+            return false;
+    return true;
+}
+
+static bool write_piece(struct filter *filter, const struct piece *piece, GError **error)
+{
+    struct input *input = piece->input;
+    if (input->archive == NULL && !skip_to(input, piece->position, error)) return false;
+    input->consumed_bytes += piece->size;
+    for (uint64_t done = 0; done < piece->size; done += sizeof buffer) {
+        size_t size = (size_t)MIN(sizeof buffer, piece->size - done);
+        if (input->archive != NULL
+                ? !tar_reader_read(input->archive, piece->offset + done, buffer, size, error)
+                : !byte_source_read(&input->stream, buffer, size, error))
+            return false;
+        if (filter->writer == NULL) byte_sink_write(&filter->stream, buffer, size);
+        else if (!tar_writer_write(filter->writer, buffer, size, error)) return false;
     }
     return true;
 }
 
-/* `old_size` is the size of the archive's file of the same path, or 0. */
-static bool write_entry(struct filter *filter, const struct cursor *cursor, uint64_t old_size,
-                        GError **error)
+static bool write_entry(struct filter *filter, const struct entry *entry, GError **error)
 {
-    const struct entry *entry = &cursor->entry;
-    if (entry->type == ENTRY_DIRECTORY &&
-        entry_tree_type(&filter->tree, entry->path) == ENTRY_DIRECTORY) {
-        /* It is listed after its contents. */
-        if (filter->repeated_count == LIMIT_FILES_ENTRIES) return entry_fail_count(error);
-        filter->repeated_count++;
-        return true;
-    }
-    if (entry->type != ENTRY_REMOVED) {
+    if (entry->type == ENTRY_REMOVED && filter->mode != UNPACKER_MERGE) return true;
+    if (filter->mode == UNPACKER_IMPORT) {
+        if (entry->type == ENTRY_DIRECTORY &&
+            entry_tree_type(&filter->tree, entry->path) == ENTRY_DIRECTORY) {
+            /* It is listed after its contents. */
+            if (filter->repeated_count == LIMIT_FILES_ENTRIES) return entry_fail_count(error);
+            filter->repeated_count++;
+            return true;
+        }
         if (!write_missing_parents(filter, entry, error)) return false;
     }
-    if (!write_header(filter, entry, cursor->runs, error)) return false;
-    EACH_ELEMENT (const struct run, run, cursor->runs) {
-        if (run->kind == RUN_OLD && run->offset + run->size > old_size)
-            return error_set(error, ERROR_INVALID, "the difference of '%s' does not fit its base",
-                             printable(entry->path).text);
-        if (!copy_run(filter, run, error)) return false;
+    if (!write_header(filter, entry, filter->runs, error)) return false;
+    uint64_t end = 0;
+    EACH_ELEMENT (const struct piece, piece, filter->pieces) {
+        if (!write_hole(filter, piece->offset - end, error)) return false;
+        if (!write_piece(filter, piece, error)) return false;
+        end = piece->offset + piece->size;
     }
-    return true;
+    return write_hole(filter, entry->size - end, error);
 }
 
 /* ---------------------------------------------------------------- merging */
 
-static bool check_order(const char *previous, const struct entry *entry, GError **error)
+/* Finds the content from `offset` to `end` in the match at `level`, or in the older ones. The
+ * offsets of successive calls increase. */
+static bool resolve(struct filter *filter, guint level, uint64_t offset, uint64_t end,
+                    GError **error)
 {
-    if (previous == NULL || entry->type == ENTRY_END ||
-        entry_path_compare(previous, entry->path) < 0)
+    struct input *input = level < filter->matches->len ? filter->matches->pdata[level] : NULL;
+    if (input == NULL && filter->mode == UNPACKER_MERGE) {
+        runs_extend(filter->runs, RUN_OLD, end);
         return true;
-    return error_set(error, ERROR_INVALID, "'%s' is out of order", printable(entry->path).text);
-}
-
-/* An archive may be in any order, unless changes are merged into it. */
-static bool next_old(struct filter *filter, GError **error)
-{
-    struct cursor *old = &filter->old;
-    g_autofree char *previous = g_steal_pointer(&old->entry.path);
-    if (filter->archive == NULL) return true;
-    if (!tar_reader_next(filter->archive, &old->entry, old->runs, error)) return false;
-    return filter->changes.read == NULL || check_order(previous, &old->entry, error);
-}
-
-static bool next_new(struct filter *filter, GError **error)
-{
-    struct cursor *new = &filter->new;
-    g_autofree char *previous = g_steal_pointer(&new->entry.path);
-    if (!entry_read(&filter->changes, &new->entry, error)) return false;
-    if (new->entry.type == ENTRY_END) return byte_source_expect_end(&filter->changes, error);
-    new->entry.is_changed = true;
-    if (!check_order(previous, &new->entry, error)) return false;
-    return runs_read(&filter->changes, &new->entry, new->runs, error);
-}
-
-static bool merge_one(struct filter *filter, GError **error)
-{
-    const struct entry *old = &filter->old.entry, *new = &filter->new.entry;
-    int order = old->type == ENTRY_END ? 1 : -1;
-    if (old->type != ENTRY_END && new->type != ENTRY_END)
-        order = entry_path_compare(old->path, new->path);
-    const struct cursor *winner = order < 0 ? &filter->old : &filter->new;
-    if (!write_entry(filter, winner, order <= 0 ? old->size : 0, error)) return false;
-    if (order <= 0) {
-        if (!next_old(filter, error)) return false;
     }
-    if (order >= 0) return next_new(filter, error);
+    if (input == NULL || end > input->entry.size) {
+        const struct input *newest = filter->matches->pdata[0];
+        return error_set(error, ERROR_INVALID, "the difference of '%s' does not fit its parent",
+                         printable(newest->entry.path).text);
+    }
+    while (offset < end) {
+        const struct run *run = &g_array_index(input->runs, struct run, input->run);
+        uint64_t stop = MIN(end, run->offset + run->size);
+        if (stop <= offset) {
+            input->skipped_bytes += run->kind == RUN_NEW ? run->size : 0;
+            input->run++;
+            continue;
+        }
+        if (run->kind != RUN_OLD) runs_extend(filter->runs, run->kind, stop);
+        else if (!resolve(filter, level + 1, offset, stop, error)) return false;
+        const struct piece piece = {offset, stop - offset, input,
+                                    input->skipped_bytes + offset - run->offset};
+        if (run->kind == RUN_NEW) g_array_append_val(filter->pieces, piece);
+        offset = stop;
+    }
     return true;
+}
+
+/* Selects the inputs that are at the first path. Returns false if all have ended. */
+static bool find_matches(struct filter *filter)
+{
+    const char *first = NULL;
+    g_ptr_array_set_size(filter->matches, 0);
+    EACH_IN (struct input, input, filter->inputs, filter->input_count) {
+        if (input->entry.type == ENTRY_END) continue;
+        int order = first != NULL ? entry_path_compare(input->entry.path, first) : -1;
+        if (order > 0) continue;
+        if (order < 0) g_ptr_array_set_size(filter->matches, 0);
+        g_ptr_array_add(filter->matches, input);
+        first = input->entry.path;
+    }
+    return first != NULL;
 }
 
 static bool merge(struct filter *filter, GError **error)
 {
-    if (filter->changes.read != NULL) {
-        if (!entry_stream_read_start(&filter->changes, error)) return false;
-        if (!next_new(filter, error)) return false;
+    while (filter->stream.error == NULL && find_matches(filter)) {
+        const struct input *newest = filter->matches->pdata[0];
+        g_array_set_size(filter->runs, 0);
+        g_array_set_size(filter->pieces, 0);
+        if (!resolve(filter, 0, 0, newest->entry.size, error)) return false;
+        if (!write_entry(filter, &newest->entry, error)) return false;
+        EACH_POINTER (struct input, input, filter->matches)
+            if (!next_entry(filter, input, error)) return false;
     }
-    if (!next_old(filter, error)) return false;
-    if (filter->writer == NULL) entry_stream_write_start(&filter->stream);
-    while (filter->old.entry.type != ENTRY_END || filter->new.entry.type != ENTRY_END)
-        if (!merge_one(filter, error)) return false;
-    if (filter->writer != NULL) return tar_writer_close(filter->writer, error);
-    entry_write(&filter->stream, &(struct entry){.type = ENTRY_END});
-    return byte_sink_flush(&filter->stream, error);
+    return true;
 }
 
 /* ---------------------------------------------------------------- the process */
 
-static bool run(struct filter *filter, enum unpacker_mode mode, bool has_difference, GError **error)
+static bool run(struct filter *filter, GError **error)
 {
-    static struct decompression decompression;
-    if (mode == UNPACKER_PACK) {
-        filter->changes.read = read_descriptor;
-        filter->changes.data = GINT_TO_POINTER(STDIN_FILENO);
-    } else {
-        filter->archive = tar_reader_open(STDIN_FILENO, error);
-        if (filter->archive == NULL) return false;
-    }
-    if (has_difference) {
-        decompression.stream = ZSTD_createDStream();
-        if (decompression.stream == NULL) return error_set(error, ERROR_FAILED, "out of memory");
-        filter->changes.read = read_difference;
-        filter->changes.data = &decompression;
-    }
-    if (mode != UNPACKER_READ) {
+    EACH_IN (struct input, input, filter->inputs, filter->input_count)
+        if (!open_input(filter, input, error)) return false;
+    if (filter->mode == UNPACKER_EXPORT) {
         filter->writer = tar_writer_open(STDOUT_FILENO, error);
-        if (filter->writer == NULL) return false;
+        return filter->writer != NULL && merge(filter, error) &&
+               tar_writer_close(filter->writer, error);
     }
-    return merge(filter, error);
+    if (filter->mode != UNPACKER_READ)
+        filter->compressor = compressor_new(COMPRESSION_LEVEL, 0, write_output, NULL);
+    entry_stream_write_start(&filter->stream);
+    if (!merge(filter, error)) return false;
+    entry_write(&filter->stream, &(struct entry){.type = ENTRY_END});
+    if (!byte_sink_flush(&filter->stream, error)) return false;
+    return filter->compressor == NULL || compressor_finish(filter->compressor, error);
 }
 
 static int exit_status_of(const GError *error)
@@ -245,26 +296,31 @@ static int exit_status_of(const GError *error)
 /* Uses _exit, because exit handlers may need files that are no longer accessible. */
 void filter_run(int count, char **arguments)
 {
-    enum unpacker_mode mode = UNPACKER_PACK;
-    while (mode <= UNPACKER_REWRITE && strcmp(arguments[0], unpacker_mode_name(mode)) != 0)
-        mode++;
-    bool has_difference = count == 3 && strcmp(arguments[2], "difference") == 0;
-    if (mode > UNPACKER_REWRITE || count != (has_difference ? 3 : 2)) {
-        fputs("usage: brood-unpack --filter pack|read|rewrite MAX_BYTES [difference]\n", stderr);
+    static struct filter filter;
+    while (filter.mode < UNPACKER_MODES &&
+           strcmp(arguments[0], unpacker_mode_name(filter.mode)) != 0)
+        filter.mode++;
+    if (filter.mode == UNPACKER_MODES || count != 3) {
+        fputs("usage: brood-unpack --filter import|export|read|rebase|merge MAX_BYTES LINKS\n",
+              stderr);
         _exit(2);
     }
-    confine_to_descriptors(UNPACKER_DIFFERENCE_FILENO);
+    confine_to_descriptors();
 
-    static struct filter filter;
-    filter.stream.write = write_output;
-    filter.old.runs = g_array_new(false, false, sizeof(struct run));
-    filter.new.runs = g_array_new(false, false, sizeof(struct run));
+    filter.input_count = filter.mode == UNPACKER_IMPORT ? 1 : strtoul(arguments[2], NULL, 10);
+    filter.inputs = g_new0(struct input, filter.input_count);
+    filter.matches = g_ptr_array_new();
+    filter.runs = g_array_new(false, false, sizeof(struct run));
+    filter.pieces = g_array_new(false, false, sizeof(struct piece));
+    filter.stream.write = write_stream;
+    filter.stream.data = &filter;
     entry_tree_init(&filter.tree, strtoull(arguments[1], NULL, 10));
     GError *error = NULL;
-    if (!run(&filter, mode, has_difference, &error)) {
+    if (!run(&filter, &error)) {
         fprintf(stderr, "%s\n", error->message);
         _exit(exit_status_of(error));
     }
-    fprintf(stderr, "%" PRIu64 "\n", filter.tree.totals.size_bytes);
+    fprintf(stderr, "%" PRIu64 "\n",
+            filter.mode == UNPACKER_IMPORT ? filter.tree.totals.size_bytes : filter.stream_bytes);
     _exit(0);
 }

@@ -1,8 +1,8 @@
 /* filter.h — brood-unpack as a filter for the objects of saved files.
  *
- *     brood-unpack --filter pack|read|rewrite MAX_BYTES [difference] < INPUT 3< DIFFERENCE > OUTPUT
+ *     brood-unpack --filter import|export|read|rebase|merge MAX_BYTES LINKS < INPUT > OUTPUT
  *
- * lib/pack/unpacker.h describes the modes. After a success it prints the sum of the files' sizes to
+ * lib/pack/unpacker.h describes the modes. After a success it prints the size that unpacker_finish describes to
  * stderr. Otherwise it prints the reason, and exits with EINVAL for bad input, EFBIG for a limit,
  * ENOSPC for a full disk, or 1. */
 #ifndef BROOD_AGENT_HELPERS_UNPACK_FILTER_H

@@ -96,13 +96,13 @@ static void find_runs(struct archive_entry *header, uint64_t size, GArray *runs)
 {
     const uint64_t block_mask = ~(uint64_t)(ENTRY_BLOCK_BYTES - 1);
     g_array_set_size(runs, 0);
-    if (archive_entry_sparse_reset(header) == 0) runs_extend(runs, RUN_OLD, size);
+    if (archive_entry_sparse_reset(header) == 0) runs_extend(runs, RUN_NEW, size);
     la_int64_t offset, length;
     while (archive_entry_sparse_next(header, &offset, &length) == ARCHIVE_OK) {
         if (length == 0) continue;
         uint64_t end = (uint64_t)offset + (uint64_t)length + ENTRY_BLOCK_BYTES - 1;
         runs_extend(runs, RUN_HOLE, MIN((uint64_t)offset & block_mask, size));
-        runs_extend(runs, RUN_OLD, MIN(end & block_mask, size));
+        runs_extend(runs, RUN_NEW, MIN(end & block_mask, size));
     }
     runs_extend(runs, RUN_HOLE, size);
 }
@@ -127,7 +127,8 @@ bool tar_reader_next(struct tar_reader *reader, struct entry *entry, GArray *run
         *entry = entry_of(header);
         if (!is_skipped(entry)) break;
     }
-    if (!entry_check(entry, error)) return false;
+    struct entry_totals alone = {0};
+    if (!entry_totals_add(&alone, entry, 0, 0, error)) return false;
     find_runs(header, entry->size, runs);
     reader->piece_start = reader->piece_end = 0;
     return true;

@@ -10,8 +10,8 @@ struct tar_reader;
 
 /* The archive may be compressed with gzip, xz or zstd. Returns NULL with an error. */
 struct tar_reader *tar_reader_open(int descriptor, GError **error);
-/* Like entry_read and runs_read together; the runs are RUN_OLD and RUN_HOLE. Skips the top
- * directory, devices and sockets. The entry has passed entry_check, but its size is not limited. */
+/* Like entry_read and runs_read together; the runs are RUN_NEW and RUN_HOLE. Skips the top
+ * directory, devices and sockets. The entry is valid by itself. */
 bool tar_reader_next(struct tar_reader *reader, struct entry *entry, GArray *runs, GError **error);
 /* Reads from the current file, at or after the end of the previous read. Holes give zeros. */
 bool tar_reader_read(struct tar_reader *reader, uint64_t offset, uint8_t *bytes, size_t size,

@@ -21,8 +21,7 @@ uint64_t copy_version_number(const Brood__FilesVersion *version)
 bool copy_versions_equal(const Brood__FilesVersion *one, const Brood__FilesVersion *other)
 {
     if (one == NULL || other == NULL) return one == other;
-    return one->number == other->number && one->base_id == other->base_id &&
-           one->difference_id == other->difference_id;
+    return one->number == other->number && one->content_id == other->content_id;
 }
 
 bool copy_has_token(const Brood__CopyRecord *record, const Brood__FilesAssignment *files)
@@ -145,6 +144,14 @@ Brood__CopyRecord *copy_record_start(const struct copy_start *start, const char 
 
 /* ---------------------------------------------------------------- saves */
 
+bool copy_record_follow_spec(Brood__CopyRecord *record, const Brood__Saves *saves)
+{
+    if (record->saves != NULL && message_equal(&record->saves->base, &saves->base)) return false;
+    message_free(record->saves);
+    record->saves = message_copy(&saves->base);
+    return true;
+}
+
 void copy_record_saved(Brood__CopyRecord *record, const Brood__FilesVersion *version, bool is_final)
 {
     g_assert(!record->is_local && !record->copy->set_aside);
@@ -261,8 +268,9 @@ bool copy_phase_may_follow(enum copy_phase from, enum copy_phase to)
         /* A final save needs no freeze. */
         [COPY_QUEUED] = TO(IDLE) | TO(FREEZING) | TO(CAPTURING),
         [COPY_FREEZING] = TO(IDLE) | TO(CAPTURING),
-        [COPY_CAPTURING] = TO(IDLE) | TO(THAWING) | TO(UPLOADING),
-        [COPY_THAWING] = TO(IDLE) | TO(UPLOADING),
+        /* A capture that has outgrown its slot is repeated in a larger one. */
+        [COPY_CAPTURING] = TO(IDLE) | TO(THAWING) | TO(UPLOADING) | TO(QUEUED),
+        [COPY_THAWING] = TO(IDLE) | TO(UPLOADING) | TO(QUEUED),
         [COPY_UPLOADING] = TO(IDLE),
         [COPY_FLUSHING] = TO(IDLE),
         [COPY_REMOVING] = TO(IDLE),

@@ -15,7 +15,7 @@
 
 /* Returns 0 for NULL. */
 uint64_t copy_version_number(const Brood__FilesVersion *version);
-/* Whether both, which may be NULL, have the same number and objects. */
+/* Whether both, which may be NULL, have the same number and content. */
 bool copy_versions_equal(const Brood__FilesVersion *one, const Brood__FilesVersion *other);
 /* Whether the record, which may be NULL, was made under the token of `files`. */
 bool copy_has_token(const Brood__CopyRecord *record, const Brood__FilesAssignment *files);
@@ -63,6 +63,8 @@ Brood__CopyRecord *copy_record_start(const struct copy_start *start, const char 
 
 /* ---------------------------------------------------------------- saves */
 
+/* Gives the record a copy of the spec's `saves`. Returns whether it had others. */
+bool copy_record_follow_spec(Brood__CopyRecord *record, const Brood__Saves *saves);
 /* The directory is equal to `version`, or to the record's own if that is NULL. `is_final`: no
  * process can write to it any more. */
 void copy_record_saved(Brood__CopyRecord *record, const Brood__FilesVersion *version,
@@ -131,7 +133,7 @@ enum copy_phase {
     COPY_PREPARING, /* for a start */
     COPY_SETTLING,  /* verifying a copy that was in use when the machine crashed */
     COPY_CHECKING,
-    COPY_QUEUED, /* it has changes, and waits until fewer saves are in progress */
+    COPY_QUEUED, /* it has changes, and waits until fewer saves of that size are in progress */
     COPY_FREEZING,
     COPY_CAPTURING,
     COPY_THAWING,

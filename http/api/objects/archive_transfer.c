@@ -206,6 +206,6 @@ void archive_transfer_load(void *data)
     struct archive_transfer *transfer = data;
     g_autoptr(GError) error = NULL;
     if (!version_archive_load(transfer->archive, transfer->source, transfer->files_id,
-                              &transfer->version, &error))
+                              &transfer->version, transfer->as_base, &error))
         archive_transfer_fail(transfer, error);
 }

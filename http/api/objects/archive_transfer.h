@@ -10,6 +10,7 @@
 struct archive_transfer {
     struct inbound inbound; /* only an upload uses more than its `transfer` */
     struct version_archive *archive;
+    bool as_base; /* a stored version is read as that, and not as a tar.zst */
     /* The stored version that is read, once archive_transfer_select has found it. */
     char *source;
     uint64_t files_id;

@@ -28,7 +28,7 @@
 #include <inttypes.h>
 
 /* What tar may add to each file: headers for a long name, and padding. */
-#define ENTRY_OVERHEAD_BYTES 2048
+#define TAR_OVERHEAD_BYTES 2048
 
 struct replacement {
     struct archive_transfer transfer;
@@ -112,6 +112,7 @@ static struct replacement *replacement_begin(struct request *request)
     struct replacement *replacement =
         archive_transfer_begin(request, sizeof *replacement, replacement_clear, &fault);
     if (replacement != NULL) {
+        replacement->transfer.as_base = true;
         replacement->command = message_new(&brood__replace_files__descriptor);
         if (condition != NULL) replacement->command->condition = message_copy(&condition->base);
         if (read_query(request, replacement, &fault)) return replacement;
@@ -229,6 +230,10 @@ static Brood__FilesCopy *header_new(const struct state *state, const Brood__Repl
     copy.name = command->name;
     copy.files_id = command->files_id;
     copy.version = &version;
+    Brood__ChainLink base = BROOD__CHAIN_LINK__INIT, *link = &base;
+    base.bytes = base.whole_bytes = command->size_bytes;
+    copy.links = &link;
+    copy.n_links = 1;
     MESSAGE_BORROW(&copy, parameters, command);
     g_autoptr(child_scope) child = find_target(state, command->name);
     if (child != NULL) {
@@ -334,7 +339,7 @@ static uint64_t find_max_bytes(struct request *request)
 
 static bool check_body_size(uint64_t body_bytes, uint64_t max_bytes, struct fault *fault)
 {
-    if (body_bytes <= max_bytes + (uint64_t)LIMIT_FILES_ENTRIES * ENTRY_OVERHEAD_BYTES) return true;
+    if (body_bytes <= max_bytes + (uint64_t)LIMIT_FILES_ENTRIES * TAR_OVERHEAD_BYTES) return true;
     return fault_set(fault, FAULT_TOO_LARGE, "",
                      "the archive is too large: saves.max_size is %" PRIu64 " bytes", max_bytes);
 }

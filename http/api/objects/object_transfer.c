@@ -1,5 +1,6 @@
 /* The routes by which servers exchange objects, and all downloads. */
 #include "http/api/objects/object_transfer.h"
+#include "controlplane/objects/object_chain.h"
 #include "http/api/handlers.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
@@ -7,9 +8,11 @@
 #include "http/core/thread_state.h"
 #include "http/handling/transfer_body.h"
 #include "lib/base/error.h"
+#include "lib/base/little_endian.h"
 #include <sys/uio.h>
 #include <unistd.h>
 
+#define LINK_SIZE_BYTES 8
 #define HOLD_MAX_MS 3600000
 #define COMPLETE_WAIT_MS 1500 /* several rounds of the store's upkeep */
 #define COMPLETE_POLL_MS 20
@@ -39,7 +42,7 @@ static void skip_audit_of_servers(struct request *request)
 /* ------------------------------------------------------------------ sending */
 
 enum form {
-    FORM_PLAIN,
+    FORM_CHAIN, /* the plaintext of all links of the content that the name's id stands for */
     FORM_ENCRYPTED,
     FORM_LOCAL, /* this server's own file, which the receiver verifies */
 };
@@ -50,25 +53,43 @@ struct download {
     struct object_name name;
     enum form form;
     struct object *object; /* without a reader in FORM_LOCAL */
+    struct object_chain *chain; /* instead of that */
 };
 
 static void download_clear(void *data)
 {
     struct download *download = data;
     object_close(download->object);
+    object_chain_close(download->chain);
     outbound_clear(&download->outbound);
 }
 
-static ssize_t read_plain(void *data, char *out, size_t size_max, uint64_t offset)
+/* Each link follows its size. `offset` counts from the start of that. */
+static ssize_t read_link(struct object_reader *link, char *out, size_t size_max, uint64_t offset)
 {
-    const struct download *download = data;
+    if (offset >= LINK_SIZE_BYTES)
+        return object_reader_read(link, out, size_max, offset - LINK_SIZE_BYTES, NULL);
+    uint8_t size[LINK_SIZE_BYTES];
+    little_endian_put(size, object_reader_size(link), sizeof size);
+    size_max = MIN(size_max, sizeof size - (size_t)offset);
+    memcpy(out, size + offset, size_max);
+    return (ssize_t)size_max;
+}
+
+static ssize_t read_chain(void *data, char *out, size_t size_max, uint64_t offset)
+{
+    const struct object_chain *chain = ((const struct download *)data)->chain;
     size_t total = 0;
-    while (total < size_max) {
-        ssize_t size = object_reader_read(download->object->reader, out + total, size_max - total,
-                                          offset + total, NULL);
-        if (size < 0) return -1;
-        if (size == 0) break;
-        total += (size_t)size;
+    for (size_t i = 0; i < chain->count; i++) {
+        struct object_reader *link = chain->objects[i]->reader;
+        uint64_t end = LINK_SIZE_BYTES + object_reader_size(link);
+        while (offset < end && total < size_max) {
+            ssize_t size = read_link(link, out + total, size_max - total, offset);
+            if (size <= 0) return -1;
+            total += (size_t)size;
+            offset += (uint64_t)size;
+        }
+        offset -= MIN(offset, end);
     }
     return (ssize_t)total;
 }
@@ -96,14 +117,19 @@ static void open_object(void *data)
         download->object = g_new0(struct object, 1);
         download->object->file =
             object_disk_read(object_store_disk(download->store), &download->name, &error);
+    } else if (download->form == FORM_CHAIN) {
+        const struct object_name *name = &download->name;
+        download->chain =
+            object_chain_open(download->store, name->child, name->files_id, name->id, 0, &error);
     } else {
         download->object = object_store_read(download->store, &download->name, &error);
     }
     if (error != NULL) {
         object_fault_set(&outbound->transfer.fault, error);
-    } else if (download->form == FORM_PLAIN) {
-        outbound->size = object_reader_size(download->object->reader);
-        outbound->read = read_plain;
+    } else if (download->form == FORM_CHAIN) {
+        for (size_t i = 0; i < download->chain->count; i++)
+            outbound->size += LINK_SIZE_BYTES + object_reader_size(download->chain->objects[i]->reader);
+        outbound->read = read_chain;
     } else {
         outbound->size = download->object->file->size;
         outbound->read = read_encrypted;
@@ -127,9 +153,11 @@ static void send_object(struct request *request, const struct object_name *name,
     transfer_try(request, open_object, outbound_respond);
 }
 
-void object_send_plain(struct request *request, const struct object_name *name)
+void object_send_chain(struct request *request, const char *child, uint64_t files_id,
+                       uint64_t content_id)
 {
-    send_object(request, name, FORM_PLAIN);
+    const struct object_name name = object_name_of(child, files_id, content_id);
+    send_object(request, &name, FORM_CHAIN);
 }
 
 void objects_get(struct request *request)

@@ -9,7 +9,9 @@
  * one, and 503 for whatever may pass. Returns false. Any thread. */
 bool object_fault_set(struct fault *fault, const GError *error);
 
-/* Responds with the plaintext of the object. HTTP thread only. */
-void object_send_plain(struct request *request, const struct object_name *name);
+/* Responds with the plaintext of a content's links, newest first. Each follows its size, which is a
+ * little-endian number of 8 bytes. HTTP thread only. */
+void object_send_chain(struct request *request, const char *child, uint64_t files_id,
+                       uint64_t content_id);
 
 #endif

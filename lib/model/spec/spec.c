@@ -639,6 +639,27 @@ static bool check_on_demand(const Brood__ChildSpec *spec, const struct json_path
                                 "'key_pattern' is not a supported regular expression: %s", error);
 }
 
+/* Any other pattern could match no path. */
+static bool check_excluded(const Brood__Saves *saves, const struct json_path *at,
+                           struct fault *fault)
+{
+    struct json_path list = json_path_key(at, "exclude");
+    for (size_t i = 0; i < saves->n_exclude; i++) {
+        g_autofree char *enclosed = g_strconcat("/", saves->exclude[i], "/", NULL);
+        struct json_path item = json_path_index(&list, i);
+        if (strstr(enclosed, "//") != NULL || strstr(enclosed, "/./") != NULL ||
+            strstr(enclosed, "/../") != NULL)
+            return json_path_refuse(&item, fault,
+                                    "a pattern must be a path within BROOD_DATA_DIR, such as "
+                                    "'cache' or 'logs/*.log', without '.', '..' or a final '/'");
+        if (strstr(enclosed + (g_str_has_prefix(enclosed, "/**/") ? 3 : 0), "**") != NULL ||
+            strchr(enclosed, '$') != NULL)
+            return json_path_refuse(&item, fault,
+                                    "a pattern cannot have variables, and '**/' only at its start");
+    }
+    return true;
+}
+
 static bool check_files(const Brood__ChildSpec *spec, const struct json_path *at,
                         struct fault *fault)
 {
@@ -649,8 +670,9 @@ static bool check_files(const Brood__ChildSpec *spec, const struct json_path *at
     if (spec->saves == NULL) return true;
     if (!spec_is_saved(spec))
         return json_path_refuse_key(at, "saves", fault, "'saves' requires 'files: saved'");
-    if (!spec->saves->durable_responses || spec->expose != NULL || spec->channel) return true;
     struct json_path saves = json_path_key(at, "saves");
+    if (!check_excluded(spec->saves, &saves, fault)) return false;
+    if (!spec->saves->durable_responses || spec->expose != NULL || spec->channel) return true;
     return json_path_refuse_key(&saves, "durable_responses", fault,
                                 "only responses that pass through brood can be held: set 'expose' "
                                 "or 'channel: true'");

@@ -68,10 +68,11 @@ check_PROGRAMS += tests/unit/agent/saves/test_files
 tests_unit_agent_saves_test_files_SOURCES = \
 	tests/lib/cases.c tests/lib/cases.h \
 	tests/unit/agent/saves/files_rig.c tests/unit/agent/saves/files_rig.h \
+	tests/unit/agent/saves/test_changes.c \
 	tests/unit/agent/saves/test_hostile.c \
 	tests/unit/agent/saves/test_versions.c
 EXTRA_tests_unit_agent_saves_test_files_DEPENDENCIES = brood-unpack
 tests_unit_agent_saves_test_files_CPPFLAGS = $(AM_CPPFLAGS) -DUNPACKER_PATH=\"$(abs_top_builddir)/brood-unpack\"
-tests_unit_agent_saves_test_files_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_gettime
+tests_unit_agent_saves_test_files_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_gettime,--wrap=statx
 tests_unit_agent_saves_test_files_LDADD = $(AGENT_LIBS) $(CHECK_LIBS)
 endif

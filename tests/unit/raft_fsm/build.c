@@ -303,13 +303,17 @@ Brood__Command *report_spent(const struct state *state, const char *name)
 
 Brood__Command *commit_save(const struct state *state, const char *name, uint64_t object_id)
 {
-    Brood__Command *command = command_new(BROOD__COMMAND__KIND_COMMIT_SAVE);
-    Brood__CommitSave *save = command->commit_save = message_new(&brood__commit_save__descriptor);
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_COMMIT_SAVES);
+    Brood__CommitSaves *saves = command->commit_saves = message_new(&brood__commit_saves__descriptor);
+    Brood__CommitSave *save = message_new(&brood__commit_save__descriptor);
+    MESSAGE_APPEND(saves, saves, save);
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     bool has_copy = child != NULL && child->copy_epoch != 0;
     save->name = g_strdup(name);
-    save->node = g_strdup(has_copy ? child->rare->copy_on : "nowhere");
-    save->base_id = save->size_bytes = object_id;
+    saves->node = g_strdup(has_copy ? child->rare->copy_on : "nowhere");
+    MESSAGE_SET(saves, object_id, object_id);
+    MESSAGE_SET(save, size_bytes, object_id);
+    MESSAGE_SET(save, object_bytes, 1);
     if (!has_copy) return command;
     save->files_id = child_files_id(child);
     save->copy_epoch = child->copy_epoch;

@@ -80,6 +80,9 @@ static Brood__FilesCopy *describe_key(void)
     MESSAGE_SET(copy, key_index, child->create_index);
     MESSAGE_SET(copy, key_number, child->rare->key_number);
     if (version.number != 0) copy->version = message_copy(&version.base);
+    g_autoptr(GArray) chain = saved_files_chain(child->files, version.content_id);
+    EACH_ELEMENT (const Brood__ChainLink, link, chain)
+        MESSAGE_APPEND(copy, links, message_copy(&link->base));
     return copy;
 }
 
@@ -164,8 +167,8 @@ static void expect_key(const Brood__FilesCopy *newest, const char *node)
 {
     g_autoptr(child_scope) child = key();
     ck_assert_ptr_nonnull(child);
-    ck_assert_uint_eq(saved_files_newest(child->files).base_id,
-                      newest != NULL ? newest->version->base_id : 0);
+    ck_assert_uint_eq(saved_files_newest(child->files).content_id,
+                      newest != NULL ? newest->version->content_id : 0);
     ck_assert_pstr_eq(child_bound_node(child), node);
 }
 
@@ -309,7 +312,7 @@ START_TEST(a_node_cannot_read_a_version_by_claiming_a_copy)
     COPY claim = use_on("n2");
     recover_with(NULL, NULL, claim);
     ck_assert_int_eq(verdict_on("n2", claim), VERDICT(CURRENT));
-    ck_assert(!files_may_read(state, "n2", KEY, stored->files_id, stored->version->base_id));
+    ck_assert(!files_may_read(state, "n2", KEY, stored->files_id, stored->version->content_id));
 }
 END_TEST
 
@@ -333,7 +336,7 @@ START_TEST(a_node_that_claims_a_process_reads_its_files_only_if_it_could_have_be
     live->files = files;
     DO(command);
     ck_assert_pstr_eq(state_child(state, KEY)->node, node);
-    ck_assert_int_eq(files_may_read(state, node, KEY, stored->files_id, stored->version->base_id),
+    ck_assert_int_eq(files_may_read(state, node, KEY, stored->files_id, stored->version->content_id),
                      _i == 0);
 }
 END_TEST
@@ -442,7 +445,7 @@ START_TEST(files_are_kept_until_their_workload_is_applied_again)
     reports("n2", NULL);
     confirm_nodes();
     restore_from_snapshot();
-    ck_assert(state_object_is_referenced(state, KEY, copy->files_id, copy->version->base_id));
+    ck_assert(state_object_is_referenced(state, KEY, copy->files_id, copy->version->content_id));
 
     deploy(web_with(1, ON_DEMAND));
     g_autoptr(GPtrArray) due = key_timers_due(state, 0, 0);
@@ -451,7 +454,7 @@ START_TEST(files_are_kept_until_their_workload_is_applied_again)
     expect_key(copy, NULL);
     expect_identity(copy);
     DO(apply_manifest("{'children':[{'name':'db','command':['/db'],'files':'saved'}]}"));
-    ck_assert(saved_files_has_object(state_child(state, "db")->files, copy->version->base_id));
+    ck_assert(saved_files_has_object(state_child(state, "db")->files, copy->version->content_id));
     g_autoptr(GArray) found = state_found_files(state);
     ck_assert_uint_eq(found->len, 0);
 }
@@ -495,7 +498,7 @@ START_TEST(a_key_whose_objects_are_missing_falls_back_but_never_starts_empty)
     recover();
     if (_i == 2) DO(NODE("n1", CONFIRM_DEAD));
     if (_i == 2) DO(NODE("n1", REMOVE_NODE));
-    const uint64_t ids[] = {second->version->base_id, first->version->base_id};
+    const uint64_t ids[] = {second->version->content_id, first->version->content_id};
     Brood__MissingObjects *missing = message_new(&brood__missing_objects__descriptor);
     missing->name = g_strdup(KEY);
     missing->files_id = first->files_id;

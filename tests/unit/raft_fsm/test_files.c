@@ -45,9 +45,17 @@ static Brood__Command *next_save(const char *name)
     return commit_save(state, name, ++last_object);
 }
 
+static Brood__Command *next_difference(uint64_t parent_id)
+{
+    Brood__Command *command = next_save(KEY);
+    MESSAGE_SET(command->commit_saves->saves[0], parent_id, parent_id);
+    return command;
+}
+
 static Brood__SaveResponse__Result try_save(const Brood__Command *command)
 {
-    message_autofree Brood__SaveResponse *refusal = files_check_save(state, command->commit_save);
+    message_autofree Brood__SaveResponse *refusal =
+        files_check_save(state, command->commit_saves->node, command->commit_saves->saves[0]);
     DO(message_copy(&command->base));
     return refusal != NULL ? refusal->result : SAVE_RESULT(COMMITTED);
 }
@@ -141,7 +149,7 @@ START_TEST(a_key_starts_elsewhere_with_its_newest_version_and_its_old_copy_is_fe
 
     wake_on("n2");
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
-    ck_assert_uint_eq(files->version->base_id, object);
+    ck_assert_uint_eq(files->version->content_id, object);
     ck_assert_uint_gt(files->copy_epoch, copy->copy_epoch);
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     ck_assert_int_eq(verdict_on("n1", copy), VERDICT(STALE));
@@ -181,9 +189,8 @@ START_TEST(a_lost_version_needs_a_new_base_and_protects_stale_copies)
     ck_assert_uint_eq(state_node_wanted_index(state, "n2"), state_index(state));
     ck_assert(newest(KEY).lost);
     ck_assert_int_eq(verdict_on("n1", stale), VERDICT(KEEP));
-    message_autofree Brood__Command *difference = commit_save(state, KEY, object);
-    MESSAGE_SET(difference->commit_save, difference_id, ++last_object);
-    ck_assert_int_eq(try_save(difference), SAVE_RESULT(OUT_OF_SEQUENCE));
+    message_autofree Brood__Command *difference = next_difference(object);
+    ck_assert_int_eq(try_save(difference), SAVE_RESULT(NEEDS_BASE));
     save(KEY);
     ck_assert(!newest(KEY).lost);
     ck_assert_int_eq(verdict_on("n1", stale), VERDICT(STALE));
@@ -195,13 +202,63 @@ START_TEST(a_save_must_follow_the_newest_version_and_its_base)
     message_autofree Brood__Command *first = next_save(KEY);
     ck_assert_int_eq(try_save(first), SAVE_RESULT(COMMITTED));
     ck_assert_int_eq(try_save(first), SAVE_RESULT(OUT_OF_SEQUENCE));
-    message_autofree Brood__Command *difference = next_save(KEY);
-    MESSAGE_SET(difference->commit_save, difference_id, ++last_object);
-    ck_assert_int_eq(try_save(difference), SAVE_RESULT(OUT_OF_SEQUENCE));
-    difference->commit_save->base_id = first->commit_save->base_id;
+    message_autofree Brood__Command *orphan = next_difference(last_object + 100);
+    ck_assert_int_eq(try_save(orphan), SAVE_RESULT(NEEDS_BASE));
+    message_autofree Brood__Command *difference = next_difference(first->commit_saves->object_id);
     ck_assert_int_eq(try_save(difference), SAVE_RESULT(COMMITTED));
     ck_assert_uint_eq(newest(KEY).number, 2);
-    ck_assert_uint_eq(newest(KEY).difference_id, last_object);
+    ck_assert_uint_eq(newest(KEY).content_id, last_object);
+}
+END_TEST
+
+START_TEST(each_save_of_a_command_is_accepted_or_refused_by_itself)
+{
+    Brood__Command *command = next_save(KEY);
+    Brood__CommitSaves *all = command->commit_saves;
+    MESSAGE_APPEND(all, saves, message_copy(&all->saves[0]->base));
+    MESSAGE_APPEND(all, saves, message_copy(&all->saves[0]->base));
+    all->saves[0]->copy_epoch--;
+    all->saves[2]->after++; /* a second version cannot have the same content */
+    struct apply_result result = {0};
+    state_apply(state, state_index(state) + 1, command, &result);
+    ck_assert_int_eq(result.saves->responses[0]->result, SAVE_RESULT(FENCED));
+    ck_assert_int_eq(result.saves->responses[1]->result, SAVE_RESULT(COMMITTED));
+    ck_assert_int_eq(result.saves->responses[2]->result, SAVE_RESULT(DEFERRED));
+    ck_assert_uint_eq(newest(KEY).number, 1);
+    apply_result_clear(&result);
+    message_free(command);
+}
+END_TEST
+
+static Brood__Command *merge_of(Brood__ChainLink link)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_MERGE_LINKS;
+    command->merge_links = message_new(&brood__merge_links__descriptor);
+    command->merge_links->name = g_strdup(KEY);
+    command->merge_links->files_id = child_files_id(state_child(state, KEY));
+    link.object_id = ++last_object;
+    command->merge_links->link = message_copy(&link.base);
+    return command;
+}
+
+START_TEST(a_full_chain_defers_differences_until_it_is_merged)
+{
+    save(KEY);
+    for (unsigned count = 1; count <= LIMIT_FILES_LINKS; count++) {
+        message_autofree Brood__Command *command = next_difference(newest(KEY).content_id);
+        ck_assert_int_eq(try_save(command), count < LIMIT_FILES_LINKS ? SAVE_RESULT(COMMITTED)
+                                                                      : SAVE_RESULT(DEFERRED));
+    }
+    const Brood__FilesVersion before = newest(KEY);
+    Brood__ChainLink plan = saved_files_plan_merge(state_child(state, KEY)->files, 0, 0);
+    DO(merge_of(plan));
+    ck_assert(newest(KEY).number == before.number && newest(KEY).content_id == before.content_id);
+    ck_assert(saved_files_has_object(state_child(state, KEY)->files, last_object));
+    message_autofree Brood__Command *command = next_difference(before.content_id);
+    ck_assert_int_eq(try_save(command), SAVE_RESULT(COMMITTED));
+    plan.parent_id = plan.content_id - 1; /* it has just been merged away */
+    ck_assert_int_eq(apply_code(state, merge_of(plan)), FAULT_CONFLICT);
 }
 END_TEST
 
@@ -225,7 +282,7 @@ START_TEST(a_reinstalled_node_has_no_valid_copy)
     DO(register_node("n1", "other", "boot"));
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     wake_on("n1");
-    ck_assert_uint_gt(state_child(state, KEY)->copy_epoch, late->commit_save->copy_epoch);
+    ck_assert_uint_gt(state_child(state, KEY)->copy_epoch, late->commit_saves->saves[0]->copy_epoch);
 }
 END_TEST
 
@@ -418,7 +475,7 @@ START_TEST(a_replacement_stops_the_process_fences_it_and_keeps_the_last_version)
     DO(restore);
     ck_assert(state_child(state, KEY)->want_down);
     message_autofree Brood__FilesAssignment *stopping = assigned_files(KEY);
-    ck_assert_uint_eq(stopping->copy_epoch, late->commit_save->copy_epoch);
+    ck_assert_uint_eq(stopping->copy_epoch, late->commit_saves->saves[0]->copy_epoch);
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__STOPPED, true), "{'error':'fenced'}"));
     ck_assert_ptr_null(bound_node(KEY));
@@ -427,7 +484,7 @@ START_TEST(a_replacement_stops_the_process_fences_it_and_keeps_the_last_version)
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
     ck_assert_uint_gt(files->copy_epoch, stopping->copy_epoch);
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
-    ck_assert(files->version->number == 3 && files->version->base_id == restored);
+    ck_assert(files->version->number == 3 && files->version->content_id == restored);
     ck_assert(saved_files_find(state_child(state, KEY)->files, 2).retained);
 }
 END_TEST
@@ -518,7 +575,7 @@ START_TEST(an_undone_removal_brings_back_the_final_save_and_a_purge_erases_it)
     Brood__Command *undo = rollback_request("shop", 0);
     MESSAGE_SET(undo->rollout_request, discard_state, true);
     deploy(undo);
-    ck_assert_uint_eq(newest(name).base_id, object);
+    ck_assert_uint_eq(newest(name).content_id, object);
     ck_assert_pstr_eq(bound_node(name), "n1");
     DO(WEB("'remove','purge':true"));
     ck_assert_int_eq(verdict_on("n1", copy), VERDICT(ERASE));
@@ -541,7 +598,7 @@ START_TEST(a_child_that_is_removed_during_its_trial_leaves_the_earlier_files)
     DO(end);
     settle();
     deploy(web_with(1, "'files':'saved','count':2"));
-    ck_assert_uint_eq(newest("web-1").base_id, object);
+    ck_assert_uint_eq(newest("web-1").content_id, object);
 }
 END_TEST
 
@@ -559,7 +616,7 @@ START_TEST(a_replica_that_was_scaled_away_returns_to_its_files)
     deploy(web_with(1, "'files':'saved','count':2"));
     message_autofree Brood__FilesAssignment *files = assigned_files("web-1");
     ck_assert(state_object_is_referenced(state, "web-1", files->files_id, object));
-    ck_assert_uint_eq(files->version->base_id, object);
+    ck_assert_uint_eq(files->version->content_id, object);
     REFUSED(web_with(1, "'files':'saved'"), CONFLICT);
 }
 END_TEST
@@ -596,7 +653,7 @@ START_TEST(a_key_whose_files_become_local_starts_with_its_newest_version)
     uint64_t object = save(KEY);
     deploy(web_with(1, unsaved_modes[0]));
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
-    ck_assert_uint_eq(files->version->base_id, object);
+    ck_assert_uint_eq(files->version->content_id, object);
     ck_assert_pstr_eq(bound_node(KEY), "n1");
     message_autofree Brood__FilesCopy *copy = copy_of(KEY);
     end_with_files(KEY);
@@ -617,7 +674,7 @@ START_TEST(a_rollback_from_disposable_files_continues_them_only_on_the_same_node
     DO(key_request("a", false));
     bring_up(KEY);
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
-    ck_assert_uint_eq(files->version->base_id, object);
+    ck_assert_uint_eq(files->version->content_id, object);
     ck_assert(files->unsaved == (_i == 0));
 }
 END_TEST
@@ -641,6 +698,8 @@ Suite *suite_files(void)
     tcase_add_test(tests,
                    a_key_starts_elsewhere_with_its_newest_version_and_its_old_copy_is_fenced);
     tcase_add_test(tests, a_save_must_follow_the_newest_version_and_its_base);
+    tcase_add_test(tests, each_save_of_a_command_is_accepted_or_refused_by_itself);
+    tcase_add_test(tests, a_full_chain_defers_differences_until_it_is_merged);
     tcase_add_loop_test(tests, a_lost_version_needs_a_new_base_and_protects_stale_copies, 0, 2);
     tcase_add_test(tests, a_save_wakes_neither_the_agent_nor_watchers);
     tcase_add_test(tests, a_reinstalled_node_has_no_valid_copy);

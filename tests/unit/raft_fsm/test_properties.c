@@ -268,7 +268,7 @@ static Brood__Command *random_files_command(GRand *random, const struct state *s
                                             const struct child_record *child)
 {
     Brood__Command *command = commit_save(state, child->name, state_index(state));
-    Brood__CommitSave *save = command->commit_save;
+    Brood__CommitSave *save = command->commit_saves->saves[0];
     save->epoch -= g_rand_int_range(random, 0, 4) == 0;
     int kind = g_rand_int_range(random, 0, 6);
     if (kind > 2) return command;
@@ -284,7 +284,7 @@ static Brood__Command *random_files_command(GRand *random, const struct state *s
         MESSAGE_SET(&copy, epoch, save->epoch);
         MESSAGE_SET(&copy, unsaved, g_rand_boolean(random));
         copy.error = copy.unsaved ? (char *)"too large" : NULL;
-        command = review_files(state, save->node, &copy);
+        command = review_files(state, model->commit_saves->node, &copy);
     } else {
         bool ends = g_rand_boolean(random);
         command = report(state, child->name,

@@ -1,10 +1,12 @@
 #include "tests/unit/agent/saves/files_rig.h"
 #include "lib/base/error.h"
 #include "lib/base/files/folder.h"
-#include "lib/pack/unpacker.h"
+#include "lib/base/little_endian.h"
 #include <dirent.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,8 +18,23 @@ int __wrap_clock_gettime(clockid_t clock, struct timespec *now);
 int __wrap_clock_gettime(clockid_t clock, struct timespec *now)
 {
     int result = __real_clock_gettime(clock, now);
-    if (clock == CLOCK_REALTIME) now->tv_sec += rig.clock_step_seconds;
+    if (clock == CLOCK_REALTIME_COARSE) now->tv_sec += rig.clock_step_seconds;
     return result;
+}
+
+int __real_statx(int directory, const char *name, int flags, unsigned mask, struct statx *status);
+int __wrap_statx(int directory, const char *name, int flags, unsigned mask, struct statx *status);
+
+int __wrap_statx(int directory, const char *name, int flags, unsigned mask, struct statx *status)
+{
+    rig.examined++;
+    return __real_statx(directory, name, flags, mask, status);
+}
+
+void rig_watch_anew(void)
+{
+    file_watch_free(rig.options.watch);
+    rig.options.watch = file_watch_new(rig.watcher, true);
 }
 
 static void setup(void)
@@ -26,8 +43,13 @@ static void setup(void)
         .folder = g_dir_make_tmp("brood-files-XXXXXX", NULL),
         .directory = -1,
         .index = file_index_new(),
-        .options = {.max_bytes = 1 << 30, .scratch = ".", .unpacker = UNPACKER_PATH},
+        .options = {.max_bytes = 1 << 30, .scratch = ".", .held = &rig.held},
+        .watcher = file_watcher_new(100000),
+        .held = {g_array_new(false, false, sizeof(uint64_t)),
+                 g_array_new(false, false, sizeof(uint64_t)), false},
+        .unpacker = UNPACKER_PATH,
     };
+    rig_watch_anew();
     umask(022);
     ck_assert_int_eq(chdir(rig.folder), 0);
     ck_assert_int_eq(mkdir("data", 0700), 0);
@@ -40,6 +62,10 @@ static void teardown(void)
     ck_assert_int_eq(chdir("/"), 0);
     ck_assert(folder_remove(rig.folder, NULL));
     file_index_free(rig.index);
+    file_watch_free(rig.options.watch);
+    file_watcher_free(rig.watcher);
+    g_array_unref(rig.held.open);
+    g_array_unref(rig.held.mapped);
     g_free(rig.folder);
 }
 
@@ -97,6 +123,13 @@ void rig_age_files(void)
     rig.clock_step_seconds = 3600;
 }
 
+uint64_t bytes_read(void)
+{
+    g_autofree char *text = NULL;
+    if (!g_file_get_contents("/proc/self/io", &text, NULL, NULL)) return 0;
+    return g_ascii_strtoull(text + strlen("rchar: "), NULL, 10);
+}
+
 /* ---------------------------------------------------------------- versions */
 
 bool rig_differs(void)
@@ -108,29 +141,24 @@ bool rig_differs(void)
     return differs;
 }
 
-static void store(const struct capture_object *object)
+static char *link_path(size_t number)
 {
-    g_autofree char *bytes = g_malloc(object->object_bytes + 1);
-    ck_assert_int_eq(read(object->descriptor, bytes, object->object_bytes + 1),
-                     (ssize_t)object->object_bytes);
-    rig.number++;
-    rig.has_difference = object->base_id != 0;
-    rig.object_bytes = object->object_bytes;
-    if (rig.has_difference) ck_assert_uint_eq(object->base_id, rig.base_id);
-    else rig.base_id = rig.number;
-    const char *path = rig.has_difference ? "difference" : "base";
-    unlink(path);
-    ck_assert(g_file_set_contents_full(path, bytes, (gssize)object->object_bytes,
-                                       G_FILE_SET_CONTENTS_NONE, 0644, NULL));
+    return g_strdup_printf("link-%zu", number);
 }
 
-Brood__FilesVersion rig_version(void)
+static void store(const struct capture_object *object)
 {
-    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
-    version.number = MAX(rig.number, 1);
-    version.base_id = MAX(rig.base_id, 1);
-    version.difference_id = rig.has_difference ? version.number : 0;
-    return version;
+    rig.object_bytes = object->spool->size;
+    rig.size_bytes = object->size_bytes;
+    g_autofree char *bytes = g_malloc(rig.object_bytes);
+    ck_assert(file_spool_read(object->spool, 0, bytes, rig.object_bytes, NULL));
+    if (object->parent_id != 0) ck_assert_uint_eq(object->parent_id, rig.content_id);
+    else rig.link_count = 0;
+    rig.content_id++;
+    g_autofree char *path = link_path(rig.link_count++);
+    unlink(path);
+    ck_assert(g_file_set_contents_full(path, bytes, (gssize)rig.object_bytes,
+                                       G_FILE_SET_CONTENTS_NONE, 0644, NULL));
 }
 
 bool rig_try_save(GError **error)
@@ -144,10 +172,7 @@ bool rig_try_save(GError **error)
         return false;
     }
     store(&object);
-    file_index_free(rig.index);
-    const Brood__FilesVersion version = rig_version();
-    rig.index = file_capture_commit(capture, &version);
-    ck_assert_uint_eq(object.size_bytes, file_index_size_bytes(rig.index));
+    file_capture_commit(capture, rig.index, rig.options.watch, rig.content_id);
     return true;
 }
 
@@ -159,47 +184,92 @@ bool rig_save(void)
     return is_saved;
 }
 
+/* As a server sends it. */
+static int download(void)
+{
+    int chain = memfd_create("chain", MFD_CLOEXEC);
+    for (size_t i = rig.link_count; i > 0; i--) {
+        g_autofree char *path = link_path(i - 1), *bytes = NULL;
+        gsize size;
+        uint8_t length[8];
+        ck_assert(g_file_get_contents(path, &bytes, &size, NULL));
+        little_endian_put(length, size, sizeof length);
+        ck_assert(write(chain, length, 8) == 8 && write(chain, bytes, size) == (ssize_t)size);
+    }
+    return chain;
+}
+
 struct file_index *rig_try_restore(const struct ownership *owner, GError **error)
 {
     ck_assert(folder_remove("restored", NULL));
     ck_assert_int_eq(mkdir("restored", 0700), 0);
     int directory = open("restored", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    const Brood__FilesVersion version = rig_version();
     struct restore_options options = {
-        .base = open("base", O_RDONLY | O_CLOEXEC),
-        .difference = rig.has_difference ? open("difference", O_RDONLY | O_CLOEXEC) : -1,
-        .version = &version,
+        .chain = download(),
+        .content_id = rig.content_id,
         .max_bytes = rig.options.max_bytes,
         .owner = owner,
-        .unpacker = rig.options.unpacker,
+        .unpacker = rig.unpacker,
         .cancelled = rig.options.cancelled,
     };
     struct file_index *index = file_restore(directory, &options, error);
     close(directory);
-    close(options.base);
-    if (rig.has_difference) close(options.difference);
+    close(options.chain);
     return index;
 }
 
-bool rig_rewrite(const char *input, bool has_difference, const char *output, uint64_t *size_bytes,
-                 GError **error)
+static ssize_t read_link(void *data, size_t position, void *bytes, size_t size, uint64_t offset,
+                         GError **error)
 {
-    struct unpacker_options options = {
-        .program = rig.options.unpacker,
-        .mode = UNPACKER_REWRITE,
-        .input = open(input, O_RDONLY | O_CLOEXEC),
-        .difference = has_difference ? open("difference", O_RDONLY | O_CLOEXEC) : -1,
-        .output = open(output, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644),
-        .max_bytes = rig.options.max_bytes,
-    };
+    (void)data, (void)error;
+    g_autofree char *path = link_path(rig.link_count - 1 - position);
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t count = pread(file, bytes, size, (off_t)offset);
+    ck_assert_int_ge(count, 0);
+    close(file);
+    return count;
+}
+
+static bool run_filter(struct unpacker_options options, const char *output, uint64_t *size_bytes,
+                       GError **error)
+{
+    options.program = rig.unpacker;
+    options.output = open(output, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    options.read_link = read_link;
+    options.max_bytes = rig.options.max_bytes;
     struct unpacker *unpacker = unpacker_start(&options, error);
     ck_assert_ptr_nonnull(unpacker);
-    close(options.input);
     close(options.output);
-    if (has_difference) close(options.difference);
     bool done = unpacker_finish(unpacker, size_bytes, error);
     unpacker_free(unpacker);
     return done;
+}
+
+bool rig_import(const char *input, uint64_t *size_bytes, GError **error)
+{
+    const struct unpacker_options options = {.mode = UNPACKER_IMPORT,
+                                             .input = open(input, O_RDONLY | O_CLOEXEC)};
+    bool done = run_filter(options, "link-0", size_bytes, error);
+    close(options.input);
+    rig.link_count = 1;
+    rig.content_id++;
+    return done;
+}
+
+bool rig_filter(enum unpacker_mode mode, size_t count, const char *output, GError **error)
+{
+    return run_filter((struct unpacker_options){.mode = mode, .link_count = count}, output, NULL,
+                      error);
+}
+
+void rig_merge(size_t count)
+{
+    GError *error = NULL;
+    if (!rig_filter(count == rig.link_count ? UNPACKER_REBASE : UNPACKER_MERGE, count, "merged", &error))
+        ck_abort_msg("%s", error->message);
+    rig.link_count -= count - 1;
+    g_autofree char *path = link_path(rig.link_count - 1);
+    ck_assert_int_eq(rename("merged", path), 0);
 }
 
 /* ---------------------------------------------------------------- expectations */
@@ -260,6 +330,28 @@ void expect_restorable(void)
     if (index == NULL) ck_abort_msg("%s", error->message);
     file_index_free(index);
     expect_same_trees("data", "restored");
+}
+
+void expect_exportable(void)
+{
+    ck_assert(rig_filter(UNPACKER_EXPORT, rig.link_count, "exported", NULL));
+    shell("rm -rf untarred && mkdir untarred && "
+          "tar --warning=none --no-same-owner -xpf exported -C untarred");
+    expect_same_trees("data", "untarred");
+}
+
+/* It has an index of its own, so that it teaches the rig's nothing. */
+void expect_all_saved(void)
+{
+    struct capture_options options = rig.options;
+    options.is_thorough = true;
+    options.watch = NULL;
+    ck_assert(file_index_store(rig.index, "index", false, NULL));
+    struct file_index *index = file_index_read("index", NULL);
+    bool differs = true;
+    ck_assert(index != NULL && file_check(index, rig.directory, &options, &differs, NULL));
+    ck_assert_msg(!differs, "the full comparison has found a change that the watch has missed");
+    file_index_free(index);
 }
 
 void expect_error(GError **error, int code, const char *text)

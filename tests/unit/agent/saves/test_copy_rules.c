@@ -15,7 +15,7 @@ static void set_up(void)
 {
     own_version = (Brood__FilesVersion)BROOD__FILES_VERSION__INIT;
     own_version.number = 5;
-    MESSAGE_SET(&own_version, base_id, 77);
+    MESSAGE_SET(&own_version, content_id, 77);
     newest = own_version;
     copy = (Brood__FilesCopy)BROOD__FILES_COPY__INIT;
     copy.name = (char *)"db";
@@ -85,7 +85,7 @@ START_TEST(after_a_reboot_a_bound_child_verifies_only_a_copy_of_a_lost_version)
     newest.number = 3;
     ck_assert_int_eq(copy_plan_start(&start), COPY_VERIFY);
     newest.number = own_version.number;
-    newest.base_id--;
+    newest.content_id--;
     ck_assert_int_eq(copy_plan_start(&start), COPY_VERIFY);
     files.version = NULL;
     ck_assert_int_eq(copy_plan_start(&start), COPY_VERIFY);

@@ -20,9 +20,9 @@ START_TEST(a_directory_above_a_limit_is_not_saved)
     ck_assert(rig_save());
     expect_restorable();
 
-    shell("truncate -s 1T data/sparse");
+    shell("truncate -s 9T data/sparse");
     ck_assert(!rig_try_save(&error));
-    expect_error(&error, ERROR_TOO_LARGE, "larger than 1 GiB");
+    expect_error(&error, ERROR_TOO_LARGE, "with their holes");
     shell("rm data/sparse && mkdir -p data/$(printf 'd/%%.0s' $(seq %d))", ENTRY_DEPTH_MAX + 1);
     ck_assert(!rig_try_save(&error));
     expect_error(&error, ERROR_TOO_LARGE, "levels deep");
@@ -83,7 +83,8 @@ START_TEST(a_link_that_appears_during_a_capture_is_not_followed)
         if (capture == NULL) continue;
         char packed[4096], plain[4096];
         ck_assert(file_capture_finish(capture, &rig.options, &object, NULL));
-        ssize_t packed_size = read(object.descriptor, packed, sizeof packed);
+        uint64_t packed_size = MIN(object.spool->size, sizeof packed);
+        ck_assert(file_spool_read(object.spool, 0, packed, (size_t)packed_size, NULL));
         size_t size = ZSTD_decompress(plain, sizeof plain, packed, (size_t)packed_size);
         ck_assert(!ZSTD_isError(size));
         ck_assert_ptr_null(memmem(plain, size, "secret", 6));
@@ -112,7 +113,8 @@ START_TEST(mounts_are_left_out)
     shell("echo a >data/disk/a && echo secret >outside && touch data/bound data/kept");
     ck_assert_int_eq(mount("outside", "data/bound", NULL, MS_BIND, NULL), 0);
     ck_assert(rig_save());
-    shell("test $(tar -tf base) = kept");
+    ck_assert(rig_filter(UNPACKER_EXPORT, 1, "exported", NULL));
+    shell("test $(tar -tf exported) = kept");
     ck_assert(umount("data/disk") == 0 && umount("data/bound") == 0);
 }
 END_TEST
@@ -131,9 +133,9 @@ START_TEST(a_full_disk_fails_only_large_saves_and_restores)
     write_random("data/db", 0, 3 << 20);
     ck_assert(rig_save());
 
-    ck_assert(!rig_rewrite("base", true, "small/archive", NULL, &error));
+    ck_assert(!rig_filter(UNPACKER_EXPORT, 2, "small/archive", &error));
     expect_error(&error, ERROR_NO_SPACE, "space");
-    shell("rm small/archive && ln -s ../base ../difference small");
+    shell("rm small/archive && ln -s ../link-0 ../link-1 small");
     ck_assert_int_eq(chdir("small"), 0);
     ck_assert_ptr_null(rig_try_restore(NULL, &error));
     expect_error(&error, ERROR_NO_SPACE, "space");
@@ -182,17 +184,17 @@ static const struct {
     {"tar -cf base --transform s,^f,l/f, l f", ERROR_INVALID, "not a directory"},
     {"tar -cf base --transform s,^f,l, l f", ERROR_INVALID, "occurs twice"},
     {"ln f h && tar -Pcf base --transform s,^f,../f,RS f h", ERROR_INVALID, "hard link"},
-    {"truncate -s 1T s && tar -Scf base s", ERROR_TOO_LARGE, "larger than 1 GiB"},
+    {"truncate -s 9T s && tar -Scf base s", ERROR_TOO_LARGE, "with their holes"},
+    {"cat f f f >g && tar -cf base g", ERROR_TOO_LARGE, "larger than"},
 };
 
-START_TEST(a_bad_archive_is_neither_restored_nor_uploaded)
+START_TEST(a_bad_archive_is_not_imported)
 {
     GError *error = NULL;
     write_random("f", 0, 10000);
     shell("mkdir outside && ln -s ../outside l && %s", bad_archives[_i].command);
-    ck_assert_ptr_null(rig_try_restore(NULL, &error));
-    expect_error(&error, bad_archives[_i].code, bad_archives[_i].text);
-    ck_assert(!rig_rewrite("base", false, "rewritten", NULL, &error));
+    rig.options.max_bytes = 25000;
+    ck_assert(!rig_import("base", NULL, &error));
     expect_error(&error, bad_archives[_i].code, bad_archives[_i].text);
     ck_assert_int_eq(rmdir("outside"), 0);
 }
@@ -216,7 +218,7 @@ static const struct {
     {{{.type = ENTRY_FILE, .path = "f", .size = UINT64_MAX}}, "invalid size"},
 };
 
-/* A file's content is said to be in the base. */
+/* A file's content is said to be in the parent. */
 static GByteArray *stream_of(const struct entry *entries)
 {
     GByteArray *bytes = g_byte_array_new();
@@ -238,8 +240,8 @@ static void use_difference(const struct entry *entries)
     g_autoptr(GByteArray) stream = stream_of(entries);
     char packed[1024];
     size_t size = ZSTD_compress(packed, sizeof packed, stream->data, stream->len, 1);
-    ck_assert(g_file_set_contents("difference", packed, (gssize)size, NULL));
-    rig.has_difference = true;
+    ck_assert(g_file_set_contents("link-1", packed, (gssize)size, NULL));
+    rig.link_count = 2;
 }
 
 START_TEST(a_bad_stream_is_refused_as_a_difference_and_from_a_subverted_helper)
@@ -254,7 +256,7 @@ START_TEST(a_bad_stream_is_refused_as_a_difference_and_from_a_subverted_helper)
     g_autoptr(GByteArray) stream = stream_of(bad_streams[_i].entries);
     ck_assert(g_file_set_contents("stream", (char *)stream->data, stream->len, NULL));
     shell("printf '#!/bin/sh\\n/bin/cat stream; echo 0 >&2' >helper && chmod +x helper");
-    rig.options.unpacker = "./helper";
+    rig.unpacker = "./helper";
     ck_assert_ptr_null(rig_try_restore(NULL, &error));
     expect_error(&error, ERROR_INVALID, bad_streams[_i].text);
     ck_assert_int_eq(rmdir("outside"), 0);
@@ -268,16 +270,16 @@ START_TEST(a_damaged_difference_is_refused)
     ck_assert(rig_save());
     write_random("data/db", 0, 10);
     ck_assert(rig_save());
-    shell("cp difference good && truncate -s -1 difference");
+    shell("cp link-1 good && truncate -s -1 link-1");
     ck_assert_ptr_null(rig_try_restore(NULL, &error));
     expect_error(&error, ERROR_INVALID, "truncated");
-    shell("cp good difference");
-    write_random("difference", 2000, 8);
+    shell("cp good link-1");
+    write_random("link-1", 2000, 8);
     ck_assert_ptr_null(rig_try_restore(NULL, &error));
     expect_error(&error, ERROR_INVALID, "checksum");
     use_difference((struct entry[2]){{.type = ENTRY_FILE, .path = "db", .size = 10001}});
     ck_assert_ptr_null(rig_try_restore(NULL, &error));
-    expect_error(&error, ERROR_INVALID, "does not fit its base");
+    expect_error(&error, ERROR_INVALID, "does not fit its parent");
 }
 END_TEST
 
@@ -288,14 +290,21 @@ START_TEST(a_damaged_index_is_refused)
     expect_error(&error, ERROR_NOT_FOUND, "index");
     write_random("data/db", 0, 100000);
     ck_assert(rig_save());
-    ck_assert(file_index_write(rig.index, "index", NULL));
+    ck_assert(file_index_store(rig.index, "index", false, NULL));
+    write_random("data/db", 0, 10);
+    ck_assert(rig_save());
+    ck_assert(file_index_store(rig.index, "index", false, NULL));
+    shell("truncate -s -1 index");
+    struct file_index *older = file_index_read("index", NULL);
+    ck_assert_uint_eq(file_index_content(older), 1);
+    file_index_free(older);
     write_random("index", 150, 8);
     ck_assert_ptr_null(file_index_read("index", &error));
     expect_error(&error, ERROR_INVALID, "damaged");
 }
 END_TEST
 
-/* The write exceeds the socket's buffer, so it returns only after the helper has begun to read. */
+/* The write exceeds the pipe's buffer, so it returns only after the helper has begun to read. */
 START_TEST(the_helper_is_confined_before_it_reads)
 {
     static const char bytes[4 << 20];
@@ -304,15 +313,17 @@ START_TEST(the_helper_is_confined_before_it_reads)
     ck_assert(g_file_get_contents("header", &header, NULL, NULL));
     shell("printf '#!/bin/sh\\necho $$ >pid; exec %s \"$@\"' >helper && chmod +x helper",
           UNPACKER_PATH);
+    int ends[2];
+    ck_assert_int_eq(pipe2(ends, O_CLOEXEC), 0);
     struct unpacker_options options = {.program = "./helper",
-                                       .mode = UNPACKER_REWRITE,
-                                       .input = UNPACKER_CALLER,
-                                       .difference = -1,
+                                       .mode = UNPACKER_IMPORT,
+                                       .input = ends[0],
                                        .output = open("/dev/null", O_WRONLY | O_CLOEXEC),
                                        .max_bytes = 1 << 30};
     struct unpacker *unpacker = unpacker_start(&options, NULL);
-    ck_assert(unpacker_write(unpacker, header, 512, NULL));
-    ck_assert(unpacker_write(unpacker, bytes, sizeof bytes, NULL));
+    close(ends[0]);
+    ck_assert_int_eq(write(ends[1], header, 512), 512);
+    ck_assert_int_eq(write(ends[1], bytes, sizeof bytes), sizeof bytes);
     shell("cd /proc/$(cat pid) && grep -q '^Max open files *0 *0' limits && "
           "grep -q '^NoNewPrivs:.1' status && grep -q '^CapPrm:.0*$' status && "
           "! grep -q '^Uid:.0' status");
@@ -331,7 +342,7 @@ TCase *case_hostile(void)
     tcase_add_test(tests, mounts_are_left_out);
     tcase_add_test(tests, a_full_disk_fails_only_large_saves_and_restores);
     tcase_add_test(tests, every_step_can_be_cancelled);
-    tcase_add_loop_test(tests, a_bad_archive_is_neither_restored_nor_uploaded, 0,
+    tcase_add_loop_test(tests, a_bad_archive_is_not_imported, 0,
                         G_N_ELEMENTS(bad_archives));
     tcase_add_loop_test(tests, a_bad_stream_is_refused_as_a_difference_and_from_a_subverted_helper,
                         0, G_N_ELEMENTS(bad_streams));

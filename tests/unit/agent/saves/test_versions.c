@@ -1,4 +1,5 @@
 #include "lib/base/files/folder.h"
+#include "lib/model/limits.h"
 #include "tests/lib/cases.h"
 #include "tests/unit/agent/saves/files_rig.h"
 #include <fcntl.h>
@@ -75,22 +76,6 @@ static int change_randomly(GRand *random)
     }
 }
 
-static void expect_tar_unpacks(const char *archive)
-{
-    shell("rm -rf untarred && mkdir untarred && "
-          "tar --warning=none --no-same-owner -xpf %s -C untarred",
-          archive);
-    expect_same_trees("data", "untarred");
-}
-
-static void expect_exportable(void)
-{
-    uint64_t size_bytes;
-    ck_assert(rig_rewrite("base", rig.has_difference, "exported", &size_bytes, NULL));
-    ck_assert_uint_eq(size_bytes, file_index_size_bytes(rig.index));
-    expect_tar_unpacks("exported");
-}
-
 /* Continues with the restored directory and its index, as another node would. */
 static void move_to_another_node(void)
 {
@@ -98,6 +83,7 @@ static void move_to_another_node(void)
     rig.index = rig_try_restore(NULL, NULL);
     ck_assert_ptr_nonnull(rig.index);
     expect_same_trees("data", "restored");
+    rig_watch_anew();
     ck_assert(folder_remove("data", NULL));
     ck_assert_int_eq(rename("restored", "data"), 0);
     rig_reopen();
@@ -105,14 +91,12 @@ static void move_to_another_node(void)
 
 static void restart_agent(void)
 {
-    ck_assert(file_index_write(rig.index, "index", NULL));
+    ck_assert(file_index_store(rig.index, "index", false, NULL));
     file_index_free(rig.index);
     rig.index = file_index_read("index", NULL);
     ck_assert_ptr_nonnull(rig.index);
-    Brood__FilesVersion version = rig_version();
-    ck_assert(file_index_describes(rig.index, &version) == (rig.number != 0));
-    version.difference_id++;
-    ck_assert(!file_index_describes(rig.index, &version));
+    ck_assert_uint_eq(file_index_content(rig.index), rig.content_id);
+    rig_watch_anew();
 }
 
 static void lose_a_capture(void)
@@ -134,9 +118,13 @@ START_TEST(every_version_equals_the_directory_that_was_saved)
         if (g_rand_boolean(random)) rig_age_files();
         if (below(random, 5) == 0) lose_a_capture();
         bool differs = rig_differs();
+        if (_i % 3 == 2) g_clear_pointer(&rig.options.watch, file_watch_free);
         ck_assert(rig_save() == differs);
         ck_assert(!rig_differs());
-        differences += rig.has_difference;
+        differences += rig.link_count > 1;
+        if (rig.link_count > 1 && below(random, 5) == 0)
+            rig_merge(2 + below(random, (uint32_t)rig.link_count - 1));
+        if (rig.link_count == 0) continue;
         if (below(random, 4) == 0) restart_agent();
         if (below(random, 4) == 0) expect_exportable();
         if (below(random, 4) == 0) move_to_another_node();
@@ -146,11 +134,25 @@ START_TEST(every_version_equals_the_directory_that_was_saved)
 }
 END_TEST
 
+/* A change often has a single event, so a watch that drops any cannot pass. */
+START_TEST(the_watch_finds_what_the_full_comparison_does)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    for (int round = 0; round < 400; round++) {
+        for (uint32_t count = 1 + below(random, 8) / 6; count > 0;)
+            if (change_randomly(random) == 0) count--;
+        if (below(random, 10) == 0) lose_a_capture();
+        if (g_rand_boolean(random) || rig_differs()) rig_save();
+        expect_all_saved();
+    }
+    expect_restorable();
+}
+END_TEST
+
 /* ---------------------------------------------------------------- costs */
 
 START_TEST(an_empty_directory_without_a_version_needs_no_save)
 {
-    rig.options.unpacker = "/nonexistent";
     ck_assert(!rig_differs());
     ck_assert(!rig_save());
 }
@@ -171,45 +173,22 @@ START_TEST(an_emptied_directory_is_a_version)
 }
 END_TEST
 
-START_TEST(a_small_change_makes_a_small_difference_without_a_process)
+START_TEST(a_save_holds_only_the_changes_since_the_last_one)
 {
     write_random("data/db", 0, 10 << 20);
     shell("cd data && touch $(seq 1000)");
     ck_assert(rig_save());
-    expect_tar_unpacks("base");
-    write_random("data/db", 24, 4);
-    write_random("data/db", 5 << 20, 100);
-    rig.options.unpacker = "/nonexistent";
-    ck_assert(rig_save());
-    ck_assert_uint_lt(rig.object_bytes, 9000);
-    rig.options.unpacker = UNPACKER_PATH;
-    move_to_another_node();
-    write_random("data/db", 7 << 20, 100);
-    ck_assert(rig_save());
-    ck_assert_uint_lt(rig.object_bytes, 13000);
-    expect_restorable();
-}
-END_TEST
-
-START_TEST(a_tiny_directory_gets_a_new_base_but_rarely)
-{
-    unsigned bases = 0;
-    for (int i = 0; i < 200; i++) {
-        write_random("data/db", 0, 100);
+    for (uint64_t i = 0; i < LIMIT_FILES_LINKS; i++) {
+        if (i == 20) move_to_another_node();
+        write_random("data/db", i * 20480 + 24, 100);
         ck_assert(rig_save());
-        bases += !rig.has_difference;
+        ck_assert_uint_lt(rig.object_bytes, 4400);
     }
-    ck_assert_uint_eq(bases, 2);
+    ck_assert_uint_eq(rig.link_count, LIMIT_FILES_LINKS + 1);
     expect_restorable();
+    expect_exportable();
 }
 END_TEST
-
-static uint64_t bytes_read(void)
-{
-    g_autofree char *text = NULL;
-    if (!g_file_get_contents("/proc/self/io", &text, NULL, NULL)) return 0;
-    return g_ascii_strtoull(text + strlen("rchar: "), NULL, 10);
-}
 
 START_TEST(old_files_are_not_read_again)
 {
@@ -230,14 +209,19 @@ END_TEST
 
 START_TEST(holes_take_no_space)
 {
-    shell("truncate -s 300M data/all-hole data/some-holes");
+    shell("truncate -s 1T data/all-hole data/some-holes");
     write_random("data/some-holes", 200 << 20, 5000);
     ck_assert(rig_save());
+    write_random("data/some-holes", UINT64_C(500) << 30, 5000);
+    ck_assert(rig_save());
+    ck_assert_uint_lt(rig.size_bytes, 100000);
     file_index_free(rig_try_restore(NULL, NULL));
-    shell("mkdir untarred && tar -xf base -C untarred && for copy in restored untarred; do "
+    ck_assert(rig_filter(UNPACKER_EXPORT, 2, "exported", NULL));
+    shell("mkdir untarred && tar -xf exported -C untarred && for copy in restored untarred; do "
           "test $(du -sk $copy | cut -f1) -lt 2000 && "
-          "test $(stat -c %%s $copy/* | uniq) = 314572800 && "
-          "cmp -i 209700000 -n 100000 data/some-holes $copy/some-holes || exit 1; done");
+          "test $(stat -c %%s $copy/* | uniq) = 1099511627776 && "
+          "cmp -i 209700000 -n 100000 data/some-holes $copy/some-holes && "
+          "cmp -i 500G -n 100000 data/some-holes $copy/some-holes || exit 1; done");
 }
 END_TEST
 
@@ -247,7 +231,7 @@ START_TEST(a_sparse_file_keeps_a_long_path)
           "truncate -s 1M $long/ascii $long/café café");
     ck_assert(rig_save());
     expect_restorable();
-    expect_tar_unpacks("base");
+    expect_exportable();
 }
 END_TEST
 
@@ -273,10 +257,11 @@ START_TEST(a_write_through_a_mapping_is_noticed_after_it_is_unmapped)
     uint64_t inode;
     char *page = map_database(&inode);
     rig_age_files();
-    rig.options.mapped_inodes = &inode;
-    rig.options.mapped_count = 1;
+    g_array_append_val(rig.held.open, inode);
+    g_array_append_val(rig.held.mapped, inode);
     ck_assert(rig_save());
-    rig.options.mapped_count = 0;
+    g_array_set_size(rig.held.mapped, 0);
+    g_array_set_size(rig.held.open, 0);
     restart_agent();
     ck_assert(!rig_differs());
     page[1]++;
@@ -292,6 +277,7 @@ START_TEST(a_write_that_changes_no_time_is_noticed_in_a_recent_file_or_by_a_thor
     uint64_t inode;
     char *page = map_database(&inode);
     rig.options.is_thorough = _i == 1;
+    if (_i == 0) g_array_append_val(rig.held.open, inode);
     rig.clock_step_seconds = _i == 1 ? 3600 : -3600;
     ck_assert(rig_save());
     ck_assert(!rig_differs());
@@ -330,7 +316,7 @@ START_TEST(an_ordinary_user_saves_what_it_has_made_unreadable)
     bool was_root = geteuid() == 0;
     if (was_root) {
         shell("cp %s unpacker && chown -R %d:%d .", UNPACKER_PATH, NOBODY, NOBODY);
-        rig.options.unpacker = "./unpacker";
+        rig.unpacker = "./unpacker";
         ck_assert(setgroups(0, NULL) == 0 && setgid(NOBODY) == 0 &&
                   setresuid(NOBODY, NOBODY, 0) == 0);
         prctl(PR_SET_DUMPABLE, 1L);
@@ -376,9 +362,8 @@ START_TEST(any_tar_archive_becomes_a_base)
           "truncate -s 1M sparse && echo end >>sparse");
     shell("%s", commands[_i]);
     uint64_t size_bytes;
-    ck_assert(rig_rewrite("upload", false, "base", &size_bytes, NULL));
-    ck_assert_uint_eq(size_bytes, (1 << 20) + 6);
-    rig.number = rig.base_id = 1;
+    ck_assert(rig_import("upload", &size_bytes, NULL));
+    ck_assert_uint_eq(size_bytes, _i == 0 ? (1 << 20) + 6 : 6);
     move_to_another_node();
     write_random("data/z", 0, 1);
     ck_assert(rig_save());
@@ -390,7 +375,7 @@ START_TEST(missing_directories_of_an_upload_are_added)
 {
     shell(
         "mkdir -p data/a/b && echo c >data/a/b/c && tar -cf upload -C data --no-recursion a/b/c a");
-    ck_assert(rig_rewrite("upload", false, "base", NULL, NULL));
+    ck_assert(rig_import("upload", NULL, NULL));
     file_index_free(rig_try_restore(NULL, NULL));
     shell("cmp data/a/b/c restored/a/b/c");
 }
@@ -402,6 +387,8 @@ static TCase *case_random(void)
     const char *seeds = g_getenv("FILES_SEEDS");
     tcase_add_loop_test(tests, every_version_equals_the_directory_that_was_saved, 0,
                         seeds != NULL ? (int)g_ascii_strtoll(seeds, NULL, 10) : 5);
+    tcase_add_loop_test(tests, the_watch_finds_what_the_full_comparison_does, 0,
+                        seeds != NULL ? (int)g_ascii_strtoll(seeds, NULL, 10) : 3);
     return tests;
 }
 
@@ -410,8 +397,7 @@ static TCase *case_versions(void)
     TCase *tests = rig_case("versions");
     tcase_add_test(tests, an_empty_directory_without_a_version_needs_no_save);
     tcase_add_test(tests, an_emptied_directory_is_a_version);
-    tcase_add_test(tests, a_small_change_makes_a_small_difference_without_a_process);
-    tcase_add_test(tests, a_tiny_directory_gets_a_new_base_but_rarely);
+    tcase_add_test(tests, a_save_holds_only_the_changes_since_the_last_one);
     tcase_add_test(tests, old_files_are_not_read_again);
     tcase_add_test(tests, holes_take_no_space);
     tcase_add_test(tests, a_sparse_file_keeps_a_long_path);
@@ -429,6 +415,6 @@ static TCase *case_versions(void)
 
 int main(void)
 {
-    TCase *(*const cases[])(void) = {case_random, case_versions, case_hostile};
+    TCase *(*const cases[])(void) = {case_random, case_versions, case_changes, case_hostile};
     return cases_run("files", cases, G_N_ELEMENTS(cases));
 }

@@ -2,6 +2,7 @@
 #include "controlplane/objects/bucket_xml.h"
 #include "controlplane/objects/object_cipher.h"
 #include "controlplane/objects/object_collection.h"
+#include "controlplane/objects/object_references.h"
 #include "lib/base/error.h"
 #include "lib/base/files/memory_file.h"
 #include "lib/base/message.h"
@@ -180,17 +181,8 @@ static struct object_name begin_upload(void)
 
 static enum fault_code commit(const struct object_name *name)
 {
-    const struct child_record *child = state_child(state, "notes");
-    Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_COMMIT_SAVE;
-    Brood__CommitSave *save = command->commit_save = message_new(&brood__commit_save__descriptor);
-    save->node = g_strdup("n1");
-    save->name = g_strdup("notes");
-    save->files_id = name->files_id;
-    save->copy_epoch = child->copy_epoch;
-    save->after = saved_files_newest(child->files).number;
-    save->base_id = name->id;
-    return apply_code(state, command);
+    DO(commit_save(state, "notes", name->id));
+    return object_is_referenced(state, name) ? FAULT_NONE : FAULT_UNAVAILABLE;
 }
 
 /* The leader's own change of the settings. */

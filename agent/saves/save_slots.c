@@ -1,0 +1,26 @@
+#include "agent/saves/save_slots.h"
+#include "lib/model/limits.h"
+
+#define SMALL_BYTES (LIMIT_BUNDLE_BYTES / 4)
+#define MEDIUM_BYTES (UINT64_C(8) << 20)
+
+/* Those that are sent alone stay within a node's share of a server's transfers. */
+static const unsigned slots_max[SAVE_SIZES] = {
+    [SAVE_SMALL] = LIMIT_BUNDLE_SAVES, [SAVE_MEDIUM] = 10, [SAVE_LARGE] = 3};
+
+enum save_size save_size_of(uint64_t bytes)
+{
+    if (bytes <= SMALL_BYTES) return SAVE_SMALL;
+    return bytes <= MEDIUM_BYTES ? SAVE_MEDIUM : SAVE_LARGE;
+}
+
+bool save_slots_exchange(struct save_slots *slots, enum save_size *held, enum save_size size)
+{
+    for (unsigned taken = slots->taken[size]; size != SAVE_NONE;) {
+        if (taken == slots_max[size]) return false;
+        if (atomic_compare_exchange_weak(&slots->taken[size], &taken, taken + 1)) break;
+    }
+    if (*held != SAVE_NONE) slots->taken[*held]--;
+    *held = size;
+    return true;
+}
