@@ -5,7 +5,7 @@
 packages_build="libc6-dev ca-certificates check $(build-aux/needs debian | tr '\n' ' ')"
 # For ./runtests, then for the other scenarios, and for the checks of the source and the archives.
 packages_test="curl jq binutils e2fsprogs openssl xz-utils zstd iproute2 nftables tzdata python3-pytest python3-pytest-timeout python3-jsonschema python3-websocket"
-packages_scenarios="bind9-dnsutils man-db tcpdump wrk"
+packages_scenarios="bind9-dnsutils git man-db python3-gdbm python3-lmdb redis-server tcpdump wrk"
 packages_lint="clang flake8 patchelf shellcheck"
 # For tests that are skipped where these cannot be installed.
 packages_format="clang-format-19"
@@ -27,8 +27,8 @@ packages_fresh="debootstrap git iproute2"
 packages_deb="build-essential debhelper"
 packages_vm="debootstrap e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils"
 
-# S3 servers, from conda-forge. Debian 12 has no SeaweedFS, and its rclone cannot serve S3.
-conda_s3="rclone=1.73.3 seaweedfs=4.18"
+# S3 servers, from conda-forge. Debian 12 has no Garage, MinIO or SeaweedFS, and its rclone cannot serve S3.
+conda_s3="garage=2.2.0 minio-server=2025.01.20.14.49.07 rclone=1.73.3 seaweedfs=4.18"
 
 # conda_install DIRECTORY NAME=VERSION...: installs packages from conda-forge in DIRECTORY/bin, if micromamba is available.
 conda_install() {

@@ -12,6 +12,7 @@
 #define PAGE_KEYS 1000
 #define ATTEMPTS 3 /* S3 expects its clients to repeat a request after a status of 500 or 503 */
 #define RETRY_PAUSE_US 100000
+#define ANCHOR_KEY "anchor"
 
 struct bucket {
     struct object_http *http;
@@ -81,6 +82,7 @@ static GString *send_call(const struct bucket *bucket, struct object_call call, 
     }
 }
 
+/* No character of a name or of a valid prefix needs percent-encoding. */
 static char *url_of(const struct bucket *bucket, const char *key)
 {
     return g_strconcat(bucket->root, "/", bucket->prefix, key, NULL);
@@ -115,24 +117,49 @@ static bool delete_key(const struct bucket *bucket, const char *key, GError **er
     return false;
 }
 
-/* Lists the whole keys that begin with `prefix` and follow `after` (NULL: all). libcurl 7.88 signs
- * the query as it is, so it has to be in the canonical form. */
-static GPtrArray *list_keys(const struct bucket *bucket, const char *prefix, const char *after,
-                            bool *is_truncated, GError **error)
+/* Lists a page of the whole keys that begin with `prefix`. `*token` is NULL at first and after the
+ * last page. libcurl 7.88 signs the query as it is, so it has to be in the canonical form. */
+static GPtrArray *list_keys(const struct bucket *bucket, const char *prefix, char **token,
+                            GError **error)
 {
-    g_autoptr(GString) url = g_string_new(bucket->root);
-    g_string_append_printf(url, "?list-type=2&max-keys=%d&prefix=", PAGE_KEYS);
-    g_string_append_uri_escaped(url, prefix, NULL, FALSE);
-    if (after != NULL) {
-        g_string_append(url, "&start-after=");
-        g_string_append_uri_escaped(url, after, NULL, FALSE);
+    g_autoptr(GString) url = g_string_append_c(g_string_new(bucket->root), '?');
+    if (*token != NULL) {
+        g_string_append_uri_escaped(g_string_append(url, "continuation-token="), *token, NULL,
+                                    FALSE);
+        g_string_append_c(url, '&');
+        g_clear_pointer(token, g_free);
     }
+    g_string_append_printf(url, "list-type=2&max-keys=%d&prefix=", PAGE_KEYS);
+    g_string_append_uri_escaped(url, prefix, NULL, FALSE);
     const struct object_call call = {.method = "GET", .url = url->str};
     g_autoptr(GString) text = send_call(bucket, call, "list", error);
     if (text == NULL) return NULL;
-    GPtrArray *keys = bucket_xml_read_listing(text->str, text->len, is_truncated, error);
+    GPtrArray *keys = bucket_xml_read_listing(text->str, text->len, token, error);
     if (keys == NULL) g_prefix_error(error, "cannot list the bucket %s: ", bucket->url);
     return keys;
+}
+
+/* All keys without their prefix, each on a line, for g_free; or NULL. Some servers list by time,
+ * and start again if the last key of a page is deleted, so a key may come twice. */
+static char *list_all(const struct bucket *bucket, GError **error)
+{
+    g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    g_autoptr(GString) lines = g_string_new(NULL);
+    g_autofree char *token = NULL;
+    for (;;) {
+        guint known = g_hash_table_size(seen);
+        g_autoptr(GPtrArray) keys = list_keys(bucket, bucket->prefix, &token, error);
+        if (keys == NULL) return NULL;
+        EACH_POINTER (const char, key, keys) {
+            bool is_new = g_hash_table_add(seen, g_strdup(key));
+            if (is_new && g_str_has_prefix(key, bucket->prefix) && strchr(key, '\n') == NULL)
+                g_string_append_printf(lines, "%s\n", key + strlen(bucket->prefix));
+        }
+        if (token == NULL) return g_string_free(g_steal_pointer(&lines), FALSE);
+        if (g_hash_table_size(seen) == known) break;
+    }
+    error_set(error, ERROR_INVALID, "cannot list the bucket %s: it repeats a page", bucket->url);
+    return NULL;
 }
 
 /* ------------------------------------------------------------------ objects */
@@ -158,42 +185,44 @@ bool bucket_delete(const struct bucket *bucket, const struct object_name *name, 
     return delete_key(bucket, object_text_of(name).text, error);
 }
 
+/* The cursor is the rest of a listing that is already complete, so deletions cannot disturb it. */
 bool bucket_list(const struct bucket *bucket, char **cursor, GArray *names, GError **error)
 {
-    bool is_truncated = false;
-    g_autoptr(GPtrArray) keys = list_keys(bucket, bucket->prefix, *cursor, &is_truncated, error);
-    if (keys == NULL) return false;
-    const char *last = is_truncated ? keys->pdata[keys->len - 1] : NULL;
-    if (is_truncated && g_strcmp0(last, *cursor) <= 0)
-        return error_set(error, ERROR_INVALID, "cannot list the bucket %s: it repeats a page",
-                         bucket->url);
-    EACH_POINTER (const char, key, keys) {
+    g_autofree char *lines = *cursor != NULL ? *cursor : list_all(bucket, error);
+    if (lines == NULL) return false;
+    g_auto(GStrv) keys = g_strsplit(lines, "\n", PAGE_KEYS + 1);
+    *cursor = g_strv_length(keys) > PAGE_KEYS ? g_steal_pointer(&keys[PAGE_KEYS]) : NULL;
+    for (char **key = keys; *key != NULL; key++) {
         struct object_name name;
-        if (!g_str_has_prefix(key, bucket->prefix)) continue;
-        if (object_name_parse(key + strlen(bucket->prefix), &name)) g_array_append_val(names, name);
+        if (object_name_parse(*key, &name)) g_array_append_val(names, name);
     }
-    g_free(*cursor);
-    *cursor = g_strdup(last);
     return true;
 }
 
 /* ------------------------------------------------------------------ probes */
 
-/* Writes an object whose content is its new key. Returns that, for g_free; or NULL. */
-static char *put_probe(const struct bucket *bucket, GError **error)
+/* Writes an object whose content is its key. */
+static bool put_probe(const struct bucket *bucket, const char *key, GError **error)
 {
-    g_autofree char *id = random_id_new(error);
-    if (id == NULL) return NULL;
-    g_autofree char *key = g_strconcat("probe-", id, NULL);
     const struct object_file file = {.descriptor = memory_file_open("probe", key, strlen(key)),
                                      .size = strlen(key)};
-    if (file.descriptor < 0) {
-        error_set(error, ERROR_FAILED, "cannot create a file in memory: %s", g_strerror(errno));
-        return NULL;
-    }
+    if (file.descriptor < 0)
+        return error_set(error, ERROR_FAILED, "cannot create a file in memory: %s",
+                         g_strerror(errno));
     bool is_stored = put_key(bucket, key, &file, error);
     close(file.descriptor);
-    return is_stored ? g_steal_pointer(&key) : NULL;
+    return is_stored;
+}
+
+/* The anchor is never deleted. Some servers remove an empty prefix in the background, and can lose
+ * an object that is written meanwhile. */
+static bool ensure_anchor(const struct bucket *bucket, GError **error)
+{
+    g_autoptr(GError) failure = NULL;
+    g_autoptr(GString) content = get_key(bucket, ANCHOR_KEY, 0, NULL, &failure);
+    if (error_is(failure, ERROR_NOT_FOUND)) return put_probe(bucket, ANCHOR_KEY, error);
+    if (content == NULL) g_propagate_error(error, g_steal_pointer(&failure));
+    return content != NULL;
 }
 
 static bool find_probe(const struct bucket *bucket, const char *key, GError **error)
@@ -203,9 +232,9 @@ static bool find_probe(const struct bucket *bucket, const char *key, GError **er
     if (strcmp(content->str, key) != 0)
         return error_set(error, ERROR_INVALID, "the bucket %s does not return what was written",
                          bucket->url);
-    bool is_truncated = false;
+    g_autofree char *token = NULL;
     g_autofree char *whole = g_strconcat(bucket->prefix, key, NULL);
-    g_autoptr(GPtrArray) keys = list_keys(bucket, whole, NULL, &is_truncated, error);
+    g_autoptr(GPtrArray) keys = list_keys(bucket, whole, &token, error);
     if (keys == NULL) return false;
     if (keys->len == 1 && strcmp(keys->pdata[0], whole) == 0) return true;
     return error_set(error, ERROR_INVALID, "the bucket %s does not list what was written",
@@ -214,9 +243,12 @@ static bool find_probe(const struct bucket *bucket, const char *key, GError **er
 
 bool bucket_test(const struct bucket *bucket, GError **error)
 {
-    g_autofree char *key = put_probe(bucket, error);
-    if (key == NULL) return false;
-    if (find_probe(bucket, key, error)) return delete_key(bucket, key, error);
+    g_autofree char *id = random_id_new(error);
+    if (id == NULL) return false;
+    g_autofree char *key = g_strconcat("probe-", id, NULL);
+    if (!put_probe(bucket, key, error)) return false;
+    if (ensure_anchor(bucket, error) && find_probe(bucket, key, error))
+        return delete_key(bucket, key, error);
     delete_key(bucket, key, NULL);
     return false;
 }

@@ -26,10 +26,12 @@ bool bucket_get(const struct bucket *bucket, const struct object_name *name, uin
                 struct object_file *into, GError **error);
 /* Also succeeds if the object does not exist. */
 bool bucket_delete(const struct bucket *bucket, const struct object_name *name, GError **error);
-/* As object_disk_list. Keys that are not names of objects are left out. */
+/* As object_disk_list, but the first call fetches all pages, so the caller may delete objects
+ * between calls. Keys that are not names of objects are left out. */
 bool bucket_list(const struct bucket *bucket, char **cursor, GArray *names, GError **error);
 
-/* Writes, reads, lists and deletes a small object. */
+/* Writes, reads, lists and deletes a small object. Leaves another, which keeps the prefix in use.
+ */
 bool bucket_test(const struct bucket *bucket, GError **error);
 
 #endif

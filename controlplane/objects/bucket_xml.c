@@ -56,15 +56,17 @@ static GPtrArray *find_texts(const char *text, size_t size, const char *wanted)
     return g_steal_pointer(&found);
 }
 
-GPtrArray *bucket_xml_read_listing(const char *text, size_t size, bool *is_truncated,
-                                   GError **error)
+GPtrArray *bucket_xml_read_listing(const char *text, size_t size, char **token, GError **error)
 {
     g_autoptr(GPtrArray) flags = find_texts(text, size, "/ListBucketResult/IsTruncated");
     g_autoptr(GPtrArray) keys = find_texts(text, size, "/ListBucketResult/Contents/Key");
     const char *flag = flags != NULL && flags->len == 1 ? flags->pdata[0] : "";
-    *is_truncated = strcmp(flag, "true") == 0;
-    if (keys != NULL && (*is_truncated ? keys->len > 0 : strcmp(flag, "false") == 0))
+    if (keys != NULL && strcmp(flag, "false") == 0) return g_steal_pointer(&keys);
+    g_autoptr(GPtrArray) tokens = find_texts(text, size, "/ListBucketResult/NextContinuationToken");
+    if (keys != NULL && strcmp(flag, "true") == 0 && keys->len > 0 && tokens->len == 1) {
+        *token = g_ptr_array_steal_index(tokens, 0);
         return g_steal_pointer(&keys);
+    }
     error_set(error, ERROR_INVALID, "the response is not a valid listing");
     return NULL;
 }

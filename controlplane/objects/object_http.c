@@ -174,6 +174,25 @@ static void set_server_options(struct exchange *exchange)
     add_header(exchange, ORIGIN_PROGRAM_HEADER ": 1");
 }
 
+/* It is the only checksum that all servers verify. If the body cannot be read, or the server is
+ * stopping, the transfer fails for the same reason. */
+static void add_content_md5(struct exchange *exchange)
+{
+    g_autoptr(GChecksum) sum = g_checksum_new(G_CHECKSUM_MD5);
+    g_autofree char *buffer = g_malloc(BUFFER_BYTES);
+    while (exchange->sent < exchange->call->body->size && !exchange->http->cancelled) {
+        size_t size = on_send(buffer, 1, BUFFER_BYTES, exchange);
+        if (size == 0 || size == CURL_READFUNC_ABORT) break;
+        g_checksum_update(sum, (const guchar *)buffer, (gssize)size);
+    }
+    exchange->sent = 0;
+    guint8 digest[16];
+    g_checksum_get_digest(sum, digest, &(gsize){sizeof digest});
+    g_autofree char *text = g_base64_encode(digest, sizeof digest);
+    g_autofree char *line = g_strconcat("Content-MD5: ", text, NULL);
+    add_header(exchange, line);
+}
+
 static void set_bucket_options(struct exchange *exchange)
 {
     const struct object_signer *signer = exchange->call->signer;
@@ -185,6 +204,7 @@ static void set_bucket_options(struct exchange *exchange)
     /* S3 requires this header, and libcurl 7.88 would sign an upload as if it were empty. Objects
      * carry their own authentication. */
     add_header(exchange, "x-amz-content-sha256: UNSIGNED-PAYLOAD");
+    if (exchange->call->body != NULL) add_content_md5(exchange);
 }
 
 bool object_http_perform(struct object_http *http, struct object_call *call, GError **error)

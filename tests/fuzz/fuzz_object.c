@@ -38,10 +38,10 @@ static void try_name(const char *text)
 static void try_xml(const char *text, size_t size)
 {
     g_autoptr(GError) error = NULL;
-    bool is_truncated = false;
-    g_autoptr(GPtrArray) keys = bucket_xml_read_listing(text, size, &is_truncated, &error);
+    g_autofree char *token = NULL;
+    g_autoptr(GPtrArray) keys = bucket_xml_read_listing(text, size, &token, &error);
     g_assert((keys == NULL) == (error != NULL));
-    g_assert(keys == NULL || !is_truncated || keys->len > 0);
+    g_assert(keys == NULL || token == NULL || keys->len > 0);
     g_autofree char *code = bucket_xml_read_error(text, size);
     g_assert(code == NULL || strpbrk(code, "\r\n\033 ") == NULL);
 }

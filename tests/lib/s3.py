@@ -13,7 +13,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.lib.harness import ROOT, wait_until
+from tests.lib.harness import ROOT, call, wait_until
 from tests.lib.programs import Program
 
 ACCESS_KEY_ID, SECRET = "brood-tests", "s3/secret+of:the-tests"
@@ -29,6 +29,8 @@ class S3Server(Program):
     and started again meanwhile. Servers with different `number`s can run side by side."""
 
     program = None
+    access_key_id, secret = ACCESS_KEY_ID, SECRET
+    wrong_signature = "SignatureDoesNotMatch"  # the code of that error
 
     def __init__(self, cluster, number=0, host="127.0.0.1"):
         self.executable = find_program(self.program)
@@ -61,15 +63,20 @@ class S3Server(Program):
 
         def writable():
             self.expect_alive()
-            self.curl("PUT", "")
+            self.create_bucket()
             return self.curl("PUT", "/ready", "--data-binary", "1").returncode == 0
 
         wait_until(f"{self.program} serves the bucket", writable, 90 * self.cluster.slow, 0.2)
         self.curl("DELETE", "/ready")
         return self
 
+    def create_bucket(self):
+        """Is repeated until the bucket can be written."""
+        self.curl("PUT", "")
+
     def curl(self, method, path, *options):
-        signature = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{ACCESS_KEY_ID}:{SECRET}"]
+        signature = ["--aws-sigv4", "aws:amz:us-east-1:s3"]
+        signature += ["--user", f"{self.access_key_id}:{self.secret}"]
         signature += ["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
         command = [
             "curl",
@@ -87,8 +94,8 @@ class S3Server(Program):
 
     def settings(self, **changes):
         """The value of `files_store` that selects this bucket."""
-        usual = {"url": self.url, "access_key_id": ACCESS_KEY_ID, "secret_access_key": SECRET}
-        return usual | changes
+        key = {"access_key_id": self.access_key_id, "secret_access_key": self.secret}
+        return {"url": self.url} | key | changes
 
     def select(self, **changes):
         select_store(self.cluster, self.settings(**changes))
@@ -98,7 +105,8 @@ class S3Server(Program):
         listing = self.curl("GET", "?list-type=2")
         assert listing.returncode == 0, f"listing the bucket: {listing}"
         keys = [each.text for each in ElementTree.fromstring(listing.stdout).findall(".//{*}Key")]
-        return {key.rpartition("/")[2]: key for key in keys if "/probe-" not in key}
+        keys = [key for key in keys if "/probe-" not in key and not key.endswith("/anchor")]
+        return {key.rpartition("/")[2]: key for key in keys}
 
 
 class Rclone(S3Server):
@@ -156,6 +164,61 @@ class SeaweedFs(S3Server):
             "-volume.minFreeSpace=0",
             *(f"{option}={self.port + offset}" for offset, option in enumerate(ports)),
         ]
+
+
+class Minio(S3Server):
+    program = "minio"
+
+    def prepare(self):
+        return ["server", "--quiet", "--address", f"{self.host}:{self.port}", str(self.directory)]
+
+    def start(self):
+        self.environment |= {"MINIO_ROOT_USER": ACCESS_KEY_ID, "MINIO_ROOT_PASSWORD": SECRET}
+        self.environment |= {"MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
+        return super().start()
+
+
+class Garage(S3Server):
+    program = "garage"
+    access_key_id, secret = "GK" + "1" * 24, "2" * 64  # it accepts no other form
+    wrong_signature = "AccessDenied"
+
+    def prepare(self):
+        self.config = self.directory / "garage.toml"
+        rpc = f"127.0.0.1:{self.port + 100}"
+        self.config.write_text(
+            f"""metadata_dir = "{self.directory}/metadata"
+            data_dir = "{self.directory}/data"
+            replication_factor = 1
+            rpc_bind_addr = "{rpc}"
+            rpc_public_addr = "{rpc}"
+            rpc_secret = "{os.urandom(32).hex()}"
+            [s3_api]
+            s3_region = "us-east-1"
+            api_bind_addr = "{self.host}:{self.port}"
+            """
+        )
+        return ["--config", str(self.config), "server"]
+
+    def administer(self, *arguments):
+        command = self.executable, "--config", self.config, *arguments
+        return call(*command, env=dict(os.environ, RUST_LOG="off"))
+
+    def create_bucket(self):
+        """It serves nothing until it has a layout, and takes keys only from its own commands."""
+        if "NO ROLE ASSIGNED" in self.administer("status"):
+            node = self.administer("node", "id", "--quiet").partition("@")[0]
+            self.administer("layout", "assign", "--zone", "here", "--capacity", "1G", node)
+            self.administer("layout", "apply", "--version", "1")
+        if self.access_key_id not in self.administer("key", "list"):
+            self.administer("key", "import", "--yes", self.access_key_id, self.secret)
+        self.administer("key", "allow", "--create-bucket", self.access_key_id)
+        super().create_bucket()
+
+
+KINDS = Rclone, SeaweedFs, Minio, Garage
+# For a test that the gate runs only with the server that starts fastest.
+KINDS_IN_SEARCH = Rclone, *(pytest.param(kind, marks=pytest.mark.search) for kind in KINDS[1:])
 
 
 def wait_migrated(cluster):

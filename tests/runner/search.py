@@ -47,6 +47,7 @@ ACTIVITIES = {
     "delayed scenarios": Activity(
         ("tests/system/e2e/",), GATE, lanes=5 * len(CPUS), delays=1, sanitizers=0.2, lasts_s=20
     ),
+    "saved files": Activity(("tests/system/e2e/files/",), delays=0.3, lasts_s=120, every_s=120),
     "fuzzing": Activity(("tests/fuzz/",), sanitizers=1, every_s=15),
 }
 

@@ -7,8 +7,11 @@ import http.client
 import json
 import os
 import pathlib
+import selectors
 import signal
 import socket
+import socketserver
+import threading
 import time
 import urllib.parse
 
@@ -19,9 +22,10 @@ from tests.lib.harness import assert_stays, wait_until
 from tests.lib.programs import Server, fetch
 from tests.lib.s3 import (
     ACCESS_KEY_ID,
+    KINDS,
+    KINDS_IN_SEARCH,
     SECRET,
     Rclone,
-    SeaweedFs,
     change_store,
     wait_migrated,
 )
@@ -293,7 +297,7 @@ def test_orphans_are_collected_but_not_uploads_in_progress_or_objects_of_the_fut
 
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=EAGER)
-@pytest.mark.parametrize("kind", [Rclone, SeaweedFs])
+@pytest.mark.parametrize("kind", KINDS)
 def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluster, kind):
     saver, contents = new_saver(cluster, keep=32), {}
 
@@ -313,7 +317,7 @@ def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluste
         move(DISKS)
         wrong = {"files_store": first.settings(secret_access_key="wrong")}
         problem = cluster.api("PATCH", "/v1/cluster", wrong, 409)
-        assert "SignatureDoesNotMatch" in problem["detail"], problem
+        assert first.wrong_signature in problem["detail"], problem
         in_first = move(first.settings(url=f"{first.url}/some/prefix/"))
         wait_bucket(first, in_first)
         wait_objects(cluster.running(), [])
@@ -332,7 +336,7 @@ def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluste
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
-@pytest.mark.parametrize("kind", [Rclone, SeaweedFs])
+@pytest.mark.parametrize("kind", KINDS)
 def test_a_bucket_is_collected_beyond_its_first_page(cluster, kind):
     saver = new_saver(cluster, keep=1)
     with kind(cluster) as s3:
@@ -345,8 +349,60 @@ def test_a_bucket_is_collected_beyond_its_first_page(cluster, kind):
         assert s3.curl("PUT", orphan, "--data-binary", "x").returncode == 0
         for gone in (orphan, f"/{folder}/{saver.object_name(released)}"):
             wait_until(f"{gone} is deleted", lambda: s3.curl("GET", gone).returncode != 0)
-        for stays in (name, "foreign-1000"):
+        for stays in (name, "anchor", "foreign-1000"):
             assert s3.curl("GET", f"/{folder}/{stays}").returncode == 0, stays
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+def test_a_bucket_that_lists_by_time_is_emptied_but_for_its_anchor(cluster):
+    """rclone also starts again if the last key of a page has been deleted."""
+    saver, s3 = new_saver(cluster), Rclone(cluster)
+    folder = s3.directory / "files" / cluster.api("GET", "/v1/cluster")["cluster_id"]
+    folder.mkdir()
+    foreign = [f"foreign-{number:04}" for number in range(1100)]
+    # An id of the future protects an object from collection, so only the move deletes it.
+    own = [saver.object_name((1 << 50) + number) for number in range(1100)]
+    for seconds, name in enumerate(sorted(foreign + own, reverse=True), 1):
+        (folder / name).write_text("x")
+        os.utime(folder / name, (seconds, seconds))
+    with s3:
+        s3.select()
+        change_store(cluster, DISKS)
+        wait_until("it is emptied", lambda: sorted(os.listdir(folder)) == ["anchor", *foreign])
+
+
+class DamagingRelay(socketserver.BaseRequestHandler):
+    """Changes the millionth byte that it passes on to the bucket on each connection."""
+
+    def handle(self):
+        with socket.create_connection(self.server.target) as bucket:
+            selector, offset = selectors.DefaultSelector(), 1_000_000
+            selector.register(self.request, selectors.EVENT_READ, bucket)
+            selector.register(bucket, selectors.EVENT_READ, self.request)
+            with selector, contextlib.suppress(ConnectionError):
+                while data := bytearray((ready := selector.select()[0][0]).fileobj.recv(65536)):
+                    if ready.data is bucket:
+                        if 0 <= offset < len(data):
+                            data[offset] ^= 1
+                        offset -= len(data)
+                    ready.data.sendall(data)
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+@pytest.mark.parametrize("kind", KINDS_IN_SEARCH)
+def test_a_save_that_is_damaged_on_its_way_to_the_bucket_is_not_committed(cluster, kind):
+    saver = new_saver(cluster)
+    relay = socketserver.ThreadingTCPServer(("127.0.0.1", 0), DamagingRelay)
+    with kind(cluster) as s3, relay, contextlib.ExitStack() as stack:
+        relay.target, relay.daemon_threads = (s3.host, s3.port), True
+        threading.Thread(target=relay.serve_forever).start()
+        stack.callback(relay.shutdown)
+        s3.select(url=s3.url.replace(f":{s3.port}/", f":{relay.server_address[1]}/"))
+        saver.commit(b"small")
+        refused = saver.save(LARGE)
+        assert refused.status == 503 and "Digest" in refused.text, refused
 
 
 @pytest.mark.timeout(120)

@@ -125,23 +125,27 @@ START_TEST(records_cannot_be_moved_and_equal_contents_look_different)
 
 /* ------------------------------------------------------------------ buckets */
 
-static GPtrArray *read_listing(const char *inner, bool *is_truncated)
+#define TRUNCATED "<IsTruncated>true</IsTruncated>"
+#define TOKEN "<NextContinuationToken>next</NextContinuationToken>"
+
+static GPtrArray *read_listing(const char *inner, char **token)
 {
     g_autofree char *text = g_strdup_printf("<ListBucketResult>%s</ListBucketResult>", inner);
-    return bucket_xml_read_listing(text, strlen(text), is_truncated, NULL);
+    return bucket_xml_read_listing(text, strlen(text), token, NULL);
 }
 
 START_TEST(a_listing_must_say_whether_it_is_complete)
 {
-    bool is_truncated;
+    g_autofree char *token = NULL;
+    ck_assert_ptr_null(read_listing("<Contents><Key>a</Key></Contents>", &token));
+    ck_assert_ptr_null(read_listing(TRUNCATED TOKEN, &token));
+    ck_assert_ptr_null(read_listing("<Contents><Key>a</Key></Contents>" TRUNCATED, &token));
+    ck_assert_ptr_null(read_listing("<IsTruncated>false</IsTruncated><Contents>", &token));
     g_autoptr(GPtrArray) keys = read_listing(
-        "<Key>no</Key><Contents><Key>a&amp;b</Key></Contents><IsTruncated>true</IsTruncated>",
-        &is_truncated);
-    ck_assert(is_truncated && keys->len == 1);
+        "<Key>no</Key><Contents><Key>a&amp;b</Key></Contents>" TRUNCATED TOKEN, &token);
+    ck_assert_uint_eq(keys->len, 1);
     ck_assert_str_eq(keys->pdata[0], "a&b");
-    ck_assert_ptr_null(read_listing("<Contents><Key>a</Key></Contents>", &is_truncated));
-    ck_assert_ptr_null(read_listing("<IsTruncated>true</IsTruncated>", &is_truncated));
-    ck_assert_ptr_null(read_listing("<IsTruncated>false</IsTruncated><Contents>", &is_truncated));
+    ck_assert_str_eq(token, "next");
 }
 
 START_TEST(a_url_that_could_not_be_signed_or_has_a_password_is_refused)
