@@ -26,6 +26,9 @@ import traceback
 import lmdb
 
 RECORD_BYTES = 512
+# A store to a mapping changes the file's times only if the page was clean. Writing and deleting these
+# keys leaves dirty pages for later records, as in a database that has been in use for a while.
+FILLERS = [b"filler%d" % number for number in range(200)]
 
 
 def record(id):
@@ -63,6 +66,12 @@ class Lmdb:
 
     def __init__(self):
         self.database = lmdb.open(".", map_size=64 << 20, writemap=True, sync=False)
+        with self.database.begin(write=True) as transaction:
+            for key in FILLERS:
+                transaction.put(key, bytes(RECORD_BYTES))
+        with self.database.begin(write=True) as transaction:
+            for key in FILLERS:
+                transaction.delete(key)
 
     def put(self, id):
         with self.database.begin(write=True) as transaction:
@@ -82,6 +91,10 @@ class Gdbm:
 
     def __init__(self):
         self.database = dbm.gnu.open("data", "cf")
+        for key in FILLERS:
+            self.database[key] = bytes(RECORD_BYTES)
+        for key in FILLERS:
+            del self.database[key]
 
     def put(self, id):
         self.database[b"%d" % id] = record(id)

@@ -32,7 +32,9 @@ VISITORS["gdbm"] = 1
 PROXY = "127.0.0.1:8080"
 PAUSE_S = 0.2  # of a visitor
 PATIENCE_S = 5  # likewise; a machine without power never answers
-WRITES = 8  # by each process, so that it stores to pages that are already dirty
+# By each process. They take GDBM's visitor so long that no file's times are recent merely because it
+# has been opened.
+WRITES = 14
 
 
 class Database:
