@@ -26,9 +26,7 @@ import traceback
 import lmdb
 
 RECORD_BYTES = 512
-# A store to a mapping changes the file's times only if the page was clean. Writing and deleting these
-# keys leaves dirty pages for later records, as in a database that has been in use for a while.
-FILLERS = [b"filler%d" % number for number in range(200)]
+DIRTY_BYTES = 2 << 20  # more than a test fills
 
 
 def record(id):
@@ -39,6 +37,17 @@ def call(*command):
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     assert done.returncode == 0, done.stdout
     return done.stdout
+
+
+def make_dirty(name):
+    """Stores to the first pages of this process's mapping of a file, without changing them. Later
+    stores then leave the file's times alone, as in a database that has been busy for a while."""
+    lines = pathlib.Path("/proc/self/maps").read_text().splitlines()
+    (line,) = (each for each in lines if each.endswith(f"/{name}") and " rw-s " in each)
+    start = int(line.partition("-")[0], 16)
+    for offset in range(0, min(os.path.getsize(name), DIRTY_BYTES), mmap.PAGESIZE):
+        byte = ctypes.c_char.from_address(start + offset)
+        byte.value = byte.value
 
 
 class Sqlite:
@@ -66,12 +75,7 @@ class Lmdb:
 
     def __init__(self):
         self.database = lmdb.open(".", map_size=64 << 20, writemap=True, sync=False)
-        with self.database.begin(write=True) as transaction:
-            for key in FILLERS:
-                transaction.put(key, bytes(RECORD_BYTES))
-        with self.database.begin(write=True) as transaction:
-            for key in FILLERS:
-                transaction.delete(key)
+        make_dirty("data.mdb")
 
     def put(self, id):
         with self.database.begin(write=True) as transaction:
@@ -91,10 +95,10 @@ class Gdbm:
 
     def __init__(self):
         self.database = dbm.gnu.open("data", "cf")
-        for key in FILLERS:
-            self.database[key] = bytes(RECORD_BYTES)
-        for key in FILLERS:
-            del self.database[key]
+        if not len(self.database):  # leaves free space, because a file that grows is noticed
+            self.database[b"filler"] = bytes(DIRTY_BYTES // 2)
+            del self.database[b"filler"]
+        make_dirty("data")
 
     def put(self, id):
         self.database[b"%d" % id] = record(id)
