@@ -6,6 +6,7 @@ gets as few signs of a write as the program allows."""
 
 import ctypes
 import dbm.gnu
+import errno
 import hashlib
 import http.server
 import json
@@ -179,8 +180,10 @@ class Aio:
         self.call(self.CALLS[0], 1, ctypes.addressof(self.context))
 
     def call(self, *arguments):
-        result = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, arguments))
-        assert result >= 0, os.strerror(ctypes.get_errno())
+        """A freeze interrupts io_getevents, as SIGSTOP does."""
+        syscall = ctypes.CDLL(None, use_errno=True).syscall
+        while (result := syscall(*map(ctypes.c_long, arguments))) < 0:
+            assert ctypes.get_errno() == errno.EINTR, os.strerror(ctypes.get_errno())
         return result
 
     def put(self, id):

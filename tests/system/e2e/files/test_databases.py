@@ -243,6 +243,8 @@ def case(kind, rounds, *marks):
 def test_databases_lose_no_acknowledged_write_with_either_store(options, directory, kind):
     if not all(map(importlib.util.find_spec, ("lmdb", "_gdbm"))):
         pytest.skip("python3-lmdb or python3-gdbm is not installed")
+    if options.sanitizers:
+        pytest.skip("the machines preload a library, which ASan does not allow")
     with new_fleet(options, directory, 1 << 30) as fleet:
         scenario = Scenario(options, fleet)
         bucket = kind(scenario.outside, host=f"{machines.NET}.{machines.OBSERVER}")
