@@ -77,6 +77,7 @@ void fuzz_seed(GPtrArray *corpus)
     static const char *const texts[] = {
         "notes-KEY-alice_20b.0000000007.0000000000900000",
         "<?xml version=\"1.0\"?><ListBucketResult xmlns=\"s3\"><IsTruncated>true</IsTruncated>"
+        "<NextContinuationToken>ZA==</NextContinuationToken>"
         "<Contents><Key>a/b&amp;c</Key><Size>1</Size></Contents>"
         "<Contents><Key><![CDATA[d]]></Key></Contents></ListBucketResult>",
         "<Error><Code>NoSuchKey</Code><Message>gone</Message></Error>"};

@@ -32,8 +32,8 @@ VISITORS["gdbm"] = 1
 PROXY = "127.0.0.1:8080"
 PAUSE_S = 0.2  # of a visitor
 PATIENCE_S = 5  # likewise; a machine without power never answers
-# By each process. They take GDBM's visitor so long that no file's times are recent merely because it
-# has been opened.
+# By each process before a fault. They take some seconds, after which brood no longer reads a file
+# merely because its times are recent.
 WRITES = 14
 
 
