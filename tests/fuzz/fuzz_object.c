@@ -38,10 +38,10 @@ static void try_name(const char *text)
 static void try_xml(const char *text, size_t size)
 {
     g_autoptr(GError) error = NULL;
-    bool is_truncated = false;
-    g_autoptr(GPtrArray) keys = bucket_xml_read_listing(text, size, &is_truncated, &error);
+    g_autofree char *token = NULL;
+    g_autoptr(GPtrArray) keys = bucket_xml_read_listing(text, size, &token, &error);
     g_assert((keys == NULL) == (error != NULL));
-    g_assert(keys == NULL || !is_truncated || keys->len > 0);
+    g_assert(keys == NULL || token == NULL || keys->len > 0);
     g_autofree char *code = bucket_xml_read_error(text, size);
     g_assert(code == NULL || strpbrk(code, "\r\n\033 ") == NULL);
 }
@@ -77,6 +77,7 @@ void fuzz_seed(GPtrArray *corpus)
     static const char *const texts[] = {
         "notes-KEY-alice_20b.0000000007.0000000000900000",
         "<?xml version=\"1.0\"?><ListBucketResult xmlns=\"s3\"><IsTruncated>true</IsTruncated>"
+        "<NextContinuationToken>ZA==</NextContinuationToken>"
         "<Contents><Key>a/b&amp;c</Key><Size>1</Size></Contents>"
         "<Contents><Key><![CDATA[d]]></Key></Contents></ListBucketResult>",
         "<Error><Code>NoSuchKey</Code><Message>gone</Message></Error>"};
