@@ -164,21 +164,21 @@ paths:
   /v1/agents/{name}/files/{child}:
     get:
       operationId: getAgentObject
-      x-try-query: "files_id=1&object=1"
+      x-try-query: "files_id=1&content_id=1"
       tags: ["agents"]
-      summary: "Download an object of a child’s saved files, decrypted"
-      description: "The node must have the child’s valid copy. The object is verified before the response begins. If every copy of it is damaged, the status is 410."
+      summary: "Download the objects of a version of a child’s saved files, decrypted"
+      description: "The node must have the child’s valid copy. The objects are verified before the response begins. If every copy of one is damaged, the status is 410."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"name": "child", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes"}
         - {"name": "files_id", "in": "query", "required": true, "description": "As in the child’s assignment", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}, "example": 17}
-        - {"name": "object", "in": "query", "required": true, "description": "The `base_id` or `difference_id` of a version", "schema": {"type": "integer", "format": "int64", "minimum": 0}, "example": 18874368}
+        - {"name": "content_id", "in": "query", "required": true, "description": "As in the version", "schema": {"type": "integer", "format": "int64", "minimum": 0}, "example": 18874368}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
-          description: "The object"
+          description: "The links of its chain, newest first. Each follows its size, which is a little-endian number of 8 bytes"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -186,22 +186,14 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/agents/{name}/saves:
     post:
       operationId: saveFiles
-      x-try-query: "files_id=1&copy_epoch=1&after=0&size_bytes=1"
       tags: ["agents"]
-      summary: "Store and commit a version of a child’s saved files"
-      description: "The body is a base, or with `base_id` a difference from that base. Only the leader accepts it; other servers redirect."
+      summary: "Store and commit versions of the saved files of a node’s children"
+      description: "The body is one line of JSON, and then an object for each save that has `object_bytes`. The line is a `CommitSaves` of `agent.proto`, with at most 256 saves. The objects of several saves may have 1 MiB in all. Only the leader accepts it; other servers redirect."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
-        - {"name": "child", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes"}
-        - {"name": "files_id", "in": "query", "required": true, "description": "As in the child’s assignment", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}, "example": 17}
-        - {"name": "copy_epoch", "in": "query", "required": true, "description": "As in the child’s assignment", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}, "example": 18}
-        - {"name": "after", "in": "query", "required": true, "description": "The number of the newest version; 0 if there is none", "schema": {"type": "integer", "format": "int64", "minimum": 0}, "example": 0}
-        - {"name": "size_bytes", "in": "query", "required": true, "description": "The total size of the files", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 17179869184}, "example": 9}
-        - {"name": "base_id", "in": "query", "schema": {"type": "integer", "format": "int64", "minimum": 1}, "example": 18874368}
-        - {"name": "epoch", "in": "query", "description": "The last epoch that has used the copy", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}}
-        - {"name": "final", "in": "query", "description": "The child is no longer assigned to the node", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -210,11 +202,11 @@ paths:
         content:
           application/octet-stream:
             schema: {"type": "string", "format": "binary"}
-            example: "an object"
+            example: "{\"saves\":[{\"name\":\"notes\",\"files_id\":1,\"copy_epoch\":1,\"after\":0,\"object_bytes\":9}]}\nan object"
       responses:
         "200":
-          description: "Whether the version was committed"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/SaveResponse"}}}
+          description: "Whether each version was committed"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/SaveResponses"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -5081,6 +5073,16 @@ components:
       additionalProperties: true
       properties:
         csr: {"type": "string", "description": "A PKCS #10 request in PEM format. Only its public key is used."}
+    ChainLink:
+      type: "object"
+      description: "One stored object of a child's saved files. A version is a chain of them, which ends with a base."
+      required: ["content_id", "parent_id", "object_id", "bytes", "whole_bytes"]
+      properties:
+        content_id: {"type": "integer", "format": "int64", "description": "The files that it leads to."}
+        parent_id: {"type": "integer", "format": "int64", "description": "The files that it is a difference from; 0 for a base."}
+        object_id: {"type": "integer", "format": "int64", "description": "The same as `content_id`, unless several links were merged into this one."}
+        bytes: {"type": "integer", "format": "int64", "description": "Its size before compression."}
+        whole_bytes: {"type": "integer", "format": "int64", "description": "About the size that a base with the same files would have."}
     Child:
       type: "object"
       required: ["spec", "desired", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
@@ -5705,7 +5707,8 @@ components:
         key_index: {"type": "integer", "format": "int64", "nullable": true}
         is_local: {"type": "boolean", "nullable": true, "description": "Only for `wants_files`: its changes are not saved. Without a copy epoch, it has never had a version."}
         verdict: {"type": "string", "enum": ["keep", "current", "stale", "erase", null], "nullable": true, "description": "Only in a response."}
-        max_size_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "With CURRENT: the child's saves.max_size_bytes."}
+        saves: {"$ref": "#/components/schemas/Saves"}
+        links: {"type": "array", "items": {"$ref": "#/components/schemas/ChainLink"}, "description": "Only from the store: the links of `version` that the state may lack, oldest first."}
     FilesStore:
       type: "object"
       description: "Where the versions of saved files are stored."
@@ -5724,12 +5727,11 @@ components:
       properties:
         number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
         saved_at: {"type": "string", "format": "date-time"}
-        size_bytes: {"type": "integer", "format": "int64", "description": "The total size of its files."}
+        size_bytes: {"type": "integer", "format": "int64", "description": "The space that its files take, without their holes."}
         release: {"type": "integer", "format": "int64", "description": "The release that wrote it."}
         origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"], "x-default": "save"}
         retained: {"type": "boolean", "x-default": false, "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
-        base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}
-        difference_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object with the changes since that archive, if there are any. The API does not show it."}
+        content_id: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies its files, by the id of the object in which they were first stored. The API does not show it."}
         lost: {"type": "boolean", "nullable": true, "description": "While it was the newest version, one of its objects was found to be missing or damaged."}
     Group:
       type: "object"
@@ -6885,11 +6887,18 @@ components:
     SaveResponse:
       type: "object"
       description: "The response to a save."
-      required: ["result", "version", "unsaved"]
+      required: ["result"]
       properties:
-        result: {"type": "string", "enum": ["committed", "out_of_sequence", "fenced"]}
+        result: {"type": "string", "enum": ["committed", "out_of_sequence", "fenced", "needs_base", "deferred"]}
         version: {"$ref": "#/components/schemas/FilesVersion"}
         unsaved: {"type": "boolean", "nullable": true, "description": "With OUT_OF_SEQUENCE: as in FilesAssignment, but also for a child that is not assigned."}
+        reason: {"type": "string", "nullable": true, "description": "With DEFERRED: why."}
+    SaveResponses:
+      type: "object"
+      description: "In the order of the saves."
+      required: ["responses"]
+      properties:
+        responses: {"type": "array", "items": {"$ref": "#/components/schemas/SaveResponse"}}
     Saves:
       type: "object"
       nullable: true
@@ -6897,9 +6906,10 @@ components:
       additionalProperties: false
       properties:
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "x-default": 10000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
-        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "x-default": 1073741824, "description": "A larger directory is not saved, and is reported as a problem."}
+        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "x-default": 1073741824, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count."}
         keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 32, "x-default": 5, "description": "The number of versions to keep, besides those from before releases."}
         durable_responses: {"type": "boolean", "x-default": false, "description": "Holds each response until the writes before it are saved."}
+        exclude: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 255}, "description": "Paths that are not saved, such as `cache` or `**/*.tmp`."}
     ScaleRequest:
       type: "object"
       required: ["count"]
@@ -7244,16 +7254,15 @@ components:
     StoredFilesVersion:
       type: "object"
       description: "One saved state of a child's BROOD_DATA_DIR."
-      required: ["number", "saved_at", "size_bytes", "release", "origin", "retained", "base_id", "difference_id", "lost"]
+      required: ["number", "saved_at", "size_bytes", "release", "origin", "retained", "content_id", "lost"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
         saved_at: {"type": "string", "format": "date-time"}
-        size_bytes: {"type": "integer", "format": "int64", "description": "The total size of its files."}
+        size_bytes: {"type": "integer", "format": "int64", "description": "The space that its files take, without their holes."}
         release: {"type": "integer", "format": "int64", "description": "The release that wrote it."}
         origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"]}
         retained: {"type": "boolean", "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
-        base_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object that holds an archive of the directory. The API does not show it."}
-        difference_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the object with the changes since that archive, if there are any. The API does not show it."}
+        content_id: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies its files, by the id of the object in which they were first stored. The API does not show it."}
         lost: {"type": "boolean", "nullable": true, "description": "While it was the newest version, one of its objects was found to be missing or damaged."}
     StoredHealthCheck:
       type: "object"
@@ -7456,12 +7465,13 @@ components:
       type: "object"
       nullable: true
       description: "How the files of a child with `files: saved` are saved."
-      required: ["interval_ms", "max_size_bytes", "keep", "durable_responses"]
+      required: ["interval_ms", "max_size_bytes", "keep", "durable_responses", "exclude"]
       properties:
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
-        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "description": "A larger directory is not saved, and is reported as a problem."}
+        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count."}
         keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 32, "description": "The number of versions to keep, besides those from before releases."}
         durable_responses: {"type": "boolean", "description": "Holds each response until the writes before it are saved."}
+        exclude: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 255}, "description": "Paths that are not saved, such as `cache` or `**/*.tmp`."}
     StoredSchedule:
       type: "object"
       nullable: true

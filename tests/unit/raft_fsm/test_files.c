@@ -220,7 +220,7 @@ START_TEST(each_save_of_a_command_is_accepted_or_refused_by_itself)
     all->saves[0]->copy_epoch--;
     all->saves[2]->after++; /* a second version cannot have the same content */
     struct apply_result result = {0};
-    state_apply(state, state_index(state) + 1, command, &result);
+    state_apply(state, command, &result);
     ck_assert_int_eq(result.saves->responses[0]->result, SAVE_RESULT(FENCED));
     ck_assert_int_eq(result.saves->responses[1]->result, SAVE_RESULT(COMMITTED));
     ck_assert_int_eq(result.saves->responses[2]->result, SAVE_RESULT(DEFERRED));

@@ -75,9 +75,8 @@ def furnish_saved_files(api, cluster):
     """Saves a version in the agent's place. The agent itself does not save an empty directory."""
     api("putChild", 201, SLEEP | {"files": "saved"}, name="notes", **RUNNING)
     saver = Saver(cluster, "n1", "notes")
-    base_id = saver.commit(b"an object")["base_id"]
-    api.operations["saveFiles"].usual.update(saver.query)
-    api.operations["getAgentObject"].usual.update(files_id=saver.files_id, object=base_id)
+    base_id = saver.commit(b"an object")["content_id"]
+    api.operations["getAgentObject"].usual.update(files_id=saver.files_id, content_id=base_id)
     api.operations["getObject"].usual.update(object=saver.object_name(base_id))
     wait_until(
         "this server has the object", lambda: api("getObject", (200, 404), local=True).status == 200
@@ -276,7 +275,7 @@ def saved_files(api, cluster):
     api("putObject", 204)
     api("saveFiles", 307)
     with Api(cluster, cluster.wait_leader()) as leader:
-        leader("saveFiles", 200, **api.operations["saveFiles"].usual)
+        leader("saveFiles", 200)
     api.seen |= leader.seen
     api("deleteChild", 200, name="notes", wait="removed")
 

@@ -284,7 +284,7 @@ def test_a_backup_replaces_a_bucket_that_is_lost_for_good(cluster):
     saver = new_saver(cluster)
     with Rclone(cluster) as s3:
         s3.select()
-        name = saver.object_name(saver.commit(b"first")["base_id"])
+        name = saver.object_name(saver.commit(b"first")["content_id"])
         backup = back_up(cluster)
     replace_server(cluster, backup)
     wait_problem(cluster, "bucket_failing", s3.url)
@@ -297,7 +297,7 @@ def test_a_backup_replaces_a_bucket_that_is_lost_for_good(cluster):
 @NO_NODES
 def test_a_backup_is_complete_while_saves_release_its_objects(cluster):
     saver = new_saver(cluster, keep=1)
-    held = saver.object_name(saver.commit(b"first")["base_id"])
+    held = saver.object_name(saver.commit(b"first")["content_id"])
     hold = "/v1/cluster/snapshot/hold?holder=7&duration_ms="
     cluster.api("PUT", hold + "600000", status=204)
     ending = threading.Event()
@@ -336,7 +336,7 @@ def test_backups_share_objects_and_continue_without_one_that_is_lost(cluster):
     folder = pathlib.Path(cluster.directory, "backups")
     folder.mkdir()
     saver = new_saver(cluster)
-    sound = saver.object_name(saver.commit(b"first")["base_id"])
+    sound = saver.object_name(saver.commit(b"first")["content_id"])
     policy = {"snapshot_dir": str(folder), "snapshot_every_ms": 1000, "snapshot_keep": 2}
     cluster.api("PATCH", "/v1/cluster", policy)
     wait_until(
@@ -346,7 +346,7 @@ def test_backups_share_objects_and_continue_without_one_that_is_lost(cluster):
 
     cluster.api("PATCH", "/v1/cluster", {"snapshot_every_ms": 3600000})
     other = new_saver(cluster, "other")
-    lost = other.object_name(other.commit(b"x" * 200)["base_id"])
+    lost = other.object_name(other.commit(b"x" * 200)["content_id"])
     damage(objects_on(cluster.server(1))[lost])
     refused = cluster.run("snapshot", "save", str(folder / "manual"))
     assert refused.returncode == 1 and "'other'" in refused.stderr, refused

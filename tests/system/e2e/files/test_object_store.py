@@ -13,7 +13,6 @@ import socket
 import socketserver
 import threading
 import time
-import urllib.parse
 
 import pytest
 
@@ -29,7 +28,7 @@ from tests.lib.s3 import (
     change_store,
     wait_migrated,
 )
-from tests.lib.saver import Saver, objects_on
+from tests.lib.saver import Saver, chain, objects_on
 from tests.system.e2e.files.test_versions import archive
 from tests.system.e2e.security.test_secrets import holders
 from tests.system.e2e.security.test_secrets_keys import KeyedCluster
@@ -86,26 +85,26 @@ def test_a_save_is_encrypted_on_a_majority_and_only_its_node_reads_it(cluster):
     slow, other = followers(cluster)
     # A follower learns the leader's address from the log. An agent's request does not wait for it.
     wait_until("it redirects", lambda: saver.save(b"x", server=other.number).status == 307)
-    assert saver.save(b"x", copy_epoch=1).json["result"] == "fenced"
-    assert saver.save(b"x", after=7).json["result"] == "out_of_sequence"
+    assert saver.result(b"x", copy_epoch=1) == "fenced"
+    assert saver.result(b"x", after=7) == "out_of_sequence"
     assert not any(map(objects_on, cluster.running())), "a refused save was stored"
 
     slow.freeze()
     began = time.monotonic()
-    base_id = saver.commit(LARGE)["base_id"]
+    base_id = saver.commit(LARGE)["content_id"]
     assert time.monotonic() - began < 25, "the save has waited for the frozen server's timeout"
     assert all(saver.object_name(base_id) in objects_on(each) for each in cluster.running())
     slow.thaw()
-    ids = [saver.commit(b"change %d" % i, base_id=base_id)["difference_id"] for i in range(6)]
+    ids = [saver.commit(b"change %d" % i, parent_id=base_id)["content_id"] for i in range(6)]
     for number in cluster.numbers():
-        assert saver.read(base_id, number).body == LARGE
-        assert saver.read(ids[-1], number).body == b"change 5"
+        assert saver.read(base_id, number).body == chain(LARGE)
+        assert saver.read(ids[-1], number).body == chain(b"change 5", LARGE)
     assert holders(cluster, "the plaintext") == []
-    foreign = f"/v1/agents/n2/files/notes?files_id={saver.files_id}&object={base_id}"
+    foreign = f"/v1/agents/n2/files/notes?files_id={saver.files_id}&content_id={base_id}"
     assert cluster.get(foreign).status == 404
 
     kept = [each for each in (base_id, *ids) if saver.read(each).status == 200]
-    assert len(kept) <= 3, "the objects of two versions"
+    assert len(kept) <= 3, "the links of two versions"
     wait_objects(cluster.running(), map_names(saver, kept))
 
 
@@ -127,7 +126,7 @@ def test_a_save_fails_unless_a_majority_can_store_it(cluster):
     wait_problem(cluster, "versions_not_copied", "notes")
     os.remove(obstacles[1])
     wait_no_problem(cluster, "versions_not_copied")
-    name = saver.object_name(version["base_id"])
+    name = saver.object_name(version["content_id"])
     assert all(name in objects_on(server) for server in cluster.running())
 
 
@@ -142,7 +141,7 @@ def test_a_save_that_one_server_refuses_does_not_wait_for_a_silent_one(cluster):
         refused = saver.save(b"first", server=leader)
         assert refused.status == 503 and "another server does not respond" in refused.text, refused
         obstacle.unlink()
-        assert saver.save(b"second", server=leader).json["result"] == "committed"
+        assert saver.result(b"second", server=leader) == "committed"
     finally:
         silent.end()
 
@@ -153,7 +152,7 @@ def test_servers_repair_their_copies_and_a_lost_object_is_a_problem(cluster):
     saver = new_saver(cluster)
     away = followers(cluster)[0]
     away.stop()
-    base_id = saver.commit(LARGE)["base_id"]
+    base_id = saver.commit(LARGE)["content_id"]
     name = saver.object_name(base_id)
     cluster.start()
     wait_objects(cluster.running(), [name])
@@ -162,7 +161,7 @@ def test_servers_repair_their_copies_and_a_lost_object_is_a_problem(cluster):
     good = paths[0].read_bytes()
     damage(paths[0])
     paths[1].unlink()
-    assert saver.read(base_id, 1).body == LARGE
+    assert saver.read(base_id, 1).body == chain(LARGE)
     assert paths[0].read_bytes() == good, "the read has not repaired the copy"
     assert cluster.get(f"/v1/objects/{name}", server=2).body == good
 
@@ -182,7 +181,7 @@ def test_servers_repair_their_copies_and_a_lost_object_is_a_problem(cluster):
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
 def test_a_server_is_not_removed_before_its_successor_has_the_objects(cluster):
     saver = new_saver(cluster)
-    name = saver.object_name(saver.commit(LARGE)["base_id"])
+    name = saver.object_name(saver.commit(LARGE)["content_id"])
     successor = Server(cluster, 2, cluster.address(2), [cluster.address(1)])
     obstacle = os.path.join(successor.directory, "objects")
     os.makedirs(successor.directory, 0o700)
@@ -207,7 +206,7 @@ def test_a_server_is_not_removed_before_its_successor_has_the_objects(cluster):
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_a_dead_server_is_not_removed_while_it_has_the_only_copy(cluster):
     saver = new_saver(cluster)
-    name = saver.object_name(saver.commit(b"content")["base_id"])
+    name = saver.object_name(saver.commit(b"content")["content_id"])
     wait_objects(cluster.running(), [name])
     dead = followers(cluster)[-1]  # requests go to server 1
     dead.stop()
@@ -225,19 +224,24 @@ def test_a_dead_server_is_not_removed_while_it_has_the_only_copy(cluster):
     wait_until("it can be abandoned", lambda: cluster.request("DELETE", path).status == 204)
 
 
+def partial_files(server):
+    return set(pathlib.Path(server.directory).glob("objects/partial/*"))
+
+
 def open_save(saver, server):
-    """Sends the head of a save of four bytes, and returns the connection."""
-    query = "&".join(f"{name}={value}" for name, value in saver.query.items())
-    head = f"POST {saver.path}?{query}&size_bytes=4 HTTP/1.1\r\nHost: {server.http}\r\n"
+    """Sends a large save except for its last four bytes, and returns the connection."""
+    body = saver.body(LARGE)
+    head = f"POST {saver.saves_path} HTTP/1.1\r\nHost: {server.http}\r\n"
     slow = socket.create_connection(("127.0.0.1", server.port), 60)
-    slow.sendall(f"{head}Content-Length: 4\r\nExpect: 100-continue\r\n\r\n".encode())
+    slow.sendall(f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body[:-4])
     return slow
 
 
 def begin_slow_save(saver, server):
-    """Returns the connection of a save that is waiting for its four bytes."""
+    """The same, once the server has begun to store it."""
+    before = partial_files(server)
     slow = open_save(saver, server)
-    assert b" 100 " in slow.recv(1000)
+    wait_until("the server writes the object", lambda: partial_files(server) - before)
     return slow
 
 
@@ -260,14 +264,14 @@ def test_a_save_that_has_been_answered_does_not_hold_up_the_next(cluster):
     saver, server, count = new_saver(cluster), cluster.server(1), 200
     with socket.create_connection(("127.0.0.1", server.port), 60) as connection:
         for after in range(count):
-            query = urllib.parse.urlencode(saver.query | {"after": after, "size_bytes": 4})
-            head = f"POST {saver.path}?{query} HTTP/1.1\r\nHost: {server.http}\r\n"
-            connection.sendall(f"{head}Content-Length: 4\r\n\r\nsave".encode())
+            body = saver.body(b"save", after=after)
+            head = f"POST {saver.saves_path} HTTP/1.1\r\nHost: {server.http}\r\n"
+            connection.sendall(f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body)
         responses = connection.makefile("rb")
         for _ in range(count):
             status = responses.readline()
             body = responses.read(int(http.client.parse_headers(responses)["Content-Length"]))
-            assert b" 200 " in status and json.loads(body)["result"] == "committed", body
+            assert b" 200 " in status and json.loads(body)["responses"][0]["result"] == "committed", body
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
@@ -283,7 +287,7 @@ def test_the_object_of_a_refused_save_does_not_wait_for_the_hourly_pass(cluster)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
 def test_orphans_are_collected_but_not_uploads_in_progress_or_objects_of_the_future(cluster):
     saver, server = new_saver(cluster), cluster.server(1)
-    kept = saver.object_name(saver.commit(b"kept")["base_id"])
+    kept = saver.object_name(saver.commit(b"kept")["content_id"])
     with begin_slow_save(saver, server) as slow:
         future = saver.object_name(1 << 50)
         for name in (future, saver.object_name(1)):
@@ -292,7 +296,7 @@ def test_orphans_are_collected_but_not_uploads_in_progress_or_objects_of_the_fut
         assert_stays("they are kept", lambda: objects_on(server).keys() == {kept, future}, 2)
         slow.sendall(b"slow")
         assert b" 200 " in slow.recv(1000)
-    assert saver.save(b"next").json["version"]["number"] == 2
+    assert saver.commit(b"next")["number"] == 2
 
 
 @pytest.mark.timeout(180)
@@ -304,10 +308,10 @@ def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluste
     def move(settings):
         change_store(cluster, settings)
         for content in (os.urandom(100), LARGE):
-            contents[saver.commit(content)["base_id"]] = content
+            contents[saver.commit(content)["content_id"]] = content
         wait_migrated(cluster)
         for object_id, content in contents.items():
-            assert saver.read(object_id, object_id % 3 + 1).body == content
+            assert saver.read(object_id, object_id % 3 + 1).body == chain(content)
         return set(map_names(saver, contents))
 
     def wait_bucket(s3, names):
@@ -341,8 +345,8 @@ def test_a_bucket_is_collected_beyond_its_first_page(cluster, kind):
     saver = new_saver(cluster, keep=1)
     with kind(cluster) as s3:
         s3.select()
-        released = saver.commit(b"first")["base_id"]
-        name = saver.object_name(saver.commit(b"second")["base_id"])
+        released = saver.commit(b"first")["content_id"]
+        name = saver.object_name(saver.commit(b"second")["content_id"])
         folder = s3.objects()[name].rpartition("/")[0]
         s3.curl("PUT", f"/{folder}/foreign-[0001-1000]", "--data-binary", "x")
         orphan = f"/{folder}/{saver.object_name(1)}"
@@ -409,7 +413,7 @@ def test_a_save_that_is_damaged_on_its_way_to_the_bucket_is_not_committed(cluste
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
 def test_a_move_replaces_a_truncated_object_and_a_vanished_one_is_noticed(cluster):
     saver, server = new_saver(cluster), cluster.server(1)
-    base_id = saver.commit(LARGE)["base_id"]
+    base_id = saver.commit(LARGE)["content_id"]
     name = saver.object_name(base_id)
     key = f"/{cluster.api('GET', '/v1/cluster')['cluster_id']}/{name}"
     truncated = pathlib.Path(cluster.directory, "truncated")
@@ -418,7 +422,7 @@ def test_a_move_replaces_a_truncated_object_and_a_vanished_one_is_noticed(cluste
         assert s3.curl("PUT", key, "--data-binary", f"@{truncated}").returncode == 0
         s3.select()
         wait_objects([server], [])
-        assert saver.read(base_id).body == LARGE
+        assert saver.read(base_id).body == chain(LARGE)
 
         assert s3.curl("DELETE", key).returncode == 0
         wait_problem(cluster, "versions_lost", "notes")
@@ -431,7 +435,7 @@ def test_the_next_leader_notices_that_a_bucket_has_truncated_an_object(cluster):
     saver, server = new_saver(cluster), cluster.server(1)
     with Rclone(cluster) as s3:
         s3.select()
-        name = saver.object_name(saver.commit(LARGE)["base_id"])
+        name = saver.object_name(saver.commit(LARGE)["content_id"])
         server.stop()
         half = ["--data-binary", f"@{s3.directory}/half"]
         key = "/" + s3.objects()[name]
@@ -450,19 +454,22 @@ def test_a_difference_from_a_base_that_has_vanished_is_not_committed(cluster, us
     with Rclone(cluster) if uses_bucket else contextlib.nullcontext() as s3:
         if uses_bucket:
             s3.select()
-        base_id = saver.commit(LARGE)["base_id"]
-        saver.commit(b"first change", base_id=base_id)
+        base_id = saver.commit(LARGE)["content_id"]
+        saver.commit(b"first change", parent_id=base_id)
         name = saver.object_name(base_id)
         if uses_bucket:
             assert s3.curl("DELETE", "/" + s3.objects()[name]).returncode == 0
         else:
             objects_on(cluster.server(1))[name].unlink()
         # The save notices the loss, unless the server's own pass over its objects just has.
-        refused = saver.save(b"second change", base_id=base_id)
-        assert refused.status == 503 or refused.json["result"] == "out_of_sequence", refused
-        assert "notes" in cluster.problems()["versions_lost"]
-        assert saver.save(b"second change", base_id=base_id).json["result"] == "out_of_sequence"
-        assert saver.read(saver.commit(b"new base")["base_id"]).body == b"new base"
+        refused = saver.save(b"second change", parent_id=base_id)
+        assert refused.status == 503 or "needs_base" in refused.text, refused
+        wait_problem(cluster, "versions_lost", "notes")
+        wait_until(
+            "the node is told to save all of its files",
+            lambda: "needs_base" in saver.save(b"second change", parent_id=base_id).text,
+        )
+        assert saver.read(saver.commit(b"new base")["content_id"]).body == chain(b"new base")
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
@@ -470,22 +477,13 @@ def test_a_replacement_waits_for_the_save_in_progress_and_admits_no_other(cluste
     """A recovered cluster relies on this: the order of the objects is that of their commits."""
     saver, server = new_saver(cluster), cluster.server(1)
     path = "/v1/children/notes/files?replace&abandon_data"
-    with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.ExitStack() as connections:
-        admitted = [connections.enter_context(begin_slow_save(saver, server))]
+    with concurrent.futures.ThreadPoolExecutor() as pool, begin_slow_save(saver, server) as slow:
         replaced = pool.submit(cluster.request, "PUT", path, archive({"page": b"new"}), timeout=60)
-
-        def is_refused():
-            other = connections.enter_context(open_save(saver, server))
-            if b" 503 " in other.recv(1000):
-                return True
-            admitted.pop().close()  # the new save has superseded it
-            admitted.append(other)
-            return False
-
-        wait_until("another save is refused", is_refused)
-        assert not replaced.done()
-        admitted[0].sendall(b"slow")
-        assert b" 200 " in admitted[0].recv(1000)
+        wait_until("the archive has arrived", lambda: len(partial_files(server)) == 2)
+        assert_stays("the replacement waits", lambda: not replaced.done(), 2)
+        assert "being replaced" in saver.save(b"other").text
+        slow.sendall(b"slow")
+        assert b" 200 " in slow.recv(1000)
         assert replaced.result().status in (200, 202), replaced.result()
     assert [each["origin"] for each in cluster.child("notes")["files"]["versions"]] == [
         "upload",
@@ -496,7 +494,7 @@ def test_a_replacement_waits_for_the_save_in_progress_and_admits_no_other(cluste
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_a_leader_that_lacks_an_object_does_not_wait_for_a_silent_server(cluster):
     saver, leader = new_saver(cluster), cluster.server(cluster.wait_leader())
-    base_id = saver.commit(b"notes")["base_id"]
+    base_id = saver.commit(b"notes")["content_id"]
     wait_objects(cluster.running(), [saver.object_name(base_id)])
     silent = followers(cluster)[0]
     silent.freeze()
@@ -506,8 +504,8 @@ def test_a_leader_that_lacks_an_object_does_not_wait_for_a_silent_server(cluster
             lambda: "server_unreachable" in cluster.problems(server=leader.number),
         )
         objects_on(leader)[saver.object_name(base_id)].unlink()
-        path = f"{saver.path}?files_id={saver.files_id}&object={base_id}"
-        assert fetch(cluster.address(leader.number), "GET", path, None, 25).text == "notes"
+        path = f"{saver.path}?files_id={saver.files_id}&content_id={base_id}"
+        assert fetch(cluster.address(leader.number), "GET", path, None, 25).body == chain(b"notes")
     finally:
         silent.end()
 
@@ -608,18 +606,18 @@ def test_a_failing_bucket_is_a_problem_and_a_stuck_move_can_be_reversed(cluster)
     saver = new_saver(cluster)
     with Rclone(cluster) as s3:
         s3.select()
-        base_id = saver.commit(LARGE)["base_id"]
+        base_id = saver.commit(LARGE)["content_id"]
         s3.end()
         refused = saver.save(b"lost")
         assert refused.status == 503 and s3.url in refused.text, refused
         wait_problem(cluster, "bucket_failing", s3.url)
-        path = f"{saver.path}?files_id={saver.files_id}&object={base_id}"
+        path = f"{saver.path}?files_id={saver.files_id}&content_id={base_id}"
         assert cluster.get(path).status == 503, "an unreachable object is not a lost one"
 
         assert cluster.api("PATCH", "/v1/cluster", {"files_store": DISKS})["files_store"][
             "migrating"
         ]
-        newer_id = saver.commit(b"newer")["base_id"]
+        newer_id = saver.commit(b"newer")["content_id"]
         wait_problem(cluster, "versions_not_copied", "notes")
         third = {"files_store": s3.settings(url=f"{s3.url}/third")}
         assert "still being moved" in cluster.api("PATCH", "/v1/cluster", third, 409)["detail"]
@@ -649,7 +647,7 @@ def test_the_secrets_of_the_store_are_never_shown_and_survive_a_new_secrets_key(
         done = cluster.run("cluster", "set", *options, stdin=SECRET + "\n")
         assert done.returncode in (0, 7), done  # the node never confirms the lease settings
         wait_migrated(cluster)
-        base_id = saver.commit(b"content")["base_id"]
+        base_id = saver.commit(b"content")["content_id"]
         shown = cluster.get("/v1/cluster")
         assert shown.json["files_store"]["url"] == s3.url
         assert SECRET not in shown.text + str(cluster.events())
@@ -662,7 +660,7 @@ def test_the_secrets_of_the_store_are_never_shown_and_survive_a_new_secrets_key(
         newest = next(line for line in lines if line and not line.startswith("#"))
         cluster.key(server.name).write_text(newest + "\n", "ascii")
         cluster.start()
-        assert saver.read(base_id).body == b"content"
+        assert saver.read(base_id).body == chain(b"content")
         done = cluster.run("cluster", "set", "--files-store", "servers", "--timeout", "1ms")
         assert done.returncode in (0, 7), done
         wait_migrated(cluster)

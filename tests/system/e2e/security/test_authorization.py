@@ -88,7 +88,7 @@ ALLOWED = {
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
         "POST agents/{name}/reports, POST agents/{name}/call, GET agents/{name}/blobs/{sha256}, "
         "POST agents/{name}/sweep, POST agents/{name}/certificate, "
-        "GET agents/{name}/files/{child}, POST agents/{name}/files/{child}"
+        "GET agents/{name}/files/{child}, POST agents/{name}/saves"
     ),
     "": (
         "PUT cluster/servers/{name}/report, POST tokens/bootstrap, POST tokens/recover, "

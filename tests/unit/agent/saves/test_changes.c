@@ -227,7 +227,8 @@ START_TEST(with_reflinks_only_the_changed_parts_of_a_file_are_read)
         ck_assert(rig_differs());
         ck_assert(rig_save());
         ck_assert(!rig_differs());
-        ck_assert_uint_lt(bytes_read() - before, size / 10);
+        /* A write through a mapping makes a whole folio dirty, which may have 2 MiB. */
+        ck_assert_uint_lt(bytes_read() - before, size / 3);
         expect_all_saved();
     }
     expect_restorable();

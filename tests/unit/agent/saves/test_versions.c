@@ -363,7 +363,7 @@ START_TEST(any_tar_archive_becomes_a_base)
     shell("%s", commands[_i]);
     uint64_t size_bytes;
     ck_assert(rig_import("upload", &size_bytes, NULL));
-    ck_assert_uint_eq(size_bytes, _i == 0 ? (1 << 20) + 6 : 6);
+    ck_assert_uint_eq(size_bytes, _i == 1 ? 6 : (1 << 20) + 6); /* only -S keeps the hole */
     move_to_another_node();
     write_random("data/z", 0, 1);
     ck_assert(rig_save());
