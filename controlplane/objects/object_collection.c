@@ -336,8 +336,8 @@ static bool examine_bundle(struct object_collection *collection, enum object_pla
         if (fate_of(collection, name, place, true) == FATE_KEEP && !unpack(collection, place, name))
             return false;
     const struct object_name name = object_bundle_name(bundle->id);
-    if (place == PLACE_DISK) object_disk_delete(collection->store->disk, &name);
-    else delete_from_bucket(&name, collection);
+    if (place == PLACE_BUCKET) delete_from_bucket(&name, collection);
+    object_disk_delete(collection->store->disk, &name); /* reading it may have put it there */
     return !collection->has_failed;
 }
 

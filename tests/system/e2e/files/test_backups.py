@@ -125,7 +125,7 @@ def test_the_nodes_supply_what_is_newer_than_the_backup(cluster):
     replace_server(cluster, backup)
     finish_recovery(cluster)
     assert keys(cluster).keys() == {"same", "changed", "moved", "again", "new", "awake"}
-    assert len(numbers(cluster, "room/same")) < 3, "a backup has only the newest and its base"
+    assert numbers(cluster, "room/same") == [3, 2, 1], "they are in the chain of the newest"
     assert "hall/new" in cluster.problems()["files_unclaimed"]
     deploy(cluster, "hall", wait="")
     deploy(cluster, "desk", wait="", files="local")

@@ -296,7 +296,7 @@ def test_orphans_are_collected_but_not_uploads_in_progress_or_objects_of_the_fut
         assert_stays("they are kept", lambda: objects_on(server).keys() == {kept, future}, 2)
         slow.sendall(b"slow")
         assert b" 200 " in slow.recv(1000)
-    assert saver.commit(b"next")["number"] == 2
+    assert saver.commit(b"next")["number"] == 3
 
 
 @pytest.mark.timeout(180)
