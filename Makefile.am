@@ -64,7 +64,6 @@ include agent/local.mk
 include agent/helpers/runner/local.mk
 include agent/helpers/gateway/local.mk
 include controlplane/local.mk
-include controlplane/blobs/local.mk
 include controlplane/objects/local.mk
 include controlplane/server/local.mk
 include web/local.mk

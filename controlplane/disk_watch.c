@@ -59,7 +59,7 @@ static void log_level(const struct disk_state *state, enum disk_level before)
  * one is created when it is needed. */
 static bool has_unwritable_directory(const char *data_dir)
 {
-    static const char *const parts[] = {".", "blobs", "objects", "objects/partial"};
+    static const char *const parts[] = {".", "objects", "objects/partial"};
     for (size_t i = 0; i < G_N_ELEMENTS(parts); i++) {
         g_autofree char *path = g_build_filename(data_dir, parts[i], NULL);
         if (faccessat(AT_FDCWD, path, W_OK | X_OK, AT_EACCESS) != 0 && errno != ENOENT) return true;

@@ -11,10 +11,17 @@
 struct disk_state {
     enum disk_level level;
     uint64_t free_bytes, reserve_bytes;
+    uint64_t refused_bytes; /* of a recent save that still would not fit; see server_status.h */
     Brood__Machine__Condition condition; /* LOW_SPACE: only saved files are refused */
     int probe_ms; /* how long a flush took in this measurement; -1: none was tried */
     char replaced_file[REPLACED_PATH_SIZE]; /* that this server still runs, or "" */
 };
+
+/* Whether saves are refused for lack of space, or are about to be. */
+static inline bool disk_state_is_full(const struct disk_state *disk)
+{
+    return disk->level != DISK_ENOUGH || disk->condition == MACHINE(LOW_SPACE);
+}
 
 struct disk_watch;
 /* `reserve`: see disk_reserve_bytes. Measures once before it returns, and then calls

@@ -55,6 +55,11 @@ void server_status_describe_disk(const struct disk_state *disk, char *text, size
                (double)disk->free_bytes / 1048576.0, (double)disk->reserve_bytes / 1048576.0);
 }
 
+bool server_status_lacks_space(const struct server_status *status)
+{
+    return disk_state_is_full(&status->disk) && !status->backups.is_giving_way;
+}
+
 /* ---- posting */
 
 struct status_board *status_board_new(uint64_t server_id)
@@ -156,10 +161,12 @@ void server_status_set_disk(struct status_board *board, const struct disk_state 
 {
     pthread_mutex_lock(&board->mutex);
     board->status.disk = *disk;
-    if (disk->condition == MACHINE(NONE) && disk->level == DISK_ENOUGH &&
-        disk_would_refuse_again(board->refused_save, disk->reserve_bytes, disk->free_bytes,
-                                clock_boot_ms()))
-        board->status.disk.condition = MACHINE(LOW_SPACE);
+    if (disk_would_refuse_again(board->refused_save, disk->reserve_bytes, disk->free_bytes,
+                                clock_boot_ms())) {
+        board->status.disk.refused_bytes = board->refused_save.bytes;
+        if (disk->condition == MACHINE(NONE) && disk->level == DISK_ENOUGH)
+            board->status.disk.condition = MACHINE(LOW_SPACE);
+    }
     pthread_mutex_unlock(&board->mutex);
 }
 

@@ -19,6 +19,10 @@ struct backup_status {
     struct backup_survey found; /* all zeros unless this server is the leader */
     char error[200];            /* why the last one could not be stored; "": it was */
     char prune_error[320];      /* why old backups were not deleted; "": no error */
+    /* These concern a full disk, and are also known on followers. */
+    bool is_giving_way;     /* old backups are being deleted */
+    uint64_t deleted_at_ms; /* the time of the last one that gave way; 0: none has */
+    char disk_use[200];     /* what takes the space, in a sentence; "": it was not measured */
 };
 
 struct server_status {
@@ -48,6 +52,8 @@ struct server_status {
 
 /* Whether the server leads, or has caught up with a leader. Pure. */
 bool server_status_is_current(const struct server_status *status);
+/* Whether its disk has hardly any room for saves, and no backup is left to give way. Pure. */
+bool server_status_lacks_space(const struct server_status *status);
 
 /* A member of Raft's configuration. */
 struct server_peer {

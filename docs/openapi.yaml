@@ -2930,10 +2930,6 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
-        - name: missing
-          in: query
-          description: "Only blobs whose file is missing on the responding server. With `stale`, that is the server that received the request"
-          schema: {"type": "boolean"}
       responses:
         "200":
           description: "Sorted by checksum"
@@ -2973,11 +2969,10 @@ paths:
     put:
       operationId: pushBlob
       tags: ["blobs"]
-      summary: "Store a file on all servers"
-      description: "The body is the file, of 1 byte to 4 GiB, with a Content-Length and any content type. It is acknowledged once every server has it on disk. Without a body, the request renews a blob that the cluster already has, or returns 404. Safe to repeat."
+      summary: "Store a file in the cluster"
+      description: "The body is the file, of 1 byte to 4 GiB, with any content type. It is acknowledged once a majority of the servers, or the bucket, has stored it. Without a body, the request renews a blob that the cluster already has, or returns 404. Safe to repeat."
       parameters:
         - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
-        - {"name": "majority", "in": "query", "description": "Succeed once a majority of the servers have the file; the others copy it later", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2998,7 +2993,7 @@ paths:
           description: "The request has no body, and the cluster does not have the file"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
-          description: "A server does not have enough space for the file (`limit`)"
+          description: "The leader’s disk or --blob-store-size has no room for the file (`limit`)"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "413":
           description: "Larger than 4 GiB"
@@ -3038,7 +3033,7 @@ paths:
     get:
       operationId: getBlobContent
       tags: ["blobs"]
-      summary: "Download a blob from this server"
+      summary: "Download a blob"
       parameters:
         - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
         - {"name": "Range", "in": "header", "description": "bytes=N- resumes a download; other ranges are ignored", "schema": {"type": "string"}}
@@ -3057,37 +3052,11 @@ paths:
           description: "Too many transfers are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/blobs/{sha256}/copy:
-    put:
-      operationId: copyBlob
-      tags: ["blobs"]
-      summary: "Copy a blob to this server from another server"
-      description: "Sent by the leader during a push."
-      parameters:
-        - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
-        - {"name": "size_bytes", "in": "query", "description": "The size of the file", "schema": {"type": "integer", "format": "int64"}, "example": 21}
-        - {"name": "from", "in": "query", "description": "The id of the server to try first", "schema": {"type": "integer", "format": "int64"}}
-        - {"name": "asked_index", "in": "query", "description": "The index at which the push began", "schema": {"type": "integer", "format": "int64"}}
-      responses:
-        "204":
-          description: "The blob is on this server's disk"
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409":
-          description: "Not enough space (`limit`)"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "429":
-          description: "Too many transfers are in progress"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "503": {"$ref": "#/components/responses/Unavailable"}
-        default: {"$ref": "#/components/responses/Other"}
   /v1/objects:
     get:
       operationId: checkObjects
       tags: ["blobs"]
-      summary: "Check that this server has all objects of saved files"
+      summary: "Check that this server has all objects"
       description: "Sent by the leader before a server is removed, and while the store is changed. The status is 409 if this server is still copying."
       parameters:
         - {"name": "min_index", "in": "query", "description": "The index whose versions it must have", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472}}
@@ -3102,7 +3071,7 @@ paths:
     get:
       operationId: getObject
       tags: ["blobs"]
-      summary: "Download an object of saved files, encrypted"
+      summary: "Download an object, encrypted"
       description: "For backups. The object is verified, and is fetched from another server or the bucket if necessary. If every copy is damaged, the status is 410."
       parameters:
         - {"name": "object", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes.0000000011.0000000001200000"}
@@ -3120,7 +3089,7 @@ paths:
       operationId: putObject
       tags: ["blobs"]
       summary: "Store an encrypted object on this server"
-      description: "Sent by the leader during a save."
+      description: "Sent by the leader during a save or a push."
       parameters:
         - {"name": "object", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes.0000000011.0000000001200000"}
       requestBody:
@@ -3987,7 +3956,7 @@ paths:
           description: "The server was already added or announced"
           content: {"application/json": {"schema": {"allOf": [{"$ref": "#/components/schemas/Server"}, {"type": "object", "properties": {"outcome": {"$ref": "#/components/schemas/Outcome"}, "detail": {"type": "string"}}}]}}}
         "201":
-          description: "The server is being added; with `wait`, it is a voter and has copied the blobs"
+          description: "The server is being added; with `wait`, it is a voter and has copied the objects"
           content: {"application/json": {"schema": {"allOf": [{"$ref": "#/components/schemas/Server"}, {"type": "object", "properties": {"outcome": {"$ref": "#/components/schemas/Outcome"}, "detail": {"type": "string"}}}]}}}
         "204":
           description: "With `dry_run`: the request is valid"
@@ -4206,19 +4175,20 @@ paths:
           description: "The cluster has no CA of its own"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/cluster/snapshot/hold:
+  /v1/cluster/snapshot/pin:
     put:
-      operationId: holdObjects
+      operationId: pinObjects
       tags: ["cluster"]
-      summary: "Suspend the collection of objects during a backup"
-      description: "Send it before you take the snapshot, and again while you download its objects, because a new leader knows no holds. It replaces the same holder’s earlier hold."
+      summary: "Keep the objects of a snapshot during a backup"
+      description: "Renews or ends the pin that getSnapshot has created. Send it every few seconds while you download the objects, because a new leader knows no pins. That one then keeps all objects from before the index."
       parameters:
         - {"name": "holder", "in": "query", "description": "A random number that identifies the backup", "schema": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4294967295, "default": 1}}
-        - {"name": "duration_ms", "in": "query", "description": "0 ends the hold", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 3600000, "default": 0}}
+        - {"name": "snapshot_index", "in": "query", "description": "The index of the snapshot", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472, "default": 0}}
+        - {"name": "duration_ms", "in": "query", "description": "0 ends the pin", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 20000, "default": 0}}
         - {"$ref": "#/components/parameters/dry_run"}
       responses:
         "204":
-          description: "The leader deletes no object for that long"
+          description: "The leader keeps the objects for that long"
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -4228,8 +4198,9 @@ paths:
       operationId: getSnapshot
       tags: ["cluster"]
       summary: "Download a point-in-time snapshot of the whole state"
-      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. Blobs are downloaded separately, with getBlobContent. It contains the specs, with their secrets as they are stored. The right `backup` is enough unless a secret is not sealed; in that case, `admin` in the scope `all` is required."
+      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. Its objects are downloaded separately, with getObject. It contains the specs, with their secrets as they are stored. The right `backup` is enough unless a secret is not sealed; in that case, `admin` in the scope `all` is required."
       parameters:
+        - {"name": "holder", "in": "query", "description": "A random number that identifies a backup. The objects of the snapshot are then kept for 20 seconds; see pinObjects", "schema": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4294967295}}
         - {"name": "plain_secrets", "in": "query", "description": "Download the snapshot even if it contains secrets that are not sealed", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
@@ -5050,8 +5021,8 @@ components:
         next_cursor: {"type": "string", "nullable": true}
     BlobRecord:
       type: "object"
-      description: "A file that the servers keep beside the log. The replicated state has only this record of it."
-      required: ["sha256", "size_bytes", "pushed_at", "create_index", "modify_index", "used"]
+      description: "A pushed file, which is stored as one object. The replicated state has only this record of it."
+      required: ["sha256", "size_bytes", "pushed_at", "create_index", "modify_index", "used", "object_id"]
       properties:
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$"}
         size_bytes: {"type": "integer", "format": "int64"}
@@ -5059,6 +5030,7 @@ components:
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
         used: {"type": "boolean", "description": "The blob is used by a spec that is running, or that a rollback may return to."}
+        object_id: {"type": "integer", "format": "int64", "description": "The object that has its content."}
     BrowserSession:
       type: "object"
       description: "The part of a browser's session that scripts may read. The other part is a cookie."
@@ -5603,7 +5575,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The index of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "application", "rollout", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), send_failed, conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the application has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), send_failed, conflict_delivered, gave_way (old backups or versions, on a full disk), handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the application has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -7015,6 +6987,8 @@ components:
         raft: {"type": "string", "description": "Its present Raft address, as host:port. Default: unchanged."}
         http: {"type": "string", "description": "Its present API address, as host:port. Default: unchanged."}
         admin_sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The SHA-256 of the admin token that root on its machine uses."}
+        lacks_space: {"type": "boolean", "description": "Its disk has hardly any room for saves, and no backup is left to give way."}
+        deleted_backup_at: {"type": "string", "format": "date-time", "description": "The time of the last backup that it has deleted to make room. Default: unchanged."}
     ServerRequest:
       type: "object"
       description: "A request to add a server, from that server (with its token) or from another client (without)."

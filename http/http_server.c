@@ -2,11 +2,11 @@
 #include "controlplane/objects/object_store.h"
 #include "lib/base/clock.h"
 
-#include "controlplane/blobs/blob_upkeep.h"
 #include "http/agents/agent_facts.h"
 #include "http/api/traffic_history.h"
 #include "http/auth/audit.h"
 #include "http/auth/foreign_agents.h"
+#include "http/handling/transfer.h"
 #include "http/http_thread.h"
 #include "http/routes.h"
 #include "lib/httpd/listener.h"
@@ -24,20 +24,16 @@ static void state_changed(void *data)
         http_thread_notify(&server->threads[i]);
 }
 
-static void open_stores(struct http_server *server, const struct http_options *options)
+static void open_store(struct http_server *server, const struct http_options *options)
 {
-    const struct blob_store_options blobs = {.data_dir = options->data_dir,
-                                             .server_id = options->server_id,
-                                             .bytes_max = options->blob_bytes_max,
-                                             .tls = options->tls};
     const struct object_store_options objects = {
         .data_dir = options->data_dir,
         .server_id = options->server_id,
         .pass_ms = CLAMP(options->blob_grace_ms, OBJECT_PASS_MIN_MS, OBJECT_PASS_MAX_MS),
+        .blob_grace_ms = options->blob_grace_ms,
         .tls = options->tls,
         .secret_keys = options->secret_keys};
-    server->blobs = blob_store_open(&blobs, server->plane);
-    server->blob_upkeep = blob_upkeep_open(server->blobs, server->plane, options->blob_grace_ms);
+    server->transfers = transfer_pool_open(server->plane->state);
     server->objects = object_store_open(&objects, server->plane);
 }
 
@@ -74,7 +70,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->opened_ms = clock_wall_ms();
     server->port = port;
     server->audit = audit_open(options->audit);
-    open_stores(server, options);
+    open_store(server, options);
     server->threads = g_new0(struct http_thread, count);
     for (; server->thread_count < count; server->thread_count++) {
         unsigned i = server->thread_count;
@@ -108,8 +104,7 @@ void http_server_close(struct http_server *server)
     for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_join(&server->threads[i]);
     object_store_close(server->objects); /* first, because transfers may be waiting for it */
-    blob_store_close(server->blobs);
-    g_clear_pointer(&server->blob_upkeep, blob_upkeep_close);
+    transfer_pool_close(server->transfers);
 }
 
 void http_server_free(struct http_server *server)
@@ -117,7 +112,7 @@ void http_server_free(struct http_server *server)
     if (server == NULL) return;
     for (unsigned i = 0; i < server->thread_count; i++)
         http_thread_clear(&server->threads[i]);
-    blob_store_free(server->blobs);
+    transfer_pool_free(server->transfers);
     object_store_free(server->objects);
     g_free(server->threads);
     agent_facts_free(server->agent_facts);

@@ -12,7 +12,6 @@ http_libhttp_a_SOURCES = \
 	http/api/agents.c \
 	http/api/applications.c \
 	http/api/authority.c http/api/authority.h \
-	http/api/blob_probe.c http/api/blob_probe.h \
 	http/api/blobs.c \
 	http/api/certificates.c \
 	http/api/children.c http/api/children.h \
@@ -65,13 +64,12 @@ http_libhttp_a_SOURCES = \
 	http/api/waiting.c http/api/waiting.h \
 	http/api/workers.c \
 	http/api/workloads.c \
-	http/api/blobs/blob_receive.c \
-	http/api/blobs/blob_replicate.c \
-	http/api/blobs/blob_send.c \
 	http/api/objects/agent_objects.c \
 	http/api/objects/archive_transfer.c http/api/objects/archive_transfer.h \
+	http/api/objects/blob_push.c \
 	http/api/objects/files_download.c \
 	http/api/objects/files_replace.c \
+	http/api/objects/object_probe.c http/api/objects/object_probe.h \
 	http/api/objects/object_transfer.c http/api/objects/object_transfer.h \
 	http/auth/audit.c http/auth/audit.h \
 	http/auth/auth.c http/auth/auth.h \
@@ -96,11 +94,11 @@ http_libhttp_a_SOURCES = \
 	http/core/thread_state.c http/core/thread_state.h \
 	http/forward/batch_sender.c http/forward/batch_sender.h \
 	http/forward/forward.c http/forward/forward.h \
-	http/handling/blob_transfer.c http/handling/blob_transfer.h \
 	http/handling/list.c http/handling/list.h \
 	http/handling/reading.c http/handling/reading.h \
 	http/handling/request_flow.c http/handling/request_flow.h \
 	http/handling/request_write.c http/handling/request_write.h \
+	http/handling/transfer.c http/handling/transfer.h \
 	http/handling/transfer_body.c http/handling/transfer_body.h \
 	http/handling/wait_parameters.c http/handling/wait_parameters.h
-HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(HTTPD_LIBS) controlplane/objects/libobjects.a lib/pack/libpack.a $(BLOBS_LIBS)
+HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(HTTPD_LIBS) controlplane/objects/libobjects.a lib/pack/libpack.a $(CONTROLPLANE_LIBS) $(CLIENT_LIBS)

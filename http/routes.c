@@ -222,16 +222,12 @@ static const struct route rows[] = {
     ROUTE(DELETE, "/v1/machines/{name}", ADMIN, ALL, machines_remove, .goal = GOAL_MACHINE_REMOVED,
           .parameters = {WAIT, "force", "dead", "abandon_data"}),
 
-    ROUTE_AT(ON_LEADER, GET, "/v1/blobs", READ, ALL, blobs_list, .servers_too = true,
-             WATCHES_TOPIC(BLOB), .parameters = {"missing", PAGES}),
+    ROUTE(GET, "/v1/blobs", READ, ALL, blobs_list, WATCHES_TOPIC(BLOB), .parameters = {PAGES}),
     ROUTE(GET, BLOB, READ, ANY, blobs_get, WATCHES_TOPIC(BLOB)),
     /* A blob is named by its content, so pushing it twice does no harm. */
-    ROUTE(PUT, BLOB, DEPLOY, ANY, blobs_put, .receive = blobs_receive, .is_repeatable = true,
-          .parameters = {"majority"}),
+    ROUTE(PUT, BLOB, DEPLOY, ANY, blobs_put, .receive = blobs_receive, .is_repeatable = true),
     ROUTE(DELETE, BLOB, ADMIN, ALL, blobs_delete),
-    ROUTE_AT(HERE, GET, BLOB "/content", BACKUP, ALL, blobs_content, .servers_too = true),
-    ROUTE_AT(HERE, PUT, BLOB "/copy", SERVER, NONE, blobs_copy,
-             .parameters = {"size_bytes", "from", "asked_index"}),
+    ROUTE_AT(HERE, GET, BLOB "/content", BACKUP, ALL, blobs_content),
 
     ROUTE_AT(HERE, GET, "/v1/objects", SERVER, NONE, objects_check, .parameters = {"min_index"}),
     ROUTE_AT(HERE, GET, "/v1/objects/{object}", BACKUP, ALL, objects_get, .servers_too = true,
@@ -260,10 +256,10 @@ static const struct route rows[] = {
     ROUTE_AT(HERE, GET, "/v1/ca", PUBLIC, NONE, authority_get,
              .parameters = {"retired", "lineage"}),
 
-    ROUTE(PUT, "/v1/cluster/snapshot/hold", BACKUP, ALL, objects_hold,
-          .parameters = {"holder", "duration_ms"}),
+    ROUTE(PUT, "/v1/cluster/snapshot/pin", BACKUP, ALL, objects_pin,
+          .parameters = {"holder", "snapshot_index", "duration_ms"}),
     ROUTE(GET, "/v1/cluster/snapshot", BACKUP, ALL, snapshot_get,
-          .parameters = {"plain_secrets", MIN_INDEX}, .cannot_forward = true),
+          .parameters = {"plain_secrets", "holder", MIN_INDEX}, .cannot_forward = true),
 
     ROUTE(PATCH, "/v1/applications/{name}/secrets", DEPLOY, EACH, application_secrets_patch,
           .may_join_rollout = true, WAITS(DEPLOYED)),

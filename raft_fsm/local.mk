@@ -58,6 +58,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/names.c \
 	raft_fsm/commands/nodes.c \
 	raft_fsm/commands/exec_target.c raft_fsm/commands/exec_target.h \
+	raft_fsm/commands/old_versions.c \
 	raft_fsm/commands/permissions.c raft_fsm/commands/permissions.h \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/reseal.c \

@@ -7,28 +7,18 @@
 #include <fcntl.h>
 #include <stdio.h>
 
-static struct {
-    bool majority, missing;
-} options;
-
-static const struct cli_option push_options[] = {
-    {"majority", 0, OPTION_FLAG(&options.majority),
-     "Succeed once a majority of servers has the file; the others copy it later"},
-    {0},
-};
-
 /* First tries without the content, because the cluster may already have the file. */
 static int push(struct api *api, const char *name, struct summed_file *file)
 {
     static const char *const headers[] = {"Content-Type: application/octet-stream", NULL};
-    g_autofree char *path =
-        api_path("/v1/blobs/", summed_file_sum(file), options.majority ? "?majority" : "");
-    struct api_request request = {.method = "PUT", .path = path, .headers = headers};
+    g_autofree char *path = api_path("/v1/blobs/", summed_file_sum(file), "");
+    /* The leader verifies its copy, or receives the file and then stores it elsewhere. */
+    struct api_request request = {
+        .method = "PUT", .path = path, .headers = headers, .wait_ms = 2 * LIMIT_FETCH_MS};
     g_auto(api_response) response = {0};
     bool was_there = api_send(api, &request, &response);
     if (response.exit_code == EXIT_NOT_FOUND) {
         request.file = &(struct client_file){summed_file_descriptor(file), summed_file_size(file)};
-        request.wait_ms = 2 * LIMIT_FETCH_MS; /* to one server, and from there to the others */
         api_send(api, &request, &response);
     }
     if (response.exit_code != EXIT_DONE) return api_fail(&response);
@@ -58,21 +48,14 @@ static int run_push(const struct invocation *call)
 const struct command push_command = {
     .name = "artifact push",
     .summary = "Store a program or an archive in the cluster",
-    .usage = "FILE [OPTION...]",
-    .description = "Stores a program or an archive on all servers, and prints its SHA-256. A\n"
+    .usage = "FILE",
+    .description = "Stores a program or an archive in the cluster, and prints its SHA-256. A\n"
                    "spec refers to the file by this checksum: \"artifacts\": [{\"blob\": SUM,\n"
                    "\"unpack\": true}].\n\n"
                    "  build=$(brood artifact push web.tar.gz)\n"
                    "  brood apply -f web.yaml --var build=$build --wait",
     .arguments = {1, 1},
-    .options = {push_options},
     .run = run_push,
-};
-
-static const struct cli_option blobs_options[] = {
-    {"missing", 0, OPTION_FLAG(&options.missing),
-     "List only files whose content is missing on the leader (for example, after a restore)"},
-    {0},
 };
 
 static void add_blob_row(struct table *table, const void *item)
@@ -92,8 +75,7 @@ static const struct columns blob_columns = {
 
 static int run_blobs(const struct invocation *call)
 {
-    const char *path = options.missing ? "/v1/blobs?missing" : "/v1/blobs";
-    return show_list(call->api, &(struct listing){.path = path, .columns = &blob_columns});
+    return show_list(call->api, &(struct listing){.path = "/v1/blobs", .columns = &blob_columns});
 }
 
 const struct command blobs_command = {
@@ -103,7 +85,6 @@ const struct command blobs_command = {
     .description = "Lists the files that were pushed. A file is in use while a running child's\n"
                    "spec, or a spec that is kept for rollback, refers to it. Unused files are\n"
                    "deleted after a day (see --blob-grace of 'brood server').",
-    .options = {blobs_options},
     .run = run_blobs,
 };
 

@@ -9,7 +9,8 @@
 #include "controlplane/consensus/raft_recovery.h"
 #include "controlplane/decide/token_review.h"
 #include "controlplane/object_secrets.h"
-#include "controlplane/server/backup_blobs.h"
+#include "controlplane/objects/object_pins.h"
+#include "controlplane/server/backup_objects.h"
 #include "controlplane/server/config.h"
 #include "controlplane/server/identity_file.h"
 #include "lib/base/address.h"
@@ -19,6 +20,8 @@
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
+#include "lib/client/call.h"
+#include "lib/client/endpoints.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
 #include "raft_fsm/store/object_settings.h"
@@ -27,8 +30,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define HOLD_MS 900000       /* it must outlast the download of one object */
-#define HOLD_RENEWAL_MS 2000 /* so that a new leader learns of it before it deletes anything */
+#define PIN_RENEWAL_MS 2000 /* so that a new leader learns of it before it deletes anything */
 
 static struct {
     bool plain_secrets, allow_missing_blobs;
@@ -62,7 +64,7 @@ static void print_description(const Brood__SnapshotDescription *description)
     printf("supervisors  %" G_GUINT64_FORMAT "\n", description->supervisors);
     printf("nodes        %" G_GUINT64_FORMAT "\n", description->nodes);
     printf("names        %" G_GUINT64_FORMAT "\n", description->names);
-    printf("blobs        %zu\n", description->n_blobs);
+    printf("blobs        %" G_GUINT64_FORMAT "\n", description->blobs);
     print_keys("secrets keys ", description);
     printf("recovery key %.8s\n", description->recovery_public_key ?: "none");
     printf("size         %" G_GUINT64_FORMAT " bytes, format %u\n", description->size_bytes,
@@ -90,7 +92,7 @@ static Brood__SnapshotDescription *describe(GMappedFile *file,
 
 static const struct cli_option blob_options[] = {
     {"allow-missing-blobs", 0, OPTION_FLAG(&options.allow_missing_blobs),
-     "Continue even if a pushed file that a spec uses, or a version of saved files, is missing"},
+     "Continue even if a pushed file or a version of saved files is missing"},
     {0},
 };
 
@@ -104,12 +106,6 @@ static bool accept_missing_blob(GError **error)
                          "%s; to continue regardless, pass --allow-missing-blobs", cause->message);
     fprintf(stderr, "brood: warning: the backup is incomplete: %s\n", cause->message);
     return true;
-}
-
-/* This is not an error, because the cluster may delete such a blob while the backup is made. */
-static void warn_skipped(const char *sum, const char *cause)
-{
-    fprintf(stderr, "brood: warning: skipped blob %s, which no spec uses: %s\n", sum, cause);
 }
 
 static const struct cli_option key_options[] = {
@@ -134,7 +130,7 @@ static void check_secret(const char *name, const Brood__SecretEntry *secret, voi
 }
 
 static bool decrypt_all(const struct state *state, const struct secret_keys *keys,
-                        struct backup_blobs *blobs, GError **error)
+                        struct backup_objects *blobs, GError **error)
 {
     struct secrets_check check = {.keys = keys};
     state_each_secret(state, check_secret, &check);
@@ -145,12 +141,12 @@ static bool decrypt_all(const struct state *state, const struct secret_keys *key
     if (store == NULL) return true;
     g_autofree char *object_key = object_secret_open(store->key, keys, error);
     if (object_key == NULL) return false;
-    return backup_blobs_decrypt(blobs, object_key, error) || accept_missing_blob(error);
+    return backup_objects_decrypt(blobs, object_key, error) || accept_missing_blob(error);
 }
 
 /* Does everything that a restore and the restored cluster would do with the backup. */
 static bool verify_with_key(const struct snapshot_file_contents *contents,
-                            struct backup_blobs *blobs, GError **error)
+                            struct backup_objects *blobs, GError **error)
 {
     struct secret_keys *keys = backup_keys_read(&options.keys, contents->description, error);
     struct state *state =
@@ -172,8 +168,8 @@ static int run_snapshot_inspect(const struct invocation *call)
     message_autofree Brood__SnapshotDescription *description = describe(file, &contents, &error);
     if (description == NULL)
         return command_fail(EXIT_FAILED, "'%s': %s", call->arguments[0], error->message);
-    g_autoptr(backup_blobs_scope) blobs = backup_blobs_open(call->arguments[0], &contents);
-    if (!backup_blobs_verify(blobs, &error)) {
+    g_autoptr(backup_objects_scope) blobs = backup_objects_open(call->arguments[0], &contents);
+    if (!backup_objects_verify(blobs, &error)) {
         if (!accept_missing_blob(&error))
             return command_fail(EXIT_FAILED, "'%s' is incomplete: %s", call->arguments[0],
                                 error->message);
@@ -222,37 +218,82 @@ static void on_bytes(const char *bytes, size_t size, void *data)
     else new_file_write(writing->file, bytes, size, &writing->error);
 }
 
-/* Keeps the cluster from deleting the objects of the snapshot while they are downloaded. */
-struct hold {
+/* Keeps the cluster from deleting the objects of the snapshot while they are downloaded. The
+ * request for the snapshot has created it. */
+struct pin {
     struct api *api;
     uint32_t holder;
-    int64_t renewed_ms;
+    uint64_t index;
+    uv_timer_t timer;
+    struct client_call *call; /* a renewal in progress, or NULL */
 };
 
-/* A failure matters only if an object then turns out to be missing. */
-static bool hold_objects(struct hold *hold, unsigned duration_ms)
+static char *pin_path(const struct pin *pin, unsigned duration_ms)
 {
-    g_autofree char *path = g_strdup_printf("/v1/cluster/snapshot/hold?holder=%u&duration_ms=%u",
-                                            hold->holder, duration_ms);
-    g_auto(api_response) response = {0};
-    api_send(hold->api, &(struct api_request){.method = "PUT", .path = path}, &response);
-    hold->renewed_ms = monotonic_ms();
-    return response.exit_code == EXIT_DONE;
+    return g_strdup_printf("/v1/cluster/snapshot/pin?holder=%u&snapshot_index=%" G_GUINT64_FORMAT
+                           "&duration_ms=%u",
+                           pin->holder, pin->index, duration_ms);
 }
 
-static bool renew_hold(void *data, GError **error G_GNUC_UNUSED)
+/* A failure matters only if an object then turns out to be missing. */
+static void on_renewed(struct call_response *response G_GNUC_UNUSED, void *data)
 {
-    struct hold *hold = data;
-    if (monotonic_ms() - hold->renewed_ms >= HOLD_RENEWAL_MS) hold_objects(hold, HOLD_MS);
+    struct pin *pin = data;
+    pin->call = NULL;
+}
+
+/* It runs beside the downloads, because one of those may take longer than the pin lasts. */
+static void renew_pin(uv_timer_t *timer)
+{
+    struct pin *pin = timer->data;
+    if (pin->call != NULL) return;
+    g_autofree char *path = pin_path(pin, OBJECT_PIN_MS);
+    const struct call_request call = {.method = "PUT",
+                                      .server = endpoints_current(api_endpoints(pin->api)),
+                                      .path = path,
+                                      .timeout_ms = OBJECT_PIN_MS / 2,
+                                      .data = pin,
+                                      .done = on_renewed};
+    pin->call = call_send(api_client(pin->api), &call);
+}
+
+/* The loop does not run otherwise while the directory already has the objects. */
+static bool run_renewals(void *data, GError **error G_GNUC_UNUSED)
+{
+    const struct pin *pin = data;
+    uv_run(api_loop(pin->api), UV_RUN_NOWAIT);
     return true;
 }
 
-static bool download(struct api *api, const char *path, struct summed_file *to, GError **error)
+static void begin_renewals(struct pin *pin, uint64_t index)
 {
+    pin->index = index;
+    uv_timer_init(api_loop(pin->api), &pin->timer);
+    pin->timer.data = pin;
+    uv_timer_start(&pin->timer, renew_pin, PIN_RENEWAL_MS, PIN_RENEWAL_MS);
+}
+
+/* A renewal that arrived afterwards would create the pin again. */
+static void end_pin(struct pin *pin)
+{
+    uv_close((uv_handle_t *)&pin->timer, NULL);
+    while (pin->call != NULL)
+        uv_run(api_loop(pin->api), UV_RUN_ONCE);
+    uv_run(api_loop(pin->api), UV_RUN_NOWAIT);
+    g_autofree char *path = pin_path(pin, 0);
+    g_auto(api_response) response = {0};
+    api_send(pin->api, &(struct api_request){.method = "PUT", .path = path}, &response);
+}
+
+static bool download_object(const struct object_name *name, struct summed_file *to, void *data,
+                            GError **error)
+{
+    const struct pin *pin = data;
+    g_autofree char *path = api_path("/v1/objects/", object_text_of(name).text, "");
     struct api_request request = {.method = "GET", .path = path};
     struct writing writing = {.blob = to};
     g_auto(api_response) response = {0};
-    api_stream(api, &request, on_bytes, &writing, &response);
+    api_stream(pin->api, &request, on_bytes, &writing, &response);
     if (writing.error != NULL) {
         g_propagate_error(error, writing.error);
         return false;
@@ -262,23 +303,8 @@ static bool download(struct api *api, const char *path, struct summed_file *to, 
     return error_set(error, is_lost ? ERROR_NOT_FOUND : ERROR_FAILED, "%s", response.error);
 }
 
-static bool download_blob(const char *sum, struct summed_file *to, void *data, GError **error)
-{
-    const struct hold *hold = data;
-    g_autofree char *path = api_path("/v1/blobs/", sum, "/content");
-    return download(hold->api, path, to, error);
-}
-
-static bool download_object(const struct object_name *name, struct summed_file *to, void *data,
-                            GError **error)
-{
-    const struct hold *hold = data;
-    g_autofree char *path = api_path("/v1/objects/", object_text_of(name).text, "");
-    return download(hold->api, path, to, error);
-}
-
 /* Verifies the download and adds its files before it replaces an older file, then describes it. */
-static bool check_and_keep(struct writing *writing, struct hold *hold, const char *path)
+static bool check_and_keep(struct writing *writing, struct pin *pin, const char *path)
 {
     g_autoptr(GMappedFile) map = new_file_map(writing->file, &writing->error);
     if (map == NULL) return false;
@@ -286,17 +312,15 @@ static bool check_and_keep(struct writing *writing, struct hold *hold, const cha
     message_autofree Brood__SnapshotDescription *description =
         describe(map, &contents, &writing->error);
     if (description == NULL) return false;
-    g_autoptr(backup_blobs_scope) blobs = backup_blobs_open(path, &contents);
-    struct blob_source source = {.download = download_blob,
-                                 .download_object = download_object,
-                                 .may_continue = renew_hold,
-                                 .skipped = warn_skipped,
-                                 .data = hold};
-    if (!backup_blobs_write(blobs, &source, &writing->error) &&
-        !accept_missing_blob(&writing->error))
-        return false;
+    g_autoptr(backup_objects_scope) blobs = backup_objects_open(path, &contents);
+    struct backup_source source = {
+        .read = download_object, .may_continue = run_renewals, .data = pin};
+    begin_renewals(pin, description->index);
+    bool is_complete = backup_objects_write(blobs, &source, &writing->error);
+    end_pin(pin);
+    if (!is_complete && !accept_missing_blob(&writing->error)) return false;
     if (!new_file_keep(g_steal_pointer(&writing->file), &writing->error)) return false;
-    backup_blobs_trim(blobs);
+    backup_objects_trim(blobs);
     print_description(description);
     return true;
 }
@@ -314,15 +338,14 @@ static int run_snapshot_save(const struct invocation *call)
     struct writing writing = {.file = download_file_open(path, &exit_code)};
     if (writing.file == NULL) return exit_code;
     g_auto(api_response) response = {0};
-    struct api_request request = {.method = "GET", .path = "/v1/cluster/snapshot"};
-    if (options.plain_secrets) request.path = "/v1/cluster/snapshot?plain_secrets";
-    struct hold hold = {.api = call->api, .holder = g_random_int() | 1};
-    bool is_held = hold_objects(&hold, HOLD_MS);
+    struct pin pin = {.api = call->api, .holder = g_random_int() | 1};
+    g_autofree char *target = g_strdup_printf("/v1/cluster/snapshot?holder=%u%s", pin.holder,
+                                              options.plain_secrets ? "&plain_secrets" : "");
+    struct api_request request = {.method = "GET", .path = target};
     api_stream(call->api, &request, on_bytes, &writing, &response);
     if (response.exit_code != EXIT_DONE) exit_code = api_fail(&response);
-    else if (writing.error != NULL || !check_and_keep(&writing, &hold, path))
+    else if (writing.error != NULL || !check_and_keep(&writing, &pin, path))
         exit_code = command_fail(EXIT_FAILED, "cannot save '%s': %s", path, writing.error->message);
-    if (is_held) hold_objects(&hold, 0);
     new_file_drop(writing.file);
     g_clear_error(&writing.error);
     return exit_code;
@@ -384,7 +407,7 @@ static bool restore_authority(const Brood__Authority *authority, GError **error)
 }
 
 /* Writes the log last: without it, the server cannot be started yet. */
-static bool make_server(const struct snapshot_file_contents *contents, struct backup_blobs *blobs,
+static bool make_server(const struct snapshot_file_contents *contents, struct backup_objects *blobs,
                         GError **error)
 {
     struct server_identity_options identity = {.data_dir = options.data_dir,
@@ -397,9 +420,9 @@ static bool make_server(const struct snapshot_file_contents *contents, struct ba
                                         .http = options.http,
                                         .records = contents->records,
                                         .size = contents->size};
-    struct blob_source source = {.folder = backup_blobs_folder(blobs), .skipped = warn_skipped};
+    struct backup_source source = {0};
     if (!identity_file_begin(&identity, error)) return false;
-    if (!backup_blobs_restore(blobs, options.data_dir, &source, error)) {
+    if (!backup_objects_restore(blobs, options.data_dir, &source, error)) {
         if (!accept_missing_blob(error)) return false;
     }
     return raft_node_restore(options.data_dir, &restore, error);
@@ -419,7 +442,7 @@ static bool restore_keys(const Brood__SnapshotDescription *description, GError *
 }
 
 static bool restore_locked(const struct snapshot_file_contents *contents, const struct state *state,
-                           struct backup_blobs *blobs, GError **error)
+                           struct backup_objects *blobs, GError **error)
 {
     if (!raft_directory_check_owner(options.data_dir, error)) return false;
     int lock = raft_directory_lock(options.data_dir, error);
@@ -454,9 +477,9 @@ static bool restore(GMappedFile *file, const char *path, GError **error)
     struct snapshot_file_contents contents;
     message_autofree Brood__SnapshotDescription *description = describe(file, &contents, error);
     if (description == NULL) return false;
-    g_autoptr(backup_blobs_scope) blobs = backup_blobs_open(path, &contents);
+    g_autoptr(backup_objects_scope) blobs = backup_objects_open(path, &contents);
     if (!options.allow_missing_blobs) {
-        if (!backup_blobs_verify(blobs, error)) return accept_missing_blob(error);
+        if (!backup_objects_verify(blobs, error)) return accept_missing_blob(error);
     }
     struct state *state = snapshot_restore(contents.records, contents.size, error);
     bool done = state != NULL && restore_locked(&contents, state, blobs, error);

@@ -23,8 +23,8 @@
  * data or backups. The record of the removal outlasts the identity, so that an interrupted command
  * can be repeated without --force. */
 static const char *const server_entries[] = {
-    "raft", "blobs",       "objects",     "damaged-*", "former-*",   "local-token",
-    "tls",  "rejoin.json", IDENTITY_FILE, "raft.mark", REMOVAL_FILE, NULL};
+    "raft",        "objects",     "damaged-*", "former-*",   "local-token", "tls",
+    "rejoin.json", IDENTITY_FILE, "raft.mark", REMOVAL_FILE, NULL};
 static const char *const agent_entries[] = {
     "api",     "secrets", "cleanups", "children.records", "lease",          "reload.settings",
     "servers", "tls",     "era",      "cluster-id",       COPIES_DIRECTORY, NULL};

@@ -5,7 +5,7 @@
 #include "cli/setup/host_retire.h"
 #include "controlplane/authority.h"
 #include "controlplane/consensus/raft_recovery.h"
-#include "controlplane/server/backup_blobs.h"
+#include "controlplane/server/backup_objects.h"
 #include "controlplane/server/identity_file.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
@@ -24,7 +24,7 @@ struct host_restore {
     struct host *host;
     const struct restore_options *options;
     GMappedFile *file;
-    struct backup_blobs *blobs;
+    struct backup_objects *blobs;
     struct snapshot_file_contents contents;
     struct state *state;
     struct secret_keys *keys;
@@ -48,7 +48,7 @@ static bool read_snapshot(struct host_restore *restore, GError **error)
     if (!snapshot_file_read(bytes, g_mapped_file_get_length(restore->file), &contents, error))
         return false;
     restore->contents = contents;
-    restore->blobs = backup_blobs_open(path, &contents);
+    restore->blobs = backup_objects_open(path, &contents);
     restore->state = snapshot_restore(contents.records, contents.size, error);
     if (restore->state == NULL) return false;
     if (state_authority(restore->state) != NULL) return true;
@@ -61,7 +61,7 @@ static bool check_blobs(const struct host_restore *restore, GError **error)
 {
     g_autoptr(GError) cause = NULL;
     if (restore->options->allow_missing_blobs) return true;
-    if (backup_blobs_verify(restore->blobs, &cause)) return true;
+    if (backup_objects_verify(restore->blobs, &cause)) return true;
     return error_set(error, ERROR_FAILED, "%s; to continue regardless, pass --allow-missing-blobs",
                      cause->message);
 }
@@ -191,7 +191,7 @@ void host_restore_close(struct host_restore *restore)
     state_free(restore->state);
     message_free(restore->contents.description);
     g_clear_pointer(&restore->file, g_mapped_file_unref);
-    backup_blobs_close(restore->blobs);
+    backup_objects_close(restore->blobs);
     g_free(restore);
 }
 
@@ -203,9 +203,11 @@ const char *host_restore_cluster_name(const struct host_restore *restore)
 /* ---------------------------------------------------------------- writing */
 
 /* The copy is written as the server's user, but only the real user may be able to read a backup. */
-static bool read_blob(const char *name, struct summed_file *to, void *blobs, GError **error)
+static bool read_object(const struct object_name *name, struct summed_file *to, void *blobs,
+                        GError **error)
 {
-    g_autofree char *path = g_build_filename(backup_blobs_folder(blobs), name, NULL);
+    g_autofree char *path =
+        g_build_filename(backup_objects_folder(blobs), object_text_of(name).text, NULL);
     uid_t writer = geteuid();
     if (seteuid(getuid()) != 0) return fail_errno(error, "read", path);
     g_autoptr(GMappedFile) blob = g_mapped_file_new(path, FALSE, error);
@@ -216,17 +218,11 @@ static bool read_blob(const char *name, struct summed_file *to, void *blobs, GEr
     return summed_file_append(to, g_mapped_file_get_contents(blob), size, error);
 }
 
-static void warn_skipped(const char *sum, const char *cause)
-{
-    fprintf(stderr, "warning: skipped blob %s, which no spec uses: %s\n", sum, cause);
-}
-
 static bool write_blobs(const struct host_restore *restore, GError **error)
 {
     g_autoptr(GError) cause = NULL;
-    struct blob_source source = {
-        .download = read_blob, .skipped = warn_skipped, .data = restore->blobs};
-    if (backup_blobs_restore(restore->blobs, restore->host->server.data_dir, &source, &cause))
+    struct backup_source source = {.read = read_object, .data = restore->blobs};
+    if (backup_objects_restore(restore->blobs, restore->host->server.data_dir, &source, &cause))
         return true;
     if (!restore->options->allow_missing_blobs)
         return error_set(error, ERROR_FAILED, "%s", cause->message);

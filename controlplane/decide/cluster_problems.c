@@ -94,10 +94,6 @@ void server_problems_find(struct problem_list *list, const struct server_facts *
         problem_raise_server(
             list, PROBLEM_SETTINGS_NOT_APPLIED, facts->id,
             "is configured with a backup policy or API names that the cluster does not have");
-    if (facts->missing_blobs > 0)
-        problem_raise_server(list, PROBLEM_BLOBS_MISSING, facts->id,
-                             "cannot copy %u %s from the other servers; see its log for the cause",
-                             facts->missing_blobs, facts->missing_blobs == 1 ? "blob" : "blobs");
     if (facts->flush_ms >= SLOW_FLUSH_MS)
         problem_raise_server(list, PROBLEM_SLOW_FLUSHES, facts->id,
                              "needs %u ms to flush a write to its disk. An election takes five "

@@ -22,7 +22,7 @@ struct server_facts {
     uint64_t wall_ms;
     bool leaderless, leader_silent, catching_up, insecure;
     bool has_unapplied_settings; /* initial settings, which only a leader can store */
-    unsigned flush_ms, missing_blobs, foreign_backups;
+    unsigned flush_ms, foreign_backups;
     struct certificate_facts certificate;
     const char *failure, *disk, *condition, *credentials, *ignored_lease;
     const char *backup, *pruning, *newest_foreign_backup;

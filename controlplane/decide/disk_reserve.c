@@ -26,6 +26,11 @@ uint64_t disk_reserve_for_files(uint64_t reserve_bytes)
     return 2 * reserve_bytes;
 }
 
+uint64_t disk_reserve_for_backups(uint64_t reserve_bytes)
+{
+    return disk_reserve_for_files(reserve_bytes) + reserve_bytes / 2;
+}
+
 /* The margin is needed because saves stop just before they reach their limit. */
 bool disk_is_full_for_files(bool was, uint64_t reserve_bytes, uint64_t free_bytes)
 {

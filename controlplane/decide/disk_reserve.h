@@ -32,6 +32,8 @@ enum disk_level disk_level_next(enum disk_level level, uint64_t reserve_bytes, u
 /* Saved files must leave this much free. If they could fill the disk down to the reserve, the next
  * entry of the log would make the leader refuse writes. */
 uint64_t disk_reserve_for_files(uint64_t reserve_bytes);
+/* Backups on the same disk must leave this much free, so that they give way before saves do. */
+uint64_t disk_reserve_for_backups(uint64_t reserve_bytes);
 /* Whether there is hardly any room for saved files, with hysteresis if that `was` so before. */
 bool disk_is_full_for_files(bool was, uint64_t reserve_bytes, uint64_t free_bytes);
 

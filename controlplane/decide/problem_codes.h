@@ -106,16 +106,13 @@ ROW(SERVER_STUCK, ERROR, SERVER, "A server makes no progress",
     "check that it is running, and check its log, its disk and the MTU of the network")
 ROW(CATCHING_UP, ERROR, SERVER, "A server is catching up",
     "wait, and do not stop another server; if this persists, check the server's disk")
-ROW(BLOBS_MISSING, ERROR, SERVER, "A server lacks blobs",
-    "free up space on the server's disk, or push the files again; 'brood artifact ls --missing' "
-    "lists "
-    "the missing files")
 ROW(BUCKET_FAILING, ERROR, SERVER, "The bucket for saved files is failing",
     "check the bucket's server and the network; 'brood cluster set --files-store' changes the "
     "credentials")
-ROW(VERSIONS_LOST, ERROR, SERVER, "Versions of saved files are missing or damaged",
-    "put the objects back from a backup, or restore an earlier version of those files")
-ROW(VERSIONS_NOT_COPIED, ERROR, SERVER, "A server cannot copy versions of saved files",
+ROW(VERSIONS_LOST, ERROR, SERVER, "Saved or pushed files are missing or damaged",
+    "put the objects back from a backup, restore an earlier version of those files, or push the "
+    "blob again")
+ROW(VERSIONS_NOT_COPIED, ERROR, SERVER, "A server cannot copy saved or pushed files",
     "free up space on its disk, and check the other servers and the buckets; a change of the store "
     "does not finish until then")
 ROW(BACKUP_FAILED, ERROR, SERVER, "A backup has failed",

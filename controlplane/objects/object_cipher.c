@@ -184,7 +184,9 @@ static bool read_header(struct object_reader *reader, const char *key,
         return false;
     reader->start = PREAMBLE_BYTES + size + TAG_BYTES;
     reader->header = message_unpack(&brood__object_header__descriptor, NULL, size, reader->plain);
-    if (reader->header != NULL && reader->header->copy->version != NULL) return true;
+    const Brood__FilesCopy *copy = reader->header != NULL ? reader->header->copy : NULL;
+    if (copy != NULL && copy->version != NULL) return true;
+    if (reader->header != NULL && object_name_is_blob(name)) return true;
     return error_set(error, ERROR_DAMAGED, "its header is invalid");
 }
 

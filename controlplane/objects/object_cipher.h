@@ -43,7 +43,7 @@ struct object_reader *object_reader_open(int file, const char *key, const struct
                                          GError **error);
 /* Accepts NULL. */
 void object_reader_close(struct object_reader *reader);
-/* Borrowed. Its copy has a version. */
+/* Borrowed. Unless the object is a blob, it has a copy with a version. */
 const Brood__ObjectHeader *object_reader_header(const struct object_reader *reader);
 /* Bytes of content. This is not authenticated until the end has been read. */
 uint64_t object_reader_size(const struct object_reader *reader);

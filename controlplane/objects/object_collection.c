@@ -19,6 +19,7 @@ struct doomed {
 
 struct place {
     GQueue doomed; /* by due time */
+    GQueue pinned; /* struct doomed that were due, and wait for the end of a pin */
     bool is_in_pass;
     char *cursor;
 };
@@ -60,6 +61,7 @@ struct object_collection *object_collection_new(struct object_store *store)
 static void place_clear(struct place *place)
 {
     g_queue_clear_full(&place->doomed, g_free);
+    g_queue_clear_full(&place->pinned, g_free);
     g_clear_pointer(&place->cursor, g_free);
     place->is_in_pass = false;
 }
@@ -90,7 +92,9 @@ static enum object_fate fate_of(const struct object_collection *collection,
     struct shared_state *shared = collection->store->plane->state;
     enum object_fate fate = object_fate_of(shared_state_read(shared), name, place, is_dead);
     shared_state_done(shared);
-    return fate;
+    if (fate != FATE_DELETE) return fate;
+    return object_pins_cover(collection->store->pins, name->id, clock_boot_ms()) ? FATE_PINNED
+                                                                                 : FATE_DELETE;
 }
 
 /* ------------------------------------------------------------------ finding */
@@ -120,7 +124,7 @@ static void continue_pass(struct object_collection *collection, enum object_plac
     place->is_in_pass = place->cursor != NULL;
     EACH_ELEMENT (const struct object_name, name, names) {
         enum object_fate fate = fate_of(collection, name, which, false);
-        if (fate == FATE_DELETE) doom(collection, which, name);
+        if (fate == FATE_DELETE || fate == FATE_PINNED) doom(collection, which, name);
         collection->has_undecided |= fate == FATE_UNDECIDED;
     }
 }
@@ -160,12 +164,13 @@ static void follow_orphans(struct object_collection *collection)
 
 /* ------------------------------------------------------------------ deleting */
 
-static bool is_held(struct object_store *store)
+/* They were due already, so they go to the front. Those that are still pinned return. */
+static void reconsider_pinned(struct object_collection *collection)
 {
-    LOCK_SCOPE(&store->mutex);
-    EACH_IN (const struct store_hold, hold, store->holds, STORE_HOLDS_MAX)
-        if (clock_boot_ms() < hold->until_ms) return true;
-    return false;
+    if (!object_pins_have_shrunk(collection->store->pins, clock_boot_ms())) return;
+    EACH_IN (struct place, place, collection->places, OBJECT_PLACES)
+        while (place->pinned.length > 0)
+            g_queue_push_head(&place->doomed, g_queue_pop_tail(&place->pinned));
 }
 
 static void delete_from_bucket(const struct object_name *name, void *data)
@@ -181,13 +186,16 @@ static void delete_from_bucket(const struct object_name *name, void *data)
 static GArray *take_due(struct object_collection *collection, enum object_place place)
 {
     GQueue *queue = &collection->places[place].doomed;
+    GQueue *pinned = &collection->places[place].pinned;
     GArray *names = object_batch_new();
     uint64_t now_ms = clock_boot_ms();
     while (names->len < OBJECT_BATCH_NAMES && queue->length > 0) {
         if (((const struct doomed *)g_queue_peek_head(queue))->due_ms > now_ms) break;
         g_autofree struct doomed *doomed = g_queue_pop_head(queue);
-        if (fate_of(collection, &doomed->name, place, true) == FATE_DELETE)
-            g_array_append_val(names, doomed->name);
+        enum object_fate fate = fate_of(collection, &doomed->name, place, true);
+        if (fate == FATE_DELETE) g_array_append_val(names, doomed->name);
+        if (fate == FATE_PINNED && pinned->length < DOOMED_MAX)
+            g_queue_push_tail(pinned, g_steal_pointer(&doomed));
     }
     return names;
 }
@@ -197,7 +205,7 @@ static void delete_due(struct object_collection *collection, enum object_place p
     struct object_store *store = collection->store;
     uint64_t end_ms = clock_boot_ms() + STEP_MS;
     collection->has_failed = false;
-    while (!collection->has_failed && clock_boot_ms() < end_ms && !is_held(store)) {
+    while (!collection->has_failed && clock_boot_ms() < end_ms) {
         g_autoptr(GArray) names = take_due(collection, place);
         if (names->len == 0) return;
         if (place == PLACE_BUCKET) {
@@ -227,6 +235,7 @@ void object_collection_step(struct object_collection *collection, const struct s
     }
     if (collection->should_advance) advance_since_index(collection);
     collection->should_advance = false;
+    reconsider_pinned(collection);
     for (enum object_place place = 0; place < OBJECT_PLACES; place++) {
         continue_pass(collection, place);
         delete_due(collection, place);

@@ -12,6 +12,7 @@ enum object_place { PLACE_DISK, PLACE_BUCKET, OBJECT_PLACES };
 enum object_fate {
     FATE_KEEP,
     FATE_UNDECIDED, /* no version refers to it, but its commit may still be applied */
+    FATE_PINNED,    /* only a backup in progress needs it; object_fate_of does not know that */
     FATE_DELETE,
 };
 /* What becomes of a copy in that place. `is_dead`: this or an earlier state has shown that the

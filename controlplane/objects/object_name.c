@@ -1,6 +1,8 @@
 #include "controlplane/objects/object_name.h"
 #include "lib/model/file_name.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/spec/artifact.h"
+#include "raft_fsm/store/blobs.h"
 #include <glib.h>
 #include <inttypes.h>
 
@@ -13,6 +15,11 @@ struct object_name object_name_of(const char *child, uint64_t files_id, uint64_t
     struct object_name name = {.files_id = files_id, .id = id};
     g_strlcpy(name.child, child, sizeof name.child);
     return name;
+}
+
+bool object_name_is_blob(const struct object_name *name)
+{
+    return name->files_id == BLOB_FILES_ID && sha256_is_valid(name->child);
 }
 
 struct object_text object_text_of(const struct object_name *name)
@@ -39,7 +46,8 @@ bool object_name_parse(const char *text, struct object_name *name)
     uint64_t files_id = 0, id = 0;
     if (!cut_number(file, &id)) return false;
     if (!cut_number(file, &files_id)) return false;
-    g_autofree char *child = child_name_of_file(file);
+    bool is_blob = files_id == BLOB_FILES_ID && sha256_is_valid(file);
+    g_autofree char *child = is_blob ? g_strdup(file) : child_name_of_file(file);
     if (child == NULL) return false;
     *name = object_name_of(child, files_id, id);
     return strcmp(object_text_of(name).text, text) == 0;

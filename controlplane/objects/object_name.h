@@ -19,10 +19,12 @@ struct object_text {
 };
 
 struct object_name object_name_of(const char *child, uint64_t files_id, uint64_t id);
+/* Whether the object is the content of a blob. Its `child` is then the blob's checksum. */
+bool object_name_is_blob(const struct object_name *name);
 /* "FILE_NAME.FILES_ID.ID", with the child's file name (lib/model/file_name.h) and the ids in
  * hexadecimal. It needs no escaping in a path or URL, and one child's objects sort by age. */
 struct object_text object_text_of(const struct object_name *name);
-/* Accepts only what object_text_of returns for a valid child name. */
+/* Accepts only what object_text_of returns for a valid child name or a blob. */
 bool object_name_parse(const char *text, struct object_name *name);
 
 #endif

@@ -218,11 +218,28 @@ struct object *object_store_read(struct object_store *store, const struct object
     if (view == NULL) return NULL;
     g_autoptr(GError) failure = NULL;
     struct object *object = store_fetch(store, view, name, &failure);
-    if (object != NULL && view->bucket == NULL && object->file->temporary_path != NULL)
+    /* Many nodes may want a blob at once, so one from a bucket stays until the next pass. */
+    bool keeps = view->bucket == NULL || object_name_is_blob(name);
+    if (object != NULL && keeps && object->file->temporary_path != NULL)
         object_disk_keep(store->disk, object->file, name, NULL); /* a later pass tries again */
     if (is_loss(failure)) store_record_attempt(store, view, name, failure);
     if (object == NULL) g_propagate_error(error, g_steal_pointer(&failure));
     return object;
+}
+
+struct object *object_store_stream(struct object_store *store, const struct object_name *name,
+                                   GError **error)
+{
+    g_autoptr(store_view_scope) view = store_view_new(store, error);
+    if (view == NULL) return NULL;
+    struct search search = {store, view, name, .wants_content = false};
+    struct object *object = try_disk(&search);
+    search_clear(&search);
+    uint8_t byte; /* the end authenticates the size */
+    if (object != NULL && object_reader_read(object->reader, &byte, 1, UINT64_MAX, NULL) == 0)
+        return object;
+    object_close(object);
+    return object_store_read(store, name, error);
 }
 
 struct object *store_find(struct object_store *store, const struct store_view *view,

@@ -59,6 +59,7 @@ static bool send_if_full(struct review *review, const ProtobufCMessage *item, GE
 /* An upload that began before the backup may have been committed after it. */
 static bool is_candidate(const struct state *state, const struct object_name *name)
 {
+    if (object_name_is_blob(name)) return false;
     if (name->id >> OBJECT_INDEX_SHIFT >= state_era(state).index) return false;
     struct files_owner owner;
     if (!state_find_files(state, name->child, name->files_id, &owner))

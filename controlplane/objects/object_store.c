@@ -178,6 +178,11 @@ struct object_disk *object_store_disk(struct object_store *store)
     return store->disk;
 }
 
+struct object_pins *object_store_pins(struct object_store *store)
+{
+    return store->pins;
+}
+
 struct object_file *object_store_create_file(struct object_store *store, GError **error)
 {
     struct server_status status;
@@ -201,17 +206,6 @@ bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *s
 }
 
 /* ------------------------------------------------------------------ condition */
-
-bool object_store_hold(struct object_store *store, uint64_t holder, uint64_t duration_ms)
-{
-    uint64_t now_ms = clock_boot_ms();
-    struct store_hold *slot = NULL;
-    LOCK_SCOPE(&store->mutex);
-    EACH_IN (struct store_hold, hold, store->holds, STORE_HOLDS_MAX)
-        if (hold->until_ms > now_ms ? hold->holder == holder : slot == NULL) slot = hold;
-    if (slot != NULL) *slot = (struct store_hold){holder, now_ms + duration_ms};
-    return slot != NULL || duration_ms == 0;
-}
 
 bool object_store_is_complete(struct object_store *store, uint64_t index)
 {
@@ -244,6 +238,7 @@ struct object_store *object_store_open(const struct object_store_options *option
     store->plane = plane;
     store->disk = object_disk_open(folder);
     store->http = object_http_new(options->tls);
+    store->pins = object_pins_new();
     store->troubles = object_troubles_new();
     store->replaced = g_hash_table_new(g_str_hash, g_str_equal);
     g_cond_init(&store->turn_ended);
@@ -268,6 +263,7 @@ void object_store_free(struct object_store *store)
     job_pool_close(store->pushes);
     g_hash_table_unref(store->replaced);
     g_cond_clear(&store->turn_ended);
+    object_pins_free(store->pins);
     object_troubles_free(store->troubles);
     object_http_free(store->http);
     object_disk_close(store->disk);

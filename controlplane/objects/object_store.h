@@ -1,6 +1,7 @@
-/* object_store.h — stores the objects of saved files (docs/design/files.md#objects) on a majority
- * of the servers' disks or in a bucket, and reads them from wherever they are. Thread-safe.
- * Functions block unless they say otherwise, and must not be called with the state's lock.
+/* object_store.h — stores the objects of saved files and blobs (docs/design/files.md#objects) on a
+ * majority of the servers' disks or in a bucket, and reads them from wherever they are.
+ * Thread-safe. Functions block unless they say otherwise, and must not be called with the state's
+ * lock.
  *
  * Errors are for users. With ERROR_AGAIN, and with most others, a later attempt may succeed.
  * ERROR_NOT_FOUND and ERROR_DAMAGED mean that every place has been asked, and none has a good copy.
@@ -18,6 +19,7 @@ struct object_store_options {
     const char *data_dir;
     uint64_t server_id;
     uint64_t pass_ms;                      /* between two passes over all objects */
+    uint64_t blob_grace_ms;                /* see blob_expiry.h */
     struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP */
     const struct secret_keys *secret_keys; /* borrowed; may be NULL */
 };
@@ -43,6 +45,9 @@ struct object_upload;
  * and copy epoch. */
 struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
                                          GError **error);
+/* The same for the content of the blob with this checksum. It needs no turn, and does not block. */
+struct object_upload *object_upload_open_blob(struct object_store *store, const char *sum,
+                                              GError **error);
 uint64_t object_upload_id(const struct object_upload *upload);
 /* Adds plaintext. After an error here or below, the upload can only be closed. */
 bool object_upload_write(struct object_upload *upload, const void *bytes, size_t size,
@@ -70,6 +75,10 @@ struct object {
  * copy if necessary. If there is none, that becomes a problem. NULL with an error. */
 struct object *object_store_read(struct object_store *store, const struct object_name *name,
                                  GError **error);
+/* The same, but of this server's own copy only the header and the size are verified, so that a
+ * large one can be sent at once. If reading it fails later, call object_store_read. */
+struct object *object_store_stream(struct object_store *store, const struct object_name *name,
+                                   GError **error);
 /* Accepts NULL. */
 void object_close(struct object *object);
 
@@ -80,11 +89,8 @@ struct object_file *object_store_create_file(struct object_store *store, GError 
 
 /* ---- Upkeep */
 
-/* For the next `duration_ms`, this server deletes nothing from its disk or, as the leader, from the
- * bucket. A backup calls it on the leader before it takes its snapshot, and again while it copies.
- * A call replaces the earlier ones with the same `holder`, so 0 ms releases the hold. Returns false
- * if there are too many holders. Does not block. */
-bool object_store_hold(struct object_store *store, uint64_t holder, uint64_t duration_ms);
+/* The objects that this server keeps for backups (object_pins.h). Does not block. */
+struct object_pins *object_store_pins(struct object_store *store);
 /* Tests a bucket before it is selected. */
 bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *bucket,
                               GError **error);

@@ -3,13 +3,13 @@
 #define BROOD_OBJECTS_OBJECT_STORE_INTERNAL_H
 
 #include "controlplane/objects/bucket.h"
+#include "controlplane/objects/object_pins.h"
 #include "controlplane/objects/object_store.h"
 #include "controlplane/objects/object_troubles.h"
 #include "raft_fsm/store/object_settings.h"
 #include <stdatomic.h>
 
 #define OBJECT_PATH "/v1/objects"
-#define STORE_HOLDS_MAX 16
 #define STORE_SERVERS_MAX (2 * LIMIT_SERVERS) /* including servers that are being replaced */
 
 struct object_store {
@@ -17,6 +17,7 @@ struct object_store {
     struct controlplane *plane;
     struct object_disk *disk;
     struct object_http *http;
+    struct object_pins *pins;
     struct object_troubles *troubles;
     struct object_upkeep *upkeep;
     struct job_pool *pushes;
@@ -29,9 +30,6 @@ struct object_store {
     _Atomic uint64_t complete_index; /* see object_store_is_complete; 0: none */
 
     GMutex mutex; /* protects the members below; never held across I/O */
-    struct store_hold {
-        uint64_t holder, until_ms;
-    } holds[STORE_HOLDS_MAX];
     uint64_t last_id;
     GQueue uploads;       /* the open struct object_upload, by id */
     GHashTable *replaced; /* the names of the children whose files are being replaced; borrowed */

@@ -124,13 +124,14 @@ static void raise_problem(struct object_troubles *troubles, struct problem_list 
     if (found->len == 0) return;
     const struct trouble *first = found->pdata[0];
     g_autofree char *more = g_strdup_printf(" (and %u more)", found->len - 1);
-    Brood__ClusterProblem *problem = problem_raise_server(
-        list, of_lost ? PROBLEM_VERSIONS_LOST : PROBLEM_VERSIONS_NOT_COPIED, server_id,
-        "cannot %s a version of %s%s: %s", of_lost ? "read" : "copy", first->name.child,
-        found->len > 1 ? more : "", first->error);
+    Brood__ClusterProblem *problem =
+        problem_raise_server(list, of_lost ? PROBLEM_VERSIONS_LOST : PROBLEM_VERSIONS_NOT_COPIED,
+                             server_id, "cannot %s %s %s%s: %s", of_lost ? "read" : "copy",
+                             object_name_is_blob(&first->name) ? "blob" : "a version of",
+                             first->name.child, found->len > 1 ? more : "", first->error);
     const char *previous = NULL;
     EACH_POINTER (const struct trouble, trouble, found) {
-        if (g_strcmp0(previous, trouble->name.child) != 0)
+        if (g_strcmp0(previous, trouble->name.child) != 0 && !object_name_is_blob(&trouble->name))
             problem_add_child(problem, trouble->name.child);
         previous = trouble->name.child;
     }

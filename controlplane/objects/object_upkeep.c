@@ -1,11 +1,13 @@
 #include "controlplane/objects/object_upkeep.h"
 #include "controlplane/object_secrets.h"
+#include "controlplane/objects/blob_expiry.h"
 #include "controlplane/objects/object_batch.h"
 #include "controlplane/objects/object_collection.h"
 #include "controlplane/objects/object_migration.h"
 #include "controlplane/objects/object_references.h"
 #include "controlplane/objects/object_repair.h"
 #include "controlplane/objects/object_review.h"
+#include "controlplane/objects/old_versions.h"
 #include "lib/base/clock.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
@@ -23,6 +25,8 @@ struct object_upkeep {
     struct object_repair *repair;
     struct object_collection *collection;
     struct object_migration migration;
+    struct blob_expiry blob_expiry;
+    struct old_versions old_versions;
     uint64_t index;     /* of the state whose changes have been followed */
     uint64_t pass_ms;   /* when the last pass began */
     uint64_t tested_ms; /* when the bucket was last tested */
@@ -93,6 +97,9 @@ static void run_round(struct object_upkeep *upkeep, const struct store_view *vie
         object_repair_begin_pass(upkeep->repair);
         object_collection_begin_pass(upkeep->collection);
     }
+    /* A loss ends with its object, as when a blob is pushed again. */
+    EACH_ELEMENT (const struct object_name, name, released)
+        object_troubles_record(store->troubles, name, NULL, clock_boot_ms());
     watch_bucket(upkeep, view);
     publish_bucket_error(upkeep);
     bool is_complete = object_repair_step(upkeep->repair, view, is_whole ? added : NULL);
@@ -101,6 +108,8 @@ static void run_round(struct object_upkeep *upkeep, const struct store_view *vie
     store->complete_index = is_disk_complete ? view->index : 0;
     object_migration_step(&upkeep->migration, store, view, is_complete);
     object_collection_step(upkeep->collection, view, released);
+    blob_expiry_step(&upkeep->blob_expiry, store, view);
+    old_versions_step(&upkeep->old_versions, store, view);
 }
 
 /* Until then, repair would take the versions that a backup does not contain for lost. */
@@ -146,6 +155,8 @@ void object_upkeep_close(struct object_upkeep *upkeep)
     object_repair_free(upkeep->repair);
     object_collection_free(upkeep->collection);
     object_migration_clear(&upkeep->migration);
+    blob_expiry_clear(&upkeep->blob_expiry);
+    old_versions_clear(&upkeep->old_versions);
     g_free(upkeep->test_error);
     g_free(upkeep);
 }

@@ -6,6 +6,7 @@
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 #include <inttypes.h>
@@ -218,6 +219,7 @@ static bool check_not_replaced(const struct object_upload *upload, GError **erro
 /* With the store's mutex. */
 static bool supersede_saves(const struct object_upload *upload, GError **error)
 {
+    if (object_name_is_blob(&upload->name)) return true;
     EACH_LINKED (struct object_upload, other, upload->store->uploads.head) {
         if (!g_str_equal(other->name.child, upload->name.child)) continue;
         if (other->phase == UPLOAD_STORING)
@@ -338,6 +340,22 @@ struct object_upload *object_upload_open(struct object_store *store, const Brood
     if (is_open) is_open = take_view_and_id(upload, error);
     if (is_open) is_open = begin_sealing(upload, copy, error);
     if (is_open) return upload;
+    object_upload_close(upload);
+    return NULL;
+}
+
+struct object_upload *object_upload_open_blob(struct object_store *store, const char *sum,
+                                              GError **error)
+{
+    const Brood__ObjectHeader header = BROOD__OBJECT_HEADER__INIT;
+    struct object_upload *upload = g_new0(struct object_upload, 1);
+    upload->store = store;
+    upload->name = object_name_of(sum, BLOB_FILES_ID, 0);
+    upload->sealed = g_byte_array_new();
+    if (take_view_and_id(upload, error))
+        upload->sealer =
+            object_sealer_new(upload->view->key, &upload->name, &header, upload->sealed, error);
+    if (upload->sealer != NULL) return upload;
     object_upload_close(upload);
     return NULL;
 }

@@ -2,6 +2,9 @@
  * oldest backup of the same owner, which is a cluster in one era, is deleted once a new one is
  * complete, or lacks only objects that the cluster has lost.
  *
+ * If the directory is on the disk of the data directory, every server also deletes old backups when
+ * saves need the room, and then measures what takes the space.
+ *
  * Only the leader is certain to have every acknowledged write. The servers may share one directory;
  * with separate directories, each holds the backups from when its server was the leader. Loop
  * thread only. File I/O runs in a detached thread, so a hung disk blocks nothing else. */
@@ -12,7 +15,7 @@
 #include <uv.h>
 
 struct backup_options {
-    const char *data_dir;         /* the server's, which has the blobs */
+    const char *data_dir;         /* the server's, which may be on the same disk */
     int64_t disk_reserve;         /* space to leave free; see disk_reserve_bytes */
     const char *version;          /* of brood; a static string */
     struct object_store *objects; /* borrowed until backups_close; NULL: there is none */
@@ -39,5 +42,8 @@ bool backups_survey(const char *folder, const char *owner, struct backup_survey 
  * complete backup is kept in addition, if it is not that of `at_ms`. */
 bool backups_prune(const char *folder, const char *owner, uint64_t at_ms, unsigned keep,
                    GError **error);
+/* Deletes the owner's oldest backup, and sets `*at_ms` to its time. Returns false if there is none
+ * besides the newest and the newest complete one, or if it cannot be deleted. */
+bool backups_delete_oldest(const char *folder, const char *owner, uint64_t *at_ms);
 
 #endif

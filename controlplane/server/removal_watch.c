@@ -51,6 +51,11 @@ static void send_report(struct removal_watch *watch, const char *leader)
         report.http = watch->identity->self->http;
     }
     report.key_file_error = (char *)key_file_error(watch->key_file);
+    struct server_status status;
+    server_status_get(watch->plane->status, &status);
+    if (server_status_lacks_space(&status)) MESSAGE_SET(&report, lacks_space, true);
+    if (status.backups.deleted_at_ms != 0)
+        MESSAGE_SET(&report, deleted_backup_at, status.backups.deleted_at_ms);
     report.secrets_keys = watch->secrets_keys;
     report.n_secrets_keys = g_strv_length(watch->secrets_keys);
     if (watch->own_hash[0] != '\0') report.admin_sha256 = watch->own_hash;
@@ -147,8 +152,12 @@ static void replace_token(struct removal_watch *watch)
     watch->report_pause = REPORT_PAUSE_TICKS;
 }
 
-static bool is_reported(const struct removal_watch *watch, const Brood__ServerRecord *self)
+static bool is_reported(const struct removal_watch *watch, const Brood__ServerRecord *self,
+                        const struct server_status *status)
 {
+    uint64_t deleted_at_ms = status->backups.deleted_at_ms;
+    if (deleted_at_ms != 0 && deleted_at_ms != self->deleted_backup_at) return false;
+    if (self->lacks_space != server_status_lacks_space(status)) return false;
     if (has_new_token(watch, self)) return false;
     if (has_moved(watch, self->raft, self->http)) return false;
     return self->format == STATE_FORMAT && g_strcmp0(self->version, watch->version) == 0 &&
@@ -215,11 +224,13 @@ static void on_tick(void *data)
 {
     struct removal_watch *watch = data;
     follow_keys(watch);
+    struct server_status status;
+    server_status_get(watch->plane->status, &status);
     const struct state *state = shared_state_read(watch->plane->state);
     const Brood__ServerRecord *self = state_find_server(state, watch->id);
     bool first_token = watch->tokens->admin_hash[0] != '\0' && !state_tokens_bootstrapped(state);
     bool member = self != NULL && !self->leaving;
-    bool needs_report = self != NULL && !is_reported(watch, self);
+    bool needs_report = self != NULL && !is_reported(watch, self, &status);
     if (state_server_may_take_name(state, watch->id, watch->name)) needs_report = true;
     bool token_revoked = is_token_revoked(watch, state);
     /* Without a leader nothing is known to be committed, and the state may be empty. */
@@ -233,8 +244,6 @@ static void on_tick(void *data)
                               PEER_ADDRESS_RECORDED, server->raft);
     }
     shared_state_done(watch->plane->state);
-    struct server_status status;
-    server_status_get(watch->plane->status, &status);
     /* After a start, the state is that of the last snapshot until there is a leader. The stored
      * addresses are newer, and may be needed to elect one. */
     bool is_news = status.leader_id != 0 || watch->identity->self->n_known == 0;

@@ -3,8 +3,8 @@
 #include "controlplane/objects/object_store.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
-#include "http/handling/blob_transfer.h"
 #include "http/handling/request_write.h"
+#include "http/handling/transfer.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/sealed_secrets.h"
@@ -132,7 +132,7 @@ void files_store_select(struct request *request, const Brood__FilesStore *wanted
 {
     struct fault fault;
     struct selection_attempt *attempt =
-        transfer_begin(request, OBJECT_RECEIVE, NULL, sizeof *attempt, &fault);
+        transfer_begin(request, OBJECT_RECEIVE, sizeof *attempt, &fault);
     bool is_valid = attempt != NULL;
     if (is_valid) {
         attempt->transfer.clear = attempt_clear;

@@ -79,14 +79,13 @@ route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_t
 route_handler cluster_get_era, cluster_put_era;
 /* secrets.c */
 route_handler secrets_reseal, secrets_rotate_key, secrets_receive_key, application_secrets_patch;
-/* blobs.c, and http/api/blobs/ */
-route_handler blobs_list, blobs_get, blobs_put, blobs_delete, blobs_content, blobs_copy,
-    agents_blob;
+/* blobs.c, and objects/blob_push.c */
+route_handler blobs_list, blobs_get, blobs_put, blobs_delete, blobs_content, agents_blob;
 bool blobs_receive(struct request *request, struct fault *fault);
 /* Responds with the record of the blob in the path. */
 void blobs_respond(struct request *request, unsigned status);
 /* http/api/objects/ */
-route_handler objects_check, objects_get, objects_hold, agents_object, agents_save;
+route_handler objects_check, objects_get, objects_pin, agents_object, agents_save;
 bool objects_receive(struct request *request, struct fault *fault);
 bool agents_receive_save(struct request *request, struct fault *fault);
 /* problems.c */

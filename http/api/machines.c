@@ -69,5 +69,5 @@ void machines_remove(struct request *request)
     const Brood__ServerRecord *server = state_machine_server(state, request->arguments[0]);
     request->server_id = server != NULL ? server->id : 0;
     request_read_unlock(request);
-    blobs_check_server_removal(request, request->server_id, propose_removal);
+    server_removal_check(request, request->server_id, propose_removal);
 }

@@ -1,6 +1,5 @@
 #include "http/api/problems.h"
 
-#include "controlplane/blobs/blob_upkeep.h"
 #include "controlplane/decide/cluster_problems.h"
 #include "controlplane/decide/convergence.h"
 #include "controlplane/decide/key_steps.h"
@@ -24,6 +23,15 @@
 #include "lib/model/server_settings.h"
 #include "raft_fsm/store/machines.h"
 
+/* Appends what takes the space to the text of a fault, if the disk is full. For g_free. */
+static char *add_disk_use(const char *text, const struct server_status *status)
+{
+    const char *use = status->backups.disk_use;
+    if (text[0] == '\0' || use[0] == '\0' || !disk_state_is_full(&status->disk))
+        return g_strdup(text);
+    return g_strconcat(text, "; ", use, NULL);
+}
+
 void problems_add_own(struct problem_list *list, struct http_thread *thread,
                       const struct state *state)
 {
@@ -37,6 +45,8 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
     char disk[200] = "";
     if (status->disk.level != DISK_ENOUGH)
         server_status_describe_disk(&status->disk, disk, sizeof disk);
+    g_autofree char *low_disk = add_disk_use(disk, status);
+    g_autofree char *condition = add_disk_use(machine_describe(status->disk.condition), status);
     g_autoptr(tls_credentials) own = tls_watch_current(thread->server->options.tls);
     const struct tls_identity shown = own != NULL ? own->identity : (struct tls_identity){0};
     /* A managed certificate has no date of issue. It is due for replacement together with its CA.
@@ -51,12 +61,11 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
         .catching_up = status->catching_up,
         .insecure = thread->server->options.insecure,
         .flush_ms = status->flush_ms,
-        .missing_blobs = blob_upkeep_missing(thread->server->blob_upkeep),
         .foreign_backups = status->backups.found.foreign,
         .certificate = {.validity = {issued_s, shown.expires_s}, .is_managed = is_managed},
         .failure = status->failed ? status->failure : NULL,
-        .disk = disk,
-        .condition = machine_describe(status->disk.condition),
+        .disk = low_disk,
+        .condition = condition,
         .credentials = status->credentials_error,
         .ignored_lease = ignored_lease,
         .has_unapplied_settings = server_status_is_current(status) && !status->leads &&

@@ -1,5 +1,5 @@
 #include "http/api/server_removal.h"
-#include "http/api/blob_probe.h"
+#include "http/api/objects/object_probe.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
@@ -9,7 +9,7 @@
 
 struct holder {
     uint64_t id;
-    struct blob_probe probe;
+    struct object_probe probe;
 };
 
 struct removal {
@@ -24,21 +24,7 @@ static void clear_probes(struct request *request)
 {
     struct removal *removal = request->data;
     for (size_t i = 0; i < removal->count; i++)
-        blob_probe_clear(&removal->holders[i].probe);
-}
-
-static gboolean is_not_among(void *sum, void *value, void *sums)
-{
-    (void)value;
-    return sums == NULL || !g_hash_table_contains(sums, sum);
-}
-
-/* If `other` has not responded, it may have every blob. */
-static bool has_all_of(const struct holder *holder, const struct holder *other)
-{
-    return holder->probe.missing != NULL && !holder->probe.lacks_more &&
-           !holder->probe.lacks_objects &&
-           g_hash_table_find(holder->probe.missing, is_not_among, other->probe.missing) == NULL;
+        object_probe_cancel(&removal->holders[i].probe);
 }
 
 /* One of the servers that the removal has to wait for, or NULL. */
@@ -48,19 +34,19 @@ static const struct holder *find_obstacle(const struct removal *removal)
     size_t complete = 0;
     EACH_IN (const struct holder, holder, removal->holders, removal->count) {
         if (holder == removal->leaving) continue;
-        if (has_all_of(holder, removal->leaving)) complete += 1;
+        if (holder->probe.result == PROBE_COMPLETE) complete += 1;
         else behind = holder;
     }
     return complete > (removal->count - 1) / 2 ? NULL : behind;
 }
 
-/* The server cannot hand anything over, but its disk may have the only copy of a version. */
+/* The server cannot hand anything over, but its disk may have the only copy of an object. */
 static void decide_without_server(struct request *request)
 {
     const struct removal *removal = request->data;
     bool is_dispensable = removal->abandons_data;
     EACH_IN (const struct holder, holder, removal->holders, removal->count)
-        is_dispensable |= holder != removal->leaving && !holder->probe.lacks_objects;
+        is_dispensable |= holder != removal->leaving && holder->probe.result == PROBE_COMPLETE;
     if (is_dispensable) {
         removal->proceed(request);
         return;
@@ -68,7 +54,7 @@ static void decide_without_server(struct request *request)
     struct fault fault;
     fault_set(&fault, FAULT_CONFLICT, "/abandon_data",
               "cannot remove server %" G_GUINT64_FORMAT
-              ", which is down and may have the only copy of some saved files",
+              ", which is down and may have the only copy of some saved or pushed files",
               removal->leaving->id);
     fault_advise(&fault, ADVICE_ABANDON_DATA, NULL, NULL);
     fault.retryable = true;
@@ -78,11 +64,11 @@ static void decide_without_server(struct request *request)
 static void decide(struct request *request)
 {
     const struct removal *removal = request->data;
-    bool is_silent = removal->leaving->probe.missing == NULL;
+    bool is_silent = removal->leaving->probe.result == PROBE_SILENT;
     bool is_down =
         is_silent && !server_status_reaches(request->thread->plane->status, removal->leaving->id);
     const struct holder *behind = find_obstacle(removal);
-    bool is_copying = behind != NULL && behind->probe.missing != NULL;
+    bool is_copying = behind != NULL && behind->probe.result == PROBE_COPYING;
     struct fault fault;
     request_stop_waiting(request);
     if (is_down) {
@@ -109,14 +95,14 @@ static void on_response(struct request *request)
     if (++removal->responses == removal->count) decide(request);
 }
 
-static const struct holder *request_missing(struct request *request, const struct state *state,
-                                            const Brood__ServerRecord *server)
+static const struct holder *ask_server(struct request *request, const struct state *state,
+                                       const Brood__ServerRecord *server)
 {
     struct removal *removal = request->data;
     g_assert(removal->count < G_N_ELEMENTS(removal->holders));
     struct holder *holder = &removal->holders[removal->count++];
     *holder = (struct holder){.id = server->id, .probe.done = on_response};
-    blob_probe_send(&holder->probe, request, state, server);
+    object_probe_send(&holder->probe, request, state, server);
     return holder;
 }
 
@@ -125,12 +111,12 @@ static bool is_member(const Brood__ServerRecord *server)
     return server != NULL && !server->awaited && !server->leaving;
 }
 
-void blobs_check_server_removal(struct request *request, uint64_t id, request_step *proceed)
+void server_removal_check(struct request *request, uint64_t id, request_step *proceed)
 {
     bool abandons_data = false;
     if (!request_flag(request, "abandon_data", &abandons_data)) return;
     const struct state *state = request_read_lock(request);
-    if (!blob_probe_is_needed(state) || !is_member(state_find_server(state, id))) {
+    if (!object_probe_is_needed(state) || !is_member(state_find_server(state, id))) {
         request_read_unlock(request);
         proceed(request);
         return;
@@ -141,9 +127,9 @@ void blobs_check_server_removal(struct request *request, uint64_t id, request_st
     request_set_data(request, removal, g_free);
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        if (server->id == id) removal->leaving = request_missing(request, state, server);
+        if (server->id == id) removal->leaving = ask_server(request, state, server);
         else if (is_member(server))
-            request_missing(request, state, server); /* sent after the lock is released */
+            ask_server(request, state, server); /* sent after the lock is released */
     }
     request_read_unlock(request);
     request->wait.cancel = clear_probes;

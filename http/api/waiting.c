@@ -1,9 +1,8 @@
 #include "http/api/waiting.h"
 
-#include "controlplane/blobs/blob_store.h"
 #include "controlplane/decide/verdict/verdict.h"
-#include "http/api/blob_probe.h"
 #include "http/api/handlers.h"
+#include "http/api/objects/object_probe.h"
 #include "http/api/rollout_view.h"
 #include "http/api/servers.h"
 #include "http/auth/auth.h"
@@ -33,8 +32,8 @@
 struct wait {
     struct expectation expected;
     struct observation seen;
-    struct blob_probe probe; /* of the server that joins */
-    Brood__Verdict *verdict; /* the latest */
+    struct object_probe probe; /* of the server that joins */
+    Brood__Verdict *verdict;   /* the latest */
     uint64_t timeout_ms, started_ms, deadline_ms, limit_ms;
     uint64_t after_epoch;        /* also respond once the run has a later epoch */
     bool is_query;               /* the response is the verdict itself, even if it is pending */
@@ -47,7 +46,7 @@ static void wait_free(void *data)
 {
     struct wait *wait = data;
     message_free(wait->verdict);
-    blob_probe_clear(&wait->probe);
+    object_probe_cancel(&wait->probe);
     if (wait->renewal.free_data != NULL) wait->renewal.free_data(wait->renewal.data);
     g_free(wait->body);
     g_clear_pointer(&wait->expected.names, g_ptr_array_unref);
@@ -229,25 +228,13 @@ static bool is_being_removed(struct request *request, const struct expectation *
     return expected->goal == GOAL_MACHINE_REMOVED && !http_thread_status(request->thread)->leads;
 }
 
-static gboolean is_in_store(void *sum, void *value, void *store)
-{
-    (void)value;
-    return blob_store_has(store, sum);
-}
-
-/* Whether the joining server had the blobs when it last responded. If not, asks it again. A blob
- * that this server lacks too may be lost for good, and is not waited for. */
-static bool probe_blobs(struct request *request, const struct state *state, struct wait *wait,
-                        bool is_self)
+/* Whether the joining server had all objects when it last responded. If not, asks it again. */
+static bool probe_objects(struct request *request, const struct state *state, struct wait *wait)
 {
     const Brood__ServerRecord *server = state_find_server(state, wait->expected.server);
-    if (server == NULL || !blob_probe_is_needed(state)) return true;
-    GHashTable *missing = wait->probe.missing;
-    if (missing != NULL && !wait->probe.lacks_more && !wait->probe.lacks_objects &&
-        (is_self ? g_hash_table_size(missing) == 0
-                 : g_hash_table_find(missing, is_in_store, request->thread->server->blobs) == NULL))
-        return true;
-    blob_probe_send(&wait->probe, request, state, server);
+    if (server == NULL || !object_probe_is_needed(state)) return true;
+    if (wait->probe.result == PROBE_COMPLETE) return true;
+    object_probe_send(&wait->probe, request, state, server);
     return false;
 }
 
@@ -279,9 +266,8 @@ static void check(struct request *request, enum wake_reason reason)
         expected->server_votes = servers_is_voter(request->thread, expected->server);
     if (is_being_removed(request, expected)) wait->deadline_ms = now_ms;
     bool probes = expected->goal == GOAL_SERVER_JOINED && expected->server_votes;
-    bool is_self = probes && expected->server == http_thread_status(request->thread)->id;
     const struct state *state = request_read_lock(request);
-    expected->server_has_blobs = probes && probe_blobs(request, state, wait, is_self);
+    expected->server_has_objects = probes && probe_objects(request, state, wait);
     const Brood__Verdict *verdict = wait->verdict =
         verdict_evaluate(state, expected, &wait->seen, now_ms,
                          shared_state_steady_ms(request->thread->plane->state));
@@ -289,7 +275,8 @@ static void check(struct request *request, enum wake_reason reason)
         wait->deadline_ms = MIN(now_ms + wait->timeout_ms, wait->limit_ms);
     /* A request that does not wait still needs the probe's first result. */
     if (wait->timeout_ms == 0)
-        wait->deadline_ms = wait->probe.call != NULL && !wait->probe.has_result ? UINT64_MAX : 0;
+        wait->deadline_ms =
+            wait->probe.call != NULL && wait->probe.result == PROBE_UNKNOWN ? UINT64_MAX : 0;
     bool is_delayed = delay_verdict(state, wait);
     bool is_over = verdict->outcome != OUTCOME(PENDING) || now_ms >= wait->deadline_ms ||
                    verdict->epoch > wait->after_epoch;

@@ -9,8 +9,8 @@ struct http_options {
     const char *listen; /* host:port; port 0: any free one */
     unsigned threads;   /* 0: one */
     uint64_t server_id;
-    const char *data_dir; /* for blobs and objects; used only by http_server_open */
-    uint64_t blob_bytes_max, blob_grace_ms; /* see blob_store.h and blob_upkeep.h */
+    const char *data_dir;                   /* for objects; used only by http_server_open */
+    uint64_t blob_bytes_max, blob_grace_ms; /* of all blobs together, and of an unused one */
     const char *advertise; /* where others reach this server, host:port; NULL: as `listen` */
     const char *version;
     const char *unpacker;     /* the path of brood-unpack; NULL: where it should be installed */

@@ -76,7 +76,6 @@ struct request_upload {
     /* Receives the body in place of request->body, and may suspend the request. Its last call has
      * size 0, and leads to a response or to request_dispatch. */
     void (*sink)(struct request *request, const char *bytes, size_t size);
-    uint64_t stored_bytes; /* that the sink has put on this server's disk */
 };
 
 /* Which state a read needs: see reading.h. */

@@ -97,8 +97,7 @@ struct http_server {
     struct overloads *overloads;
     struct refusal_counts *refusal_counts;
     struct foreign_agents *foreign_agents;
-    struct blob_store *blobs;
-    struct blob_upkeep *blob_upkeep;
+    struct transfer_pool *transfers;
     struct object_store *objects;
     unsigned port, thread_count;
     struct http_thread *threads;

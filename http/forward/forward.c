@@ -254,8 +254,6 @@ static GPtrArray *headers_for_leader(struct request *request, bool as_server)
     add_number(headers, "X-Brood-Forwarded", request->thread->server->options.server_id);
     add_number(headers, TERM_HEADER, http_thread_status(request->thread)->term);
     add_number(headers, FORWARD_WAITED_HEADER, request_age_ms(request));
-    if (request->upload.stored_bytes > 0)
-        add_number(headers, FORWARD_STORED_HEADER, request->upload.stored_bytes);
     if (request->write.idempotency_key != NULL)
         add_number(headers, FORWARD_TAKEN_HEADER, request->write.taken_index);
     if (sender.role != TLS_NOBODY) {
@@ -392,7 +390,7 @@ void forward_on_leader(struct http_thread *thread)
         next = request->next;
         if (!sent || ((struct forwarded *)request->data)->leader_id == leader_id) continue;
         if (leader_id == 0 && !ends_without_leader(request)) continue;
-        if (!is_repeatable(request)) {
+        if (!is_repeatable(request) || streams_body(request)) {
             /* An agent repeats its request as soon as it has the error from forward_done. A
              * streamed body would stall until its long timeout. */
             if (request->route->right == RIGHT_AGENT || streams_body(request))

@@ -7,10 +7,9 @@
 
 #define FORWARD_MS 15000 /* the timeout, besides what the request itself may wait for */
 
-#define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"    /* by the client, before it was forwarded */
-#define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index"   /* request.taken_index */
-#define FORWARD_STORED_HEADER "X-Brood-Stored-Bytes" /* request.stored_bytes */
-#define FORWARD_FROM_HEADER "X-Brood-From"           /* the client's address */
+#define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"  /* by the client, before it was forwarded */
+#define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index" /* request.taken_index */
+#define FORWARD_FROM_HEADER "X-Brood-From"         /* the client's address */
 #define FORWARD_CERTIFICATE_HEADER "X-Brood-Certificate" /* its own, by tls_identity_format */
 
 /* For every request that needs the leader. False: this server leads, and the caller handles

@@ -24,8 +24,9 @@ bool inbound_read_size(const struct request *request, uint64_t size_max, uint64_
 static void write_buffer(void *data)
 {
     struct inbound *inbound = data;
-    if (inbound->transfer.fault.code == FAULT_NONE)
-        inbound->write(inbound, inbound->writing, inbound->is_last);
+    if (inbound->transfer.fault.code != FAULT_NONE) return;
+    transfer_yield(&inbound->transfer, inbound->writing->len);
+    inbound->write(inbound, inbound->writing, inbound->is_last);
 }
 
 static void on_written(struct request *request, struct operation *operation);
@@ -82,8 +83,10 @@ void inbound_clear(struct inbound *inbound)
 static void read_piece(void *data)
 {
     struct outbound *outbound = data;
-    if (outbound->piece == NULL) outbound->piece = g_malloc(BLOB_PIECE_BYTES);
-    ssize_t size = outbound->read(outbound, outbound->piece, BLOB_PIECE_BYTES, outbound->piece_at);
+    if (outbound->piece == NULL) outbound->piece = g_malloc(TRANSFER_PIECE_BYTES);
+    transfer_yield(&outbound->transfer, TRANSFER_PIECE_BYTES);
+    ssize_t size =
+        outbound->read(outbound, outbound->piece, TRANSFER_PIECE_BYTES, outbound->piece_at);
     outbound->piece_size = size > 0 ? size : -1;
 }
 
@@ -106,7 +109,7 @@ static ssize_t read_content(void *data, uint64_t position, char *out, size_t siz
         memcpy(out, outbound->piece, size);
         return (ssize_t)size;
     }
-    if (outbound->try_read != NULL) {
+    if (outbound->try_read != NULL && !transfer_should_yield(&outbound->transfer)) {
         ssize_t size = outbound->try_read(outbound, out, size_max, at);
         if (size > 0) return size;
     }
@@ -132,7 +135,7 @@ void outbound_respond(struct request *request)
     uint64_t start = range_start(request_header(request, MHD_HTTP_HEADER_RANGE), outbound->size);
     outbound->start = start;
     struct MHD_Response *response = MHD_create_response_from_callback(
-        outbound->size - start, BLOB_PIECE_BYTES, read_content, request, NULL);
+        outbound->size - start, TRANSFER_PIECE_BYTES, read_content, request, NULL);
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, "application/octet-stream");
     if (start > 0) {
         g_autofree char *range =

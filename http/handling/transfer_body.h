@@ -4,7 +4,7 @@
 #ifndef BROOD_HTTP_HANDLING_TRANSFER_BODY_H
 #define BROOD_HTTP_HANDLING_TRANSFER_BODY_H
 
-#include "http/handling/blob_transfer.h"
+#include "http/handling/transfer.h"
 
 /* The first member of a handler's own struct. One buffer fills while the other is written. */
 struct inbound {

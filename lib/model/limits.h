@@ -175,7 +175,7 @@
 #define LIMIT_UNPACK_ENTRIES 500000
 #define LIMIT_UNPACK_DEPTH 64   /* of directories */
 #define LIMIT_KEPT_FOLDERS 3    /* of a child's earlier generations, whatever the cache's limit */
-#define LIMIT_BLOBS 4096        /* each server compares all of them with its files */
+#define LIMIT_BLOBS 4096        /* the leader checks each for its expiry */
 #define LIMIT_BLOB_TRANSFERS 64 /* in progress on one server: a buffer and a file each */
 
 /* Saved files (docs/guides/files.md). */

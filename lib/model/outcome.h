@@ -27,7 +27,7 @@ enum goal {
     GOAL_DRAINED,
     GOAL_SUPERVISOR_REMOVED,
     GOAL_REBALANCED,
-    GOAL_SERVER_JOINED,   /* it is a voter, and has the blobs */
+    GOAL_SERVER_JOINED,   /* it is a voter, and has the objects */
     GOAL_MACHINE_REMOVED, /* and the keys that it had are replaced */
     GOALS
 };

@@ -366,6 +366,18 @@ struct saved_files *saved_files_lose_newest(const struct saved_files *files)
     return pack(saved_files_id(files), versions, count);
 }
 
+struct saved_files *saved_files_without_oldest(const struct saved_files *files)
+{
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    size_t count = saved_files_list(files, versions), oldest = 0;
+    for (size_t i = 1; i < count; i++)
+        if (!versions[i].retained) oldest = i;
+    if (oldest == 0 || versions[0].lost) return NULL;
+    count -= 1;
+    memmove(&versions[oldest], &versions[oldest + 1], (count - oldest) * sizeof *versions);
+    return pack(saved_files_id(files), versions, count);
+}
+
 static bool needs_any(const Brood__FilesVersion *version, const uint64_t *ids, size_t count)
 {
     for (size_t i = 0; i < count; i++)

@@ -70,6 +70,9 @@ struct saved_files *saved_files_repeat(const struct saved_files *files,
 struct saved_files *saved_files_retain_newest(const struct saved_files *files);
 /* Marks the newest version, which must exist, as lost. */
 struct saved_files *saved_files_lose_newest(const struct saved_files *files);
+/* Drops the oldest version that is neither the newest nor retained. Returns NULL if there is none,
+ * or if the newest one is lost, because the others are then all that is left. */
+struct saved_files *saved_files_without_oldest(const struct saved_files *files);
 /* Drops the versions that need any of these objects. */
 struct saved_files *saved_files_without(const struct saved_files *files, const uint64_t *ids,
                                         size_t id_count);

@@ -174,11 +174,31 @@ bool check_put_server_report(const struct state *state, const Brood__PutServerRe
     return true;
 }
 
+/* Returns whether the report has news. */
+static bool record_space(struct state *state, const Brood__PutServerReport *command)
+{
+    const Brood__ServerReport *report = command->report;
+    Brood__ServerRecord next = *state_find_server(state, command->id);
+    bool has_deleted =
+        report->has_deleted_backup_at && report->deleted_backup_at != next.deleted_backup_at;
+    if (!has_deleted && next.lacks_space == report->lacks_space) return false;
+    next.lacks_space = report->lacks_space;
+    if (has_deleted) next.deleted_backup_at = report->deleted_backup_at;
+    state_put_server(state, &next, "report");
+    if (!has_deleted) return true;
+    g_autofree char *reason = g_strdup_printf(
+        "server %" G_GUINT64_FORMAT " has deleted old backups, because its disk is almost full",
+        command->id);
+    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "gave_way", "backups", -1, -1, reason);
+    return true;
+}
+
 void apply_put_server_report(struct state *state, const Brood__PutServerReport *command,
                              struct apply_result *result)
 {
     if (!check_put_server_report(state, command, result)) return;
     result->changed = move_server(state, command);
+    result->changed |= record_space(state, command);
     if (state_server_may_take_name(state, command->id, command->report->machine)) {
         state_name_server(state, command->id, command->report->machine);
         result->changed = true;

@@ -66,6 +66,8 @@
         no_specs)                                                                                  \
     ROW(DELETE_BLOB, delete_blob, apply_delete_blob, check_delete_blob, USES_RESERVE,              \
         permit_admin, no_specs)                                                                    \
+    ROW(DROP_VERSIONS, drop_versions, apply_drop_versions, no_dry_run, USES_RESERVE, permit_admin, \
+        no_specs)                                                                                  \
     ROW(FORGET_DATA, forget_data, apply_forget_data, check_forget_data, USES_RESERVE,              \
         permit_admin, no_specs)                                                                    \
     ROW(COMMIT_SAVE, commit_save, apply_commit_save, no_dry_run, NEEDS_SPACE, permit_commit_save,  \

@@ -166,8 +166,6 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     if (state->object_store != NULL)
         header->object_store = message_copy(&state->object_store->base);
     header->lease_parameters = message_copy(&state->lease_parameters->base);
-    if (state->blobs->removed_index != 0)
-        MESSAGE_SET(header, blob_removed_index, state->blobs->removed_index);
     MESSAGE_SET(header, events_dropped, events_oldest_index(state->events));
     for (size_t i = 0; i < state_server_count(state); i++)
         MESSAGE_APPEND(header, servers, server_record_copy(state_server(state, i)));
@@ -194,11 +192,8 @@ struct snapshot *snapshot_take(const struct state *state)
     /* A record follows those that it refers to. */
     snapshot->header = keep(snapshot, KIND(HEADER), header_new(state), message_free);
     for (const Brood__Blob *blob = state_next_blob(state, NULL); blob != NULL;
-         blob = state_next_blob(state, blob->sha256)) {
-        Brood__Blob *copy = keep(snapshot, KIND(BLOB), message_copy(&blob->base), message_free);
-        /* For snapshot_describe. It is not serialised, because `has_used` stays false. */
-        copy->used = state_uses_blob(state, blob->sha256);
-    }
+         blob = state_next_blob(state, blob->sha256))
+        keep(snapshot, KIND(BLOB), message_copy(&blob->base), message_free);
     EACH_TREE_VALUE (const struct supervisor_slot, slot, state->supervisors)
         keep_supervisor(snapshot, slot);
     EACH_TREE_VALUE (const Brood__SecretRecord, record, state->secrets)
@@ -467,14 +462,12 @@ const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
     MESSAGE_SET(description, index, snapshot->header->index);
     MESSAGE_SET(description, children, name_set_count(snapshot->children));
     description->has_supervisors = description->has_nodes = description->has_names = true;
+    description->has_blobs = true;
     EACH_ELEMENT (const struct entry, entry, snapshot->entries) {
         description->supervisors += entry->kind == KIND(SUPERVISOR);
         description->nodes += entry->kind == KIND(NODE);
         description->names += entry->kind == KIND(NAME);
-        if (entry->kind != KIND(BLOB)) continue;
-        Brood__Blob blob = *(const Brood__Blob *)entry->record;
-        blob.has_used = true;
-        MESSAGE_APPEND(description, blobs, message_copy(&blob.base));
+        description->blobs += entry->kind == KIND(BLOB);
     }
     description->secrets_keys = g_strdupv(snapshot->header->secrets_keys);
     description->n_secrets_keys = snapshot->header->n_secrets_keys;

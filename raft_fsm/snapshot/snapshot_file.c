@@ -5,6 +5,7 @@
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/artifact.h"
+#include "raft_fsm/store/blobs.h"
 #include <gnutls/crypto.h>
 #include <string.h>
 
@@ -16,12 +17,57 @@
 #define DIGEST_BYTES 32
 #define END_BYTES (LENGTH_BYTES + DIGEST_BYTES)
 
+/* ------------------------------------------------------------------ objects */
+
+static void visit_newest(const char *name, ProtobufCBinaryData versions,
+                         snapshot_object_visitor *visit, void *data)
+{
+    g_autoptr(saved_files_scope) files = saved_files_from_bytes(versions);
+    if (name == NULL || !saved_files_has_versions(files)) return;
+    const Brood__FilesVersion newest = saved_files_newest(files);
+    visit(name, saved_files_id(files), newest.base_id, data);
+    if (newest.has_difference_id) visit(name, saved_files_id(files), newest.difference_id, data);
+}
+
+static void visit_record(const Brood__SnapshotRecord *record, snapshot_object_visitor *visit,
+                         void *data)
+{
+    if (record->kind_case == BROOD__SNAPSHOT_RECORD__KIND_CHILD)
+        visit_newest(record->child->name, record->child->versions, visit, data);
+    if (record->kind_case == BROOD__SNAPSHOT_RECORD__KIND_KEY)
+        visit_newest(record->key->name, record->key->versions, visit, data);
+    if (record->kind_case != BROOD__SNAPSHOT_RECORD__KIND_BLOB) return;
+    const char *sum = record->blob->sha256; /* will be part of a file name */
+    if (sum != NULL && sha256_is_valid(sum))
+        visit(sum, BLOB_FILES_ID, record->blob->object_id, data);
+}
+
+/* `records` must consist of whole ones. */
+static void each_object(const uint8_t *records, size_t size, snapshot_object_visitor *visit,
+                        void *data)
+{
+    size_t length = 0;
+    for (size_t at = 0; at < size; at += LENGTH_BYTES + length) {
+        length = (size_t)little_endian_get(records + at, LENGTH_BYTES);
+        message_autofree Brood__SnapshotRecord *record = message_unpack(
+            &brood__snapshot_record__descriptor, NULL, length, records + at + LENGTH_BYTES);
+        if (record != NULL) visit_record(record, visit, data);
+    }
+}
+
+static void add_id(const char *name G_GNUC_UNUSED, uint64_t files_id G_GNUC_UNUSED, uint64_t id,
+                   void *ids)
+{
+    g_array_append_val(ids, id);
+}
+
 /* ------------------------------------------------------------------ writing */
 
 struct snapshot_file {
     struct snapshot *snapshot;
     struct snapshot_place place;
     gnutls_hash_hd_t checksum;
+    GArray *object_ids; /* of the records that have been written */
     bool begun, over;
 };
 
@@ -31,6 +77,7 @@ struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
     struct snapshot_file *file = g_new0(struct snapshot_file, 1);
     snapshot_describe(snapshot, origin);
     file->snapshot = snapshot;
+    file->object_ids = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     /* GnuTLS uses the processor's instructions for SHA-256; GLib does not. */
     if (gnutls_hash_init(&file->checksum, GNUTLS_DIG_SHA256) != 0) abort(); /* out of memory */
     return file;
@@ -45,7 +92,9 @@ bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t e
     if (file->over) return false;
     if (!file->begun) g_byte_array_append(bytes, (const guint8 *)FIRST_LINE, strlen(FIRST_LINE));
     file->begun = true;
+    guint first = bytes->len;
     file->over = !snapshot_write(file->snapshot, &file->place, bytes, before + enough);
+    each_object(bytes->data + first, bytes->len - first, add_id, file->object_ids);
     if (file->over) g_byte_array_append(bytes, no_record, sizeof no_record);
     gnutls_hash(file->checksum, bytes->data + before, bytes->len - before);
     if (!file->over) return true;
@@ -54,10 +103,17 @@ bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t e
     return false;
 }
 
+GArray *snapshot_file_take_object_ids(struct snapshot_file *file)
+{
+    g_assert(file->over);
+    return g_steal_pointer(&file->object_ids);
+}
+
 void snapshot_file_free(struct snapshot_file *file)
 {
     if (file == NULL) return;
     snapshot_free(file->snapshot);
+    g_clear_pointer(&file->object_ids, g_array_unref);
     gnutls_hash_deinit(file->checksum, NULL);
     g_free(file);
 }
@@ -116,11 +172,6 @@ static Brood__SnapshotDescription *read_description(const uint8_t *records, size
         message_unpack(&brood__snapshot_record__descriptor, NULL,
                        (size_t)little_endian_get(records, LENGTH_BYTES), records + LENGTH_BYTES);
     if (first == NULL || first->kind_case != BROOD__SNAPSHOT_RECORD__KIND_HEADER) return NULL;
-    const Brood__SnapshotDescription *description = first->header->description;
-    for (size_t i = 0; description != NULL && i < description->n_blobs; i++) {
-        const char *sum = description->blobs[i]->sha256; /* will be used as a file name */
-        if (sum == NULL || !sha256_is_valid(sum)) return NULL;
-    }
     return g_steal_pointer(&first->header->description);
 }
 
@@ -155,26 +206,8 @@ bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_
     return true;
 }
 
-void snapshot_file_each_files(const struct snapshot_file_contents *contents,
-                              void (*visit)(const char *name, const struct saved_files *files,
-                                            void *data),
-                              void *data)
+void snapshot_file_each_object(const struct snapshot_file_contents *contents,
+                               snapshot_object_visitor *visit, void *data)
 {
-    size_t length = 0;
-    for (size_t at = 0; at < contents->size; at += LENGTH_BYTES + length) {
-        length = (size_t)little_endian_get(contents->records + at, LENGTH_BYTES);
-        message_autofree Brood__SnapshotRecord *record =
-            message_unpack(&brood__snapshot_record__descriptor, NULL, length,
-                           contents->records + at + LENGTH_BYTES);
-        const char *name = NULL;
-        g_autoptr(saved_files_scope) files = NULL;
-        if (record != NULL && record->kind_case == BROOD__SNAPSHOT_RECORD__KIND_CHILD) {
-            name = record->child->name;
-            files = saved_files_from_bytes(record->child->versions);
-        } else if (record != NULL && record->kind_case == BROOD__SNAPSHOT_RECORD__KIND_KEY) {
-            name = record->key->name;
-            files = saved_files_from_bytes(record->key->versions);
-        }
-        if (name != NULL && saved_files_has_versions(files)) visit(name, files, data);
-    }
+    each_object(contents->records, contents->size, visit, data);
 }

@@ -16,6 +16,9 @@ struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
                                         const struct snapshot_origin *origin);
 /* Appends the next part, of about `enough` bytes. Returns false after the last part. */
 bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t enough);
+/* Returns the ids (uint64_t) of the objects that snapshot_file_each_object would visit, for
+ * g_array_unref. Call it once, after the last part. */
+GArray *snapshot_file_take_object_ids(struct snapshot_file *file);
 /* Accepts NULL. */
 void snapshot_file_free(struct snapshot_file *file);
 
@@ -29,11 +32,10 @@ struct snapshot_file_contents {
  * truncated, or does not match its checksum. */
 bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_contents *contents,
                         GError **error);
-/* Calls `visit` for each child or key that has versions, with borrowed arguments. That includes
- * those whose removal can be undone. */
-void snapshot_file_each_files(const struct snapshot_file_contents *contents,
-                              void (*visit)(const char *name, const struct saved_files *files,
-                                            void *data),
-                              void *data);
+typedef void snapshot_object_visitor(const char *name, uint64_t files_id, uint64_t id, void *data);
+/* Calls `visit` for each object that a backup needs: those of the blobs, and of the newest version
+ * of each child or key. That includes those whose removal can be undone. */
+void snapshot_file_each_object(const struct snapshot_file_contents *contents,
+                               snapshot_object_visitor *visit, void *data);
 
 #endif

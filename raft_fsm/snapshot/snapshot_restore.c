@@ -81,7 +81,6 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     if (header->authority != NULL) state->authority = message_copy(&header->authority->base);
     state->routes_index = header->index;
     string_set(&state->uid_key, header->uid_key);
-    state->blobs->removed_index = header->blob_removed_index;
     events_set_oldest_index(state->events, header->events_dropped);
     return NULL;
 }

@@ -22,9 +22,9 @@ bool state_uses_blob(const struct state *state, const char *sum)
     return g_hash_table_contains(state->blobs->uses, sum) || sleepers_use_blob(state, sum);
 }
 
-uint64_t state_blob_removed_index(const struct state *state)
+uint64_t state_blob_bytes(const struct state *state)
 {
-    return state->blobs->removed_index;
+    return state->blobs->bytes;
 }
 
 struct blobs *blobs_new(void)
@@ -45,7 +45,17 @@ void blobs_free(struct blobs *blobs)
 void blobs_insert(struct blobs *blobs, const Brood__Blob *blob)
 {
     Brood__Blob *copy = message_copy(&blob->base);
-    g_tree_replace(blobs->records, copy->sha256, copy);
+    blobs_remove(blobs, copy->sha256);
+    g_tree_insert(blobs->records, copy->sha256, copy);
+    blobs->bytes += copy->size_bytes;
+}
+
+void blobs_remove(struct blobs *blobs, const char *sum)
+{
+    const Brood__Blob *blob = g_tree_lookup(blobs->records, sum);
+    if (blob == NULL) return;
+    blobs->bytes -= blob->size_bytes;
+    g_tree_remove(blobs->records, sum);
 }
 
 void blobs_count_parameters(GHashTable *uses, struct parameters parameters, int change)

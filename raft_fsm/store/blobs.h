@@ -1,10 +1,13 @@
-/* blobs.h — the cluster's blobs, and the references to them from specs. The files themselves are
- * stored next to the log: see controlplane/blobs/blob_store.h. Pure. */
+/* blobs.h — the cluster's blobs, and the references to them from specs. The content of each is one
+ * object (controlplane/objects/object_store.h). Pure. */
 #ifndef BROOD_RAFT_FSM_STORE_BLOBS_H
 #define BROOD_RAFT_FSM_STORE_BLOBS_H
 
 #include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/rollouts.h"
+
+/* In the name of a blob's object, the checksum stands for the child, and this for its files_id. */
+#define BLOB_FILES_ID 0
 
 /* Borrowed until the state changes; NULL: there is none. */
 const Brood__Blob *state_blob(const struct state *state, const char *sum);
@@ -13,20 +16,22 @@ const Brood__Blob *state_next_blob(const struct state *state, const char *after)
 /* Whether a workload, a key, a kept release or an active rollout refers to the blob. Cost:
  * O(on-demand services) if only sleepers do, or nothing does. */
 bool state_uses_blob(const struct state *state, const char *sum);
-/* The index at which a blob was last removed; 0: never. */
-uint64_t state_blob_removed_index(const struct state *state);
+/* The sum of all blobs' sizes. */
+uint64_t state_blob_bytes(const struct state *state);
 
 /* ---- inside raft_fsm/ */
 
 struct blobs {
-    GTree *records;         /* sum → Brood__Blob */
-    GHashTable *uses;       /* sum → number of references; its iteration order is never used */
-    uint64_t removed_index; /* of the last removal */
+    GTree *records;   /* sum → Brood__Blob */
+    GHashTable *uses; /* sum → number of references; its iteration order is never used */
+    uint64_t bytes;   /* of all records */
 };
 struct blobs *blobs_new(void);
 void blobs_free(struct blobs *blobs);
 /* Stores a copy, in place of the record with the same sum. */
 void blobs_insert(struct blobs *blobs, const Brood__Blob *blob);
+/* Frees the record with this sum, if there is one. */
+void blobs_remove(struct blobs *blobs, const char *sum);
 /* Updates the uses when `next` takes the place of `old`; either may be NULL. */
 void blobs_record_child(struct blobs *blobs, const struct child_record *old,
                         const struct child_record *next);

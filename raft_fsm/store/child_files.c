@@ -1,5 +1,6 @@
 #include "raft_fsm/store/child_files.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include <string.h>
@@ -133,6 +134,8 @@ bool files_copy_is_valid(const struct state *state, const struct files_owner *ow
 bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,
                                 uint64_t object_id)
 {
+    const Brood__Blob *blob = files_id == BLOB_FILES_ID ? state_blob(state, name) : NULL;
+    if (blob != NULL) return blob->object_id == object_id;
     struct files_owner owner;
     return state_find_files(state, name, files_id, &owner) &&
            saved_files_has_object(owner.files, object_id);
@@ -267,23 +270,29 @@ void files_journal_restart(struct state *state)
     journal->known_after = journal->sweep_index = state->index;
 }
 
+void files_record_object(struct state *state, const char *name, uint64_t files_id,
+                         uint64_t object_id)
+{
+    struct files_journal *journal = state->files_journal;
+    size_t size = strlen(name) + 1;
+    struct journal_entry *entry = g_malloc(sizeof *entry + size);
+    *entry = (struct journal_entry){state->index, files_id, object_id};
+    memcpy(entry->name, name, size);
+    g_queue_push_tail(&journal->entries, entry);
+    if (journal->entries.length <= JOURNAL_ENTRIES) return;
+    g_autofree struct journal_entry *oldest = g_queue_pop_head(&journal->entries);
+    journal->known_after = oldest->index;
+}
+
 /* Records the objects of `files` that `other` lacks. */
 static void record_objects(struct state *state, const char *name, const struct saved_files *files,
                            const struct saved_files *other)
 {
-    struct files_journal *journal = state->files_journal;
     uint64_t ids[2 * SAVED_FILES_MAX];
-    size_t count = saved_files_objects(files, ids), size = strlen(name) + 1;
-    for (size_t i = 0; i < count; i++) {
-        if (saved_files_has_object(other, ids[i])) continue;
-        struct journal_entry *entry = g_malloc(sizeof *entry + size);
-        *entry = (struct journal_entry){state->index, saved_files_id(files), ids[i]};
-        memcpy(entry->name, name, size);
-        g_queue_push_tail(&journal->entries, entry);
-        if (journal->entries.length <= JOURNAL_ENTRIES) continue;
-        g_autofree struct journal_entry *oldest = g_queue_pop_head(&journal->entries);
-        journal->known_after = oldest->index;
-    }
+    size_t count = saved_files_objects(files, ids);
+    for (size_t i = 0; i < count; i++)
+        if (!saved_files_has_object(other, ids[i]))
+            files_record_object(state, name, saved_files_id(files), ids[i]);
 }
 
 void files_record_change(struct state *state, const char *name, const struct saved_files *old,

@@ -82,6 +82,9 @@ void files_journal_free(struct files_journal *journal);
 void files_journal_restart(struct state *state);
 /* Makes the agents report their copies. */
 void files_request_sweep(struct state *state);
+/* Records that one object is added or released. */
+void files_record_object(struct state *state, const char *name, uint64_t files_id,
+                         uint64_t object_id);
 /* Records that a list, which may be NULL, is replaced by `next`. */
 void files_record_change(struct state *state, const char *name, const struct saved_files *old,
                          const struct saved_files *next);

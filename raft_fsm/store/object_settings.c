@@ -199,7 +199,7 @@ bool state_check_new_object(const struct state *state, uint64_t object_id, struc
 {
     if (state_accepts_object(state, object_id)) return true;
     return fault_set(fault, FAULT_UNAVAILABLE, "",
-                     "the store of saved files changed during the upload; try again");
+                     "the object store changed during the upload; try again");
 }
 
 bool state_knows_all_versions(const struct state *state)

@@ -35,6 +35,9 @@ Brood__ServerRecord *server_record_copy(const Brood__ServerRecord *server)
     copy->has_leaving = copy->leaving = server->leaving;
     if (server->replaces != 0) MESSAGE_SET(copy, replaces, server->replaces);
     if (server->changed_ms != 0) MESSAGE_SET(copy, changed_ms, server->changed_ms);
+    if (server->lacks_space) MESSAGE_SET(copy, lacks_space, true);
+    if (server->deleted_backup_at != 0)
+        MESSAGE_SET(copy, deleted_backup_at, server->deleted_backup_at);
     copy->key_file_error = g_strdup(server->key_file_error);
     copy->version = g_strdup(server->version);
     if (server->format != 0) MESSAGE_SET(copy, format, server->format);

@@ -61,3 +61,8 @@ class Saver:
 def objects_on(server):
     """Maps the name of each object on a server's disk to its path."""
     return {path.name: path for path in pathlib.Path(server.directory).glob("objects/??/*")}
+
+
+def blob_objects_on(server, blob):
+    """The paths of a blob's objects on a server's disk."""
+    return [path for name, path in objects_on(server).items() if name.startswith(f"{blob}.")]

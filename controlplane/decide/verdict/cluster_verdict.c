@@ -20,7 +20,7 @@ void evaluate_server_joined(struct evaluation *evaluation)
     else if (server->awaited) find(evaluation, OUTCOME(PENDING), "has not been started");
     else if (!evaluation->expected->server_votes)
         find(evaluation, OUTCOME(PENDING), "is not a voter yet");
-    else if (!evaluation->expected->server_has_blobs)
+    else if (!evaluation->expected->server_has_objects)
         find(evaluation, OUTCOME(PENDING),
              "has not confirmed that it has copied all blobs and saved files");
 }

@@ -12,17 +12,17 @@
 /* What a request waits for. The pointers are borrowed. */
 struct expectation {
     enum goal goal;
-    const char *name;      /* a child or service; for some goals a node or supervisor; or NULL */
-    GPtrArray *names;      /* char *: several workloads instead of `name`; or NULL */
-    uint64_t rollout;      /* that must succeed first; 0: none */
-    uint64_t since;        /* the index of the write */
-    bool same_spec;        /* a spec that is stored after the write supersedes it */
-    uint64_t run;          /* that the write began or joined; 0: the newest */
-    uint64_t stable_ms;    /* how long a process without a readiness check must have run */
-    uint64_t server;       /* the id of the server that joins or leaves */
-    bool has_parameters;   /* the write gave new ones to a worker */
-    bool server_votes;     /* now, in Raft's configuration, which is not part of the state */
-    bool server_has_blobs; /* on its disk, which is not part of the state either */
+    const char *name;        /* a child or service; for some goals a node or supervisor; or NULL */
+    GPtrArray *names;        /* char *: several workloads instead of `name`; or NULL */
+    uint64_t rollout;        /* that must succeed first; 0: none */
+    uint64_t since;          /* the index of the write */
+    bool same_spec;          /* a spec that is stored after the write supersedes it */
+    uint64_t run;            /* that the write began or joined; 0: the newest */
+    uint64_t stable_ms;      /* how long a process without a readiness check must have run */
+    uint64_t server;         /* the id of the server that joins or leaves */
+    bool has_parameters;     /* the write gave new ones to a worker */
+    bool server_votes;       /* now, in Raft's configuration, which is not part of the state */
+    bool server_has_objects; /* on its disk, which is not part of the state either */
     const Brood__Token *token; /* the verdict mentions only what this token may read */
 };
 

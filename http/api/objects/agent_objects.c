@@ -123,7 +123,7 @@ static Brood__FilesCopy *describe_copy(const struct state *state, const Brood__C
 static bool begin_save(struct request *request, const Brood__CommitSave *commit,
                        const Brood__FilesCopy *copy, struct fault *fault)
 {
-    struct save *save = transfer_begin(request, OBJECT_RECEIVE, NULL, sizeof *save, fault);
+    struct save *save = transfer_begin(request, OBJECT_RECEIVE, sizeof *save, fault);
     if (save == NULL) return false;
     g_autoptr(GError) error = NULL;
     save->inbound.transfer.clear = save_clear;

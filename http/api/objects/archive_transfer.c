@@ -21,7 +21,7 @@ void *archive_transfer_begin(struct request *request, size_t size, void (*clear)
                              struct fault *fault)
 {
     const struct http_server *server = request->thread->server;
-    struct archive_transfer *transfer = transfer_begin(request, ARCHIVE_FILTER, NULL, size, fault);
+    struct archive_transfer *transfer = transfer_begin(request, ARCHIVE_FILTER, size, fault);
     if (transfer == NULL) {
         fault->code = FAULT_OVERLOADED; /* so that clients repeat the request by themselves */
         return NULL;

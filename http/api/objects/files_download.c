@@ -10,7 +10,7 @@
 
 struct download {
     struct archive_transfer transfer;
-    char piece[BLOB_PIECE_BYTES];
+    char piece[TRANSFER_PIECE_BYTES];
     size_t size, sent; /* of the piece */
     bool is_last;
 };

@@ -1,16 +1,17 @@
 /* The routes by which servers exchange objects, and all downloads. */
 #include "http/api/objects/object_transfer.h"
+#include "controlplane/objects/object_pins.h"
 #include "http/api/handlers.h"
 #include "http/core/request_input.h"
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include "http/handling/transfer_body.h"
+#include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define HOLD_MAX_MS 3600000
 #define COMPLETE_WAIT_MS 1500 /* several rounds of the store's upkeep */
 #define COMPLETE_POLL_MS 20
 
@@ -59,13 +60,24 @@ static void download_clear(void *data)
     outbound_clear(&download->outbound);
 }
 
+/* A blob is sent before it has been verified, so its damage may show only now. */
+static ssize_t read_record(struct download *download, char *out, size_t size_max, uint64_t offset)
+{
+    ssize_t size = object_reader_read(download->object->reader, out, size_max, offset, NULL);
+    if (size >= 0) return size;
+    struct object *good = object_store_read(download->store, &download->name, NULL);
+    if (good == NULL) return -1;
+    object_close(download->object);
+    download->object = good;
+    return object_reader_read(good->reader, out, size_max, offset, NULL);
+}
+
 static ssize_t read_plain(void *data, char *out, size_t size_max, uint64_t offset)
 {
-    const struct download *download = data;
+    struct download *download = data;
     size_t total = 0;
     while (total < size_max) {
-        ssize_t size = object_reader_read(download->object->reader, out + total, size_max - total,
-                                          offset + total, NULL);
+        ssize_t size = read_record(download, out + total, size_max - total, offset + total);
         if (size < 0) return -1;
         if (size == 0) break;
         total += (size_t)size;
@@ -96,6 +108,8 @@ static void open_object(void *data)
         download->object = g_new0(struct object, 1);
         download->object->file =
             object_disk_read(object_store_disk(download->store), &download->name, &error);
+    } else if (download->form == FORM_PLAIN && object_name_is_blob(&download->name)) {
+        download->object = object_store_stream(download->store, &download->name, &error);
     } else {
         download->object = object_store_read(download->store, &download->name, &error);
     }
@@ -114,13 +128,15 @@ static void open_object(void *data)
 static void send_object(struct request *request, const struct object_name *name, enum form form)
 {
     struct fault fault;
-    struct download *download =
-        transfer_begin(request, OBJECT_SEND, NULL, sizeof *download, &fault);
+    bool is_blob = object_name_is_blob(name);
+    enum transfer_kind kind = is_blob && form == FORM_PLAIN ? BLOB_SEND : OBJECT_SEND;
+    struct download *download = transfer_begin(request, kind, sizeof *download, &fault);
     if (download == NULL) {
         response_fault(request, &fault);
         return;
     }
     download->outbound.transfer.clear = download_clear;
+    download->outbound.transfer.is_background = is_blob;
     download->store = request->thread->server->objects;
     download->name = *name;
     download->form = form;
@@ -146,14 +162,15 @@ void objects_get(struct request *request)
     send_object(request, &name, is_local ? FORM_LOCAL : FORM_ENCRYPTED);
 }
 
-void objects_hold(struct request *request)
+void objects_pin(struct request *request)
 {
-    uint64_t holder = 1, duration_ms = 0; /* the holder 0 is the server's own backup */
+    uint64_t holder = OBJECT_PIN_OWN_HOLDER + 1, index = 0, duration_ms = 0;
     if (!request_check_empty(request)) return;
-    if (!request_number(request, "holder", 1, UINT32_MAX, &holder)) return;
-    if (!request_number(request, "duration_ms", 0, HOLD_MAX_MS, &duration_ms)) return;
-    if (request->dry_run ||
-        object_store_hold(request->thread->server->objects, holder, duration_ms))
+    if (!request_number(request, "holder", OBJECT_PIN_OWN_HOLDER + 1, UINT32_MAX, &holder)) return;
+    if (!request_number(request, "snapshot_index", 0, LIMIT_INDEX, &index)) return;
+    if (!request_number(request, "duration_ms", 0, OBJECT_PIN_MS, &duration_ms)) return;
+    struct object_pins *pins = object_store_pins(request->thread->server->objects);
+    if (request->dry_run || object_pins_renew(pins, holder, index, duration_ms, clock_boot_ms()))
         response_no_content(request);
     else response_problem(request, FAULT_CONFLICT, "", "too many backups are in progress");
 }
@@ -165,6 +182,8 @@ struct copy {
     struct object_store *store;
     struct object_name name;
     struct object_file *file;
+    struct status_board *status;
+    uint64_t size;
 };
 
 static void copy_clear(void *data)
@@ -183,6 +202,7 @@ static void write_copy(void *data, const GByteArray *bytes, bool is_last)
     if (error == NULL && is_last)
         object_disk_keep(object_store_disk(copy->store), copy->file, &copy->name, &error);
     if (error == NULL) return;
+    if (error_is(error, ERROR_NO_SPACE)) server_status_set_refused_save(copy->status, copy->size);
     fault_set(&copy->inbound.transfer.fault, FAULT_UNAVAILABLE, "", "%s", error->message);
     g_clear_pointer(&copy->file, object_file_close);
 }
@@ -195,13 +215,16 @@ bool objects_receive(struct request *request, struct fault *fault)
     if (!read_name(request, &name, fault)) return false;
     if (!inbound_read_size(request, OBJECT_BYTES_MAX, &size, fault)) return false;
     if (size == 0) return fault_set(fault, FAULT_INVALID, "", "the request has no body");
-    struct copy *copy = transfer_begin(request, OBJECT_COPY, NULL, sizeof *copy, fault);
+    struct copy *copy = transfer_begin(request, OBJECT_COPY, sizeof *copy, fault);
     if (copy == NULL) return false;
     copy->inbound.transfer.clear = copy_clear;
+    copy->inbound.transfer.is_background = object_name_is_blob(&name);
     copy->inbound.write = write_copy;
     copy->inbound.received = response_no_content;
     copy->store = request->thread->server->objects;
     copy->name = name;
+    copy->status = request->thread->plane->status;
+    copy->size = size;
     inbound_begin(request);
     return true;
 }
@@ -218,5 +241,5 @@ void objects_check(struct request *request)
         request_pause(request, COMPLETE_POLL_MS, objects_check);
     else
         response_problem(request, FAULT_CONFLICT, "",
-                         "this server is still copying versions of saved files");
+                         "this server is still copying saved or pushed files");
 }

@@ -107,16 +107,9 @@ def test_releases_and_rollbacks_work_without_a_shared_file_system(cluster):
     filler.unlink()
 
     follower = 1 + cluster.wait_leader() % 3
-    filler = fill_disk(cluster, f"server-{follower}", 30 << 20)
+    fill_disk(cluster, f"server-{follower}", 30 << 20)
     wait_until(
         "it has noticed",
         lambda: "disk_low" in cluster.get("/v1/cluster?stale", server=follower).text,
     )
-    said = release(cluster, 5, exit_code=4, serving=2)
-    assert f"server {follower} has no space" in said, f"a full disk on one server: {said}"
-    filler.unlink()
-    wait_until(
-        "it has noticed",
-        lambda: "disk_low" not in cluster.get("/v1/cluster?stale", server=follower).text,
-    )
-    release(cluster, 5, exit_code=0, serving=5)
+    release(cluster, 5, exit_code=0, serving=5)  # a majority has room

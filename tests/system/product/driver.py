@@ -488,8 +488,7 @@ class Driver:
 
     def push(self, text):
         self.fleet.write("artifact", text)
-        has_all = self.model.sound_servers == self.model.servers
-        return self.cli(["artifact", "push", "artifact"] + ["--majority"] * (not has_all))
+        return self.cli(["artifact", "push", "artifact"])
 
     def try_token(self, name):
         """Creates a token and revokes it. Every server must learn of both changes."""

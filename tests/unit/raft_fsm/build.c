@@ -425,12 +425,25 @@ Brood__Command *select_store(const struct state *state, const char *url)
     return command;
 }
 
-Brood__Command *put_blob(const char *sum, uint64_t asked_index)
+Brood__Command *put_blob(const char *sum, uint64_t index)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_BLOB);
     command->put_blob = message_new(&brood__put_blob__descriptor);
     command->put_blob->sha256 = g_strdup(sum);
-    command->put_blob->asked_index = asked_index;
+    command->put_blob->size_bytes = 100;
+    MESSAGE_SET(command->put_blob, object_id, index << OBJECT_INDEX_SHIFT);
+    return command;
+}
+
+Brood__Command *drop_versions(const struct state *state, const char *name)
+{
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_DROP_VERSIONS);
+    Brood__DropVersions__Files *files = message_new(&brood__drop_versions__files__descriptor);
+    files->name = g_strdup(name);
+    files->files_id = child != NULL ? child_files_id(child) : 1;
+    command->drop_versions = message_new(&brood__drop_versions__descriptor);
+    MESSAGE_APPEND(command->drop_versions, files, files);
     return command;
 }
 

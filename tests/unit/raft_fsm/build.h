@@ -122,7 +122,9 @@ Brood__Command *reseal_stored(const struct state *state, const char *key);
  * has no object key gets one, and the disks. If the selection is refused, the command is empty. */
 Brood__Command *select_store(const struct state *state, const char *url);
 
-Brood__Command *put_blob(const char *sum, uint64_t asked_index);
+/* Its object's upload began at `index`. */
+Brood__Command *put_blob(const char *sum, uint64_t index);
+Brood__Command *drop_versions(const struct state *state, const char *name);
 Brood__Command *forget_data(const char *node, const char *name, bool force);
 Brood__Command *delete_blob(const char *sum);
 /* Gives the spec of a put_child this one artifact, and returns the command. */

@@ -1,5 +1,7 @@
 /* Blobs and prefetches, in orders of events that real processes rarely give. */
 #include "lib/model/limits.h"
+#include "lib/model/saved_files.h"
+#include "raft_fsm/store/blobs.h"
 #include "tests/unit/raft_fsm/build.h"
 
 #define A "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
@@ -88,13 +90,18 @@ START_TEST(a_job_that_completes_during_a_prefetch_runs_its_new_spec)
 }
 END_TEST
 
-START_TEST(a_push_that_began_before_a_removal_is_refused)
+START_TEST(a_push_without_content_does_not_bring_back_a_removed_blob)
 {
-    Brood__Command *late = put_blob(B, state_index(state));
+    Brood__Command *renewal = put_blob(B, 0);
+    renewal->put_blob->has_object_id = false;
+    DONE(put_blob(B, 7));
+    DONE(message_copy(&renewal->base));
+    ck_assert_uint_eq(state_blob(state, B)->object_id, 7 << OBJECT_INDEX_SHIFT);
+    ck_assert_uint_eq(state_blob_bytes(state), 300);
     DONE(delete_blob(B));
-    ck_assert_int_eq(apply_code(state, late), FAULT_UNAVAILABLE);
+    ck_assert_uint_eq(state_blob_bytes(state), 200);
+    ck_assert_int_eq(apply_code(state, renewal), FAULT_NOT_FOUND);
     ck_assert_int_eq(apply_code(state, with_blob(put_child("web", "/run"), B)), FAULT_NOT_FOUND);
-    DONE(put_blob(B, state_index(state)));
 }
 END_TEST
 
@@ -130,7 +137,7 @@ Suite *suite_artifacts(void)
     tcase_add_test(tests, the_answer_to_an_earlier_prefetch_stops_nothing);
     tcase_add_test(tests, reverting_to_the_running_spec_cancels_a_prefetch_without_restart);
     tcase_add_test(tests, a_job_that_completes_during_a_prefetch_runs_its_new_spec);
-    tcase_add_test(tests, a_push_that_began_before_a_removal_is_refused);
+    tcase_add_test(tests, a_push_without_content_does_not_bring_back_a_removed_blob);
     tcase_add_test(tests, the_number_of_blobs_is_bounded);
     tcase_add_test(tests, a_blob_is_used_until_its_release_leaves_the_history);
     tcase_add_loop_test(

@@ -290,6 +290,22 @@ static Brood__Command *tell_token(uint64_t id, const char *version, const char *
     return command;
 }
 
+START_TEST(a_report_of_deleted_backups_is_kept_until_a_later_one)
+{
+    struct state *state = first_state();
+    apply_code(state, add(2, TOKEN));
+    Brood__Command *command = tell_release(2, "1.0", STATE_FORMAT);
+    MESSAGE_SET(command->put_server_report->report, lacks_space, true);
+    MESSAGE_SET(command->put_server_report->report, deleted_backup_at, 5000);
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    ck_assert(state_find_server(state, 2)->lacks_space);
+    ck_assert_int_eq(apply_code(state, tell_release(2, "1.0", STATE_FORMAT)), FAULT_NONE);
+    ck_assert(!state_find_server(state, 2)->lacks_space);
+    ck_assert_uint_eq(state_find_server(state, 2)->deleted_backup_at, 5000);
+    state_free(state);
+}
+END_TEST
+
 START_TEST(a_server_has_one_token_which_ends_with_its_removal)
 {
     struct state *state = first_state();
@@ -332,6 +348,7 @@ Suite *suite_cluster(void)
     tcase_add_test(tests, a_server_reports_new_addresses);
     tcase_add_test(tests, a_format_is_used_once_all_servers_understand_it_and_then_for_good);
     tcase_add_test(tests, a_snapshot_of_a_newer_format_is_refused);
+    tcase_add_test(tests, a_report_of_deleted_backups_is_kept_until_a_later_one);
     tcase_add_test(tests, a_server_has_one_token_which_ends_with_its_removal);
     tcase_add_test(tests, a_report_does_not_restore_a_revoked_token);
     suite_add_tcase(suite, tests);

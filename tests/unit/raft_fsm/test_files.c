@@ -248,6 +248,25 @@ START_TEST(the_version_from_before_a_release_outlasts_later_saves)
 }
 END_TEST
 
+START_TEST(on_a_full_disk_the_oldest_versions_give_way_but_never_the_last_good_one)
+{
+    uint64_t first = save(KEY), second = save(KEY), last = save(KEY);
+    uint64_t files_id = child_files_id(state_child(state, KEY));
+    if (_i == 1) complete(KEY);
+    uint64_t index = state_index(state);
+    DO(drop_versions(state, KEY));
+    g_autoptr(GPtrArray) changes = state_object_changes(state, index);
+    ck_assert_uint_eq(changes->len, 1);
+    ck_assert_uint_eq(((const struct object_change *)changes->pdata[0])->object_id, first);
+    ck_assert(!state_object_is_referenced(state, KEY, files_id, first));
+    if (_i == 2) lose_object(files_id, last);
+    DO(drop_versions(state, KEY));
+    DO(drop_versions(state, KEY));
+    ck_assert(state_object_is_referenced(state, KEY, files_id, second) == (_i == 2));
+    ck_assert(state_object_is_referenced(state, KEY, files_id, last));
+}
+END_TEST
+
 /* ------------------------------------------------------------------ unsaved files */
 
 START_TEST(a_key_whose_final_save_fails_is_bound_until_its_node_has_saved)
@@ -640,6 +659,7 @@ Suite *suite_files(void)
     tcase_add_checked_fixture(tests, set_up_key, tear_down);
     tcase_add_test(tests,
                    a_key_starts_elsewhere_with_its_newest_version_and_its_old_copy_is_fenced);
+    tcase_add_loop_test(tests, on_a_full_disk_the_oldest_versions_give_way_but_never_the_last_good_one, 0, 3);
     tcase_add_test(tests, a_save_must_follow_the_newest_version_and_its_base);
     tcase_add_loop_test(tests, a_lost_version_needs_a_new_base_and_protects_stale_copies, 0, 2);
     tcase_add_test(tests, a_save_wakes_neither_the_agent_nor_watchers);

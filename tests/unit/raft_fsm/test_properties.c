@@ -43,7 +43,7 @@ static char *random_sum(GRand *random)
     return g_strnfill(64, (char)g_rand_int_range(random, 'a', 'd'));
 }
 
-/* Pushes or removes a blob, ends the child's prefetch, or drops the binding that it has left. */
+/* Pushes or removes a blob, ends the child's prefetch, or drops its old binding or version. */
 static Brood__Command *random_artifact_command(GRand *random, const struct state *state,
                                                const char *name)
 {
@@ -52,6 +52,7 @@ static Brood__Command *random_artifact_command(GRand *random, const struct state
         return report_fetched(state, name, g_rand_boolean(random) ? "HTTP status 404" : NULL);
     if (data_retained(state, name, "n1") != NULL)
         return forget_data("n1", name, g_rand_boolean(random));
+    if (child != NULL && child->files != NULL) return drop_versions(state, name);
     g_autofree char *sum = random_sum(random);
     return g_rand_int_range(random, 0, 4) > 0 ? put_blob(sum, state_index(state))
                                               : delete_blob(sum);

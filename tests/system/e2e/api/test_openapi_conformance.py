@@ -43,7 +43,7 @@ NOT_PROVOKED = {
     (202, "a CA: see security/test_authority.py"): "rotateAuthority",
     (204, "a CA: see security/test_authority.py"): "rotateAuthority",
     (202, "a key file: see security/test_key_rotation.py"): "rotateSecretsKey deliverSecretsKey",
-    (409, "a full disk"): "pushBlob copyBlob",
+    (409, "a full disk"): "pushBlob",
     (409, "a leader without another voter"): "transferLeadership",
     (409, "servers with different secrets keys"): "resealSecrets",
     (409, "a failing save: see files/test_versions.py"): "getChildFiles",
@@ -53,7 +53,7 @@ NOT_PROVOKED = {
     (
         429,
         "many stalled transfers or messages",
-    ): "pushBlob copyBlob getBlobContent getAgentBlob sendMessage callChild",
+    ): "pushBlob getBlobContent getAgentBlob sendMessage callChild",
     (429, "many requests that wait for a stalled agent"): "getUsage",
     (503, "a server in its first moments"): "getOwnServer",
     (200, "a CA: see security/test_renewal.py"): "renewCertificate issueMetricsCertificate",
@@ -252,7 +252,7 @@ def reads(api):
     api("getOutcome", 404, name=None, rollout=ABSENT["id"])
     for name in ("getMergedLogs", "resolveName", "getStatus", "getUsage", "getTraffic"):
         api(name, 404, about="nobody")
-    exercise(api, "holdObjects", 204)
+    exercise(api, "pinObjects", 204)
     exercise(api, "getSnapshot", 200, plain_secrets=True)
     api("getSnapshot", 409)
     exercise(api, "exportManifests", 200, name="api", release=1, application=None)
@@ -469,7 +469,6 @@ def removals(api):
     os.kill(pid, signal.SIGKILL)
     api("deleteSupervisor", 409, name="default")
     exercise(api, "pushBlob", 200)
-    exercise(api, "copyBlob", 204)
     api("deleteBlob", 409)
     exercise(api, "deleteChild", 200, wait="stopped")
     exercise(api, "deleteBlob", 204)
@@ -606,7 +605,6 @@ def outages(api, cluster, own):
     wait_until("it has no leader", lambda: api("getReadiness", (200, 503)).status == 503)
     for name in ("pushBlob", "getSnapshot", "getHealth"):
         api(name, 503)
-    api("copyBlob", 503, sha256=ABSENT["sha256"])
 
 
 @pytest.mark.timeout(90)

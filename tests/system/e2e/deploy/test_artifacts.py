@@ -19,7 +19,10 @@ import pytest
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import connect
+from tests.lib.s3 import Rclone, change_store, wait_migrated
+from tests.lib.saver import blob_objects_on, objects_on
 from tests.lib.writer import Load
+from tests.system.e2e.files.test_object_store import wait_no_problem, wait_problem
 from tests.system.e2e.security.test_authorization import USER, as_node, holder
 
 MIB = 1 << 20
@@ -370,8 +373,12 @@ def test_replicas_of_another_user_read_an_inline_text_whatever_the_umask_of_thei
             )
 
 
-def blob_file(cluster, number, name=""):
-    return pathlib.Path(cluster.server(number).directory, "blobs", name)
+def copies_on(cluster, number, content):
+    return blob_objects_on(cluster.server(number), sum_of(content))
+
+
+def partial_files(cluster, number):
+    return list(pathlib.Path(cluster.server(number).directory).glob("objects/partial/*"))
 
 
 def push(cluster, content, *options, server=1):
@@ -387,11 +394,14 @@ def push(cluster, content, *options, server=1):
 
 
 def wait_copy(cluster, number, content):
-    wait_until(
-        f"server {number} has the blob",
-        lambda: blob_file(cluster, number, sum_of(content)).read_bytes() == content,
-        every=0.1,
-    )
+    """Returns its path, once the server has no other object of the blob."""
+
+    def only_copy():
+        (path,) = copies_on(cluster, number, content) or [None]
+        return path
+
+    wait_until("earlier objects are gone", lambda: len(copies_on(cluster, number, content)) < 2)
+    return wait_until(f"server {number} has the blob", only_copy)
 
 
 @pytest.mark.timeout(120)
@@ -420,16 +430,14 @@ def test_blobs_reach_every_server_and_node_of_a_secured_cluster(cluster):
         )
         wait_until(
             "it is on the disk before its end",
-            lambda: any(
-                part.stat().st_size > MIB for part in blob_file(cluster, follower).iterdir()
-            ),
+            lambda: any(part.stat().st_size > MIB for part in partial_files(cluster, leader)),
         )
         return connection
 
     push_half().close()
     wait_until(
         "an interrupted push leaves nothing",
-        lambda: not list(blob_file(cluster, follower).iterdir()),
+        lambda: not partial_files(cluster, leader),
     )
     cluster.api(
         "PUT", path, one, status=403, server=follower, headers=holder(cluster, "reader", "read all")
@@ -443,17 +451,14 @@ def test_blobs_reach_every_server_and_node_of_a_secured_cluster(cluster):
     connection.close()
     cluster.start()
     empty = cluster.get("/v1/blobs")
-    assert (list(blob_file(cluster, follower).iterdir()), empty.json["items"]) == (
-        [],
-        [],
-    ), "after a crash during a push"
+    assert empty.json["items"] == [], "after a crash during a push"
+    wait_until("the leader has dropped its part", lambda: not partial_files(cluster, leader))
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         watched = pool.submit(cluster.api, "GET", f"/v1/blobs?index={empty.index}&wait_ms=600000")
         push(cluster, one, server=follower)
-        assert all(
-            blob_file(cluster, number, sum_of(one)).read_bytes() == one for number in (1, 2, 3)
-        ), "all have it when it is acknowledged"
+        holders = [number for number in (1, 2, 3) if copies_on(cluster, number, one)]
+        assert len(holders) >= 2, "a majority has it when it is acknowledged"
         assert [blob["size_bytes"] for blob in watched.result()["items"]] == [
             len(one)
         ], "a blocking query"
@@ -469,49 +474,62 @@ def test_blobs_reach_every_server_and_node_of_a_secured_cluster(cluster):
     rest = cluster.get(path + "/content", headers={"Range": "bytes=100-"})
     assert rest.status == 206 and rest.body == one[100:], "the rest of a blob"
 
-    for number in (leader, third):
-        blob_file(cluster, number, sum_of(one)).write_bytes(bytes(len(one)))
-    with open(blob_file(cluster, follower, sum_of(one)), "rb") as file:
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    assert (
-        folder_of(cluster.put(spec)) / "run"
-    ).read_bytes() == one, "the node finds the one good copy"
-    blob_file(cluster, leader, sum_of(one)).unlink()
-    wait_copy(cluster, leader, one)
+    paths = {number: wait_copy(cluster, number, one) for number in (1, 2, 3)}
+    good = paths[follower].read_bytes()
+    assert one[-64:] not in good, "it is encrypted"
+    for number, offset in ((leader, MIB), (third, len(one))):
+        with open(paths[number], "r+b") as file:
+            file.seek(offset)
+            file.write(b"damaged")
+        response = cluster.get(path + "/content", server=number)
+        assert response.body == one, "a server finds the one good copy"
+        assert paths[number].read_bytes() == good, "and repairs its own"
+    assert (folder_of(cluster.put(spec)) / "run").read_bytes() == one, "the node's file"
 
-    cluster.server(third).freeze()
-    refusal = cluster.api("PUT", f"/v1/blobs/{sum_of(two)}", two, status=503, server=follower)
-    assert f"server {third} " in refusal["detail"], f"a server that is away: {refusal}"
-    cluster.api("GET", f"/v1/blobs/{sum_of(two)}", status=404, server=follower)
     cluster.server(third).end()
-    push(cluster, two, "--majority", server=follower)
+    push(cluster, two, server=follower)
+    assert copies_on(cluster, leader, two) and copies_on(cluster, follower, two)
     cluster.start()
     cluster.join(4, "--server")
     cluster.launch_server(4)
     for number in (third, 4):
         wait_copy(cluster, number, two)
-        wait_copy(cluster, number, one)  # its damaged file is found after the start
+        wait_copy(cluster, number, one)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_blobs_move_to_a_bucket_and_are_pushed_there(cluster):
+    old, new = program(1, MIB), program(2, MIB)
+    push(cluster, old)
+    with Rclone(cluster) as s3:
+        s3.select()
+        push(cluster, new)
+        assert sorted(name[:64] for name in s3.objects()) == sorted(map(sum_of, (old, new)))
+        wait_until("the disk is emptied", lambda: not objects_on(cluster.server(1)))
+        for content in (old, new):
+            child = cluster.put(spec_of({"blob": sum_of(content), "to": "run"}))
+            assert (folder_of(child) / "run").read_bytes() == content
+        assert "already" in push(cluster, new)
+        change_store(cluster, {"url": ""})
+        wait_migrated(cluster)
+    assert cluster.get(f"/v1/blobs/{sum_of(old)}/content").body == old
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
     for through_leader in (False, True):
-        leader, content = cluster.wait_leader(), program(1, MIB)
-        follower, third = 1 + leader % 3, 1 + (leader + 1) % 3
+        leader, content = cluster.wait_leader(), program(1, 64 * MIB)
+        follower = 1 + leader % 3
         servers = ",".join(map(cluster.url, (leader, follower) if through_leader else (follower,)))
-        cluster.server(third).freeze()  # so the push cannot end before the kill
         with concurrent.futures.ThreadPoolExecutor() as pool:
             pushing = pool.submit(push, cluster, content, "--server", servers)
-            wait_copy(cluster, leader, content)
-            assert not pushing.done(), "the push waits for the third server"
+            wait_until("it has begun", lambda: partial_files(cluster, leader), every=0.005)
             cluster.server(leader).end()
-            cluster.server(third).thaw()
+            assert not copies_on(cluster, leader, content), "the kill came too late"
             cluster.start()
             pushing.result()
-        assert all(
-            blob_file(cluster, number, sum_of(content)).read_bytes() == content
-            for number in (1, 2, 3)
-        ), "all have it"
+        for number in (1, 2, 3):
+            wait_until(f"server {number} has it", lambda n=number: copies_on(cluster, n, content))
         cluster.api("GET", f"/v1/blobs/{sum_of(content)}")
 
 
@@ -520,20 +538,21 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
     kept, lost = program(1, MIB), program(2)
     push(cluster, kept)
     push(cluster, lost)
-    blob_file(cluster, 1, sum_of(lost)).unlink()  # what nobody has must not hold the replacement up
+    wait_copy(cluster, 1, lost).unlink()  # what nobody has must not hold the replacement up
     cluster.join(2, "--server")
     new = cluster.launch_server(2)
     assert (
         cluster.run("server", "add", "2", "--http", new.http, "--raft", new.raft).returncode == 0
     ), "brood server add"
-    assert blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy"
+    assert copies_on(cluster, 2, kept), "that has waited for the copy"
     outcome = "/v1/outcome?server=2"
     wait_until("it has joined", lambda: cluster.api("GET", outcome)["outcome"] == "succeeded")
 
     new.stop()
-    blob_file(cluster, 2, sum_of(kept)).unlink()
-    blob_file(cluster, 2).rename(f"{cluster.directory}/aside")
-    blob_file(cluster, 2).touch()  # now it cannot copy
+    copy = wait_copy(cluster, 2, kept)
+    copy.unlink()
+    copy.parent.rename(f"{cluster.directory}/aside")
+    copy.parent.touch()  # now it cannot copy
     cluster.start()
     refusal = cluster.api("DELETE", "/v1/machines/n1", status=409)
     assert (
@@ -543,7 +562,7 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
         verdict = cluster.api("GET", f"{outcome}&stale", server=server)
         assert verdict["outcome"] == "pending" and "blobs" in verdict["detail"], f"{verdict}"
     new.stop()
-    blob_file(cluster, 2).unlink()
+    copy.parent.unlink()
     cluster.start()
     done = cluster.run("machine", "rm", "n1", server=2)
     assert done.returncode == 0, f"brood machine rm: {done.stderr}"
@@ -555,9 +574,9 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
-def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster):
+def test_blobs_outlast_slow_callers_slow_urls_and_a_damaged_object(cluster):
     content, slow = program(1, MIB), holder(cluster, "slow", "deploy application:shop")
-    path, file = f"/v1/blobs/{sum_of(content)}", blob_file(cluster, 1, sum_of(content))
+    path = f"/v1/blobs/{sum_of(content)}"
     connections = [connect(cluster.address(1)) for _ in range(16)]
     for connection in connections:
         connection.request(
@@ -566,7 +585,7 @@ def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(clu
             content[: MIB // 2],
             {**connection.usual_headers, **slow, "Content-Length": str(len(content))},
         )
-    wait_until("all have begun", lambda: len(list(file.parent.glob("*.part"))) == 16)
+    wait_until("all have begun", lambda: len(partial_files(cluster, 1)) == 16)
     cluster.api("PUT", path, b"more", status=429, headers=slow)
     push(cluster, content)
     for connection in connections:
@@ -581,14 +600,13 @@ def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(clu
     cluster.put(spec_of({"blob": sum_of(content), "to": "run"}))
     origin.released.set()
 
-    loop = file.with_name("loop")
-    loop.symlink_to(file.name)
-    loop.rename(file)  # stat and open fail, also for root
-    wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text)
-    assert file.is_symlink(), "what cannot be read is not deleted"
+    os.truncate(wait_copy(cluster, 1, content), MIB // 2)
+    assert cluster.get(path + "/content").status == 410, "a damaged blob"
+    wait_problem(cluster, "versions_lost", f"blob {sum_of(content)}")
     assert (
         "pushed" in push(cluster, content) and cluster.get(path + "/content").body == content
     ), "a push replaces it"
+    wait_no_problem(cluster, "versions_lost")
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -632,7 +650,7 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
     def expect_blobs(*kept):
         wait_until(
             f"{len(kept)} files are left",
-            lambda: sorted(os.listdir(blob_file(cluster, 1))) == sorted(kept),
+            lambda: sorted(name[:64] for name in objects_on(cluster.server(1))) == sorted(kept),
         )
         assert cluster.run("blobs", "-o", "name").stdout.split() == sorted(
             kept
@@ -643,13 +661,13 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
     restart_with(cluster, ["server-1"], "--blob-grace", "0")
     expect_blobs(old, new)
 
-    blob_file(cluster, 1, new).unlink()
-    wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text)
+    wait_copy(cluster, 1, contents[1]).unlink()
+    wait_problem(cluster, "versions_lost", f"blob {new}")
     assert "pushed" in push(cluster, contents[1]), "a blob whose files are lost is sent again"
     for number in range(21):
         cluster.put(spec_of({"blob": new, "to": "run"}, meta={"note": str(number)}), wait=None)
     expect_blobs(new)
-    assert "blobs_missing" not in cluster.get("/v1/cluster").text, "the alarm has ended"
+    assert "versions_lost" not in cluster.problems(), "the alarm has ended"
     assert [event["type"] for event in cluster.events(query=f"topic=blob&name={old}")] == [
         "created",
         "removed",

@@ -23,7 +23,9 @@ from tests.system.e2e.files.test_copies import (
     run,
     stop,
 )
-from tests.system.e2e.files.test_object_store import EAGER, damage, new_saver, wait_problem
+from tests.system.e2e.files.test_object_store import EAGER
+from tests.system.e2e.files.test_object_store import FLAGS as HOURLY
+from tests.system.e2e.files.test_object_store import damage, new_saver, wait_objects, wait_problem
 from tests.system.e2e.servers.test_restore import restore
 
 # A recovery waits for one lease.
@@ -298,13 +300,14 @@ def test_a_backup_replaces_a_bucket_that_is_lost_for_good(cluster):
 def test_a_backup_is_complete_while_saves_release_its_objects(cluster):
     saver = new_saver(cluster, keep=1)
     held = saver.object_name(saver.commit(b"first")["base_id"])
-    hold = "/v1/cluster/snapshot/hold?holder=7&duration_ms="
-    cluster.api("PUT", hold + "600000", status=204)
+    index = cluster.get("/v1/cluster/snapshot?holder=7").index
+    pin = f"/v1/cluster/snapshot/pin?holder=7&snapshot_index={index}&duration_ms="
     ending = threading.Event()
 
     def keep_saving():
         while not ending.wait(0.02):
             saver.commit(b"next")
+            cluster.api("PUT", pin + "20000", status=204)
 
     saving = threading.Thread(target=keep_saving)
     saving.start()
@@ -316,9 +319,10 @@ def test_a_backup_is_complete_while_saves_release_its_objects(cluster):
     finally:
         ending.set()
         saving.join()
-    assert held in objects_on(cluster.server(1)), "another backup has ended this hold"
-    cluster.api("PUT", hold + "0", status=204)
-    wait_until("collection has resumed", lambda: len(objects_on(cluster.server(1))) == 1)
+    wait_until("all others are collected", lambda: len(objects_on(cluster.server(1))) <= 2)
+    assert held in objects_on(cluster.server(1)), "another backup has ended this pin"
+    cluster.api("PUT", pin + "0", status=204)
+    wait_until("it is collected too", lambda: len(objects_on(cluster.server(1))) == 1)
 
     folder = backup.with_suffix(".blobs")
     sums, kept = sorted(folder.iterdir(), key=lambda path: path.suffix != ".sha256")
@@ -328,6 +332,24 @@ def test_a_backup_is_complete_while_saves_release_its_objects(cluster):
     assert shown.returncode == 1 and "'notes'" in shown.stderr, shown
     replace_server(cluster, backup, "--allow-missing-blobs")
     wait_until("its files are a problem", lambda: "in the backup" in str(cluster.problems()))
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=HOURLY)
+def test_an_abandoned_backup_pins_only_its_own_objects_and_not_for_long(cluster):
+    saver, server = new_saver(cluster, keep=2), cluster.server(1)
+    _, pinned = (saver.object_name(saver.commit(b"x")["base_id"]) for _ in range(2))
+    index = cluster.get("/v1/cluster/snapshot?holder=7").index
+    kept = [saver.object_name(saver.commit(b"x")["base_id"]) for _ in range(4)][2:]
+    pin = f"/v1/cluster/snapshot/pin?holder=7&snapshot_index={index}&duration_ms="
+
+    def others_are_gone():
+        cluster.api("PUT", pin + "20000", status=204)
+        return objects_on(server).keys() == {pinned, *kept}
+
+    wait_until("the older version and the later ones are collected", others_are_gone)
+    cluster.api("PUT", pin + "500", status=204)
+    wait_objects([server], kept)  # without a pass
 
 
 @pytest.mark.timeout(120)

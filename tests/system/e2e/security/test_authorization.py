@@ -35,7 +35,7 @@ ALLOWED = {
     "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
     "metrics read operate admin": "GET /metrics, POST certificates/metrics",
     "backup admin": (
-        "GET cluster/snapshot, PUT cluster/snapshot/hold, GET blobs/{sha256}/content, "
+        "GET cluster/snapshot, PUT cluster/snapshot/pin, GET blobs/{sha256}/content, "
         "GET objects/{object}"
     ),
     "read operate here admin": """
@@ -92,7 +92,7 @@ ALLOWED = {
     ),
     "": (
         "PUT cluster/servers/{name}/report, POST tokens/bootstrap, POST tokens/recover, "
-        "POST join, PUT cluster/key, PUT blobs/{sha256}/copy, POST cluster/forwarded, "
+        "POST join, PUT cluster/key, POST cluster/forwarded, "
         "PUT cluster/era, GET objects, PUT objects/{object}"
     ),
 }

@@ -14,6 +14,7 @@ import pytest
 
 from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import wait_until
+from tests.lib.saver import blob_objects_on, objects_on
 from tests.system.e2e.servers.test_bootstrap import FirstServers, wait_one_cluster
 from tests.system.e2e.servers.test_disk_failures import SmallDisk
 from tests.system.e2e.servers.test_membership import cluster_of, wait_leader
@@ -298,33 +299,33 @@ def test_a_saved_backup_has_its_blobs_and_an_incomplete_one_is_refused(cluster):
     server, file = cluster.server(1), path_of(cluster, "kept")
     blobs = pathlib.Path(file + ".blobs")
     blob, spare = add_blob(server, PROGRAM), add_blob(server, b"spare", used=False)
-    listed = {each["sha256"]: each["used"] for each in save(cluster, "kept")["blobs"]}
-    assert listed == {blob: True, spare: False}
-    assert set(os.listdir(blobs)) == {blob, spare}, "the saved blobs"
-    os.unlink(f"{server.directory}/blobs/{spare}")
-    warned = cluster.run("snapshot", "save", path_of(cluster, "warned"))
-    assert warned.returncode == 0 and f"skipped blob {spare}" in warned.stderr, f"unused: {warned}"
+
+    def saved_blobs():
+        return {path.name[:64] for path in blobs.iterdir() if path.suffix != ".sha256"}
+
+    assert save(cluster, "kept")["blobs"] == 2 and saved_blobs() == {blob, spare}
     cluster.api("DELETE", f"/v1/blobs/{spare}", None, (204,))
-    (blobs / blob).write_bytes(b"damaged")
+    (stored,) = blob_objects_on(server, blob)
+    (blobs / stored.name).write_bytes(b"damaged")
     save(cluster, "kept")
-    assert os.listdir(blobs) == [blob], "the blobs after a second save"
+    assert saved_blobs() == {blob}, "the blobs after a second save"
 
     def expect_refused(done):
         assert done.returncode == 1 and blob in done.stderr, f"without the blob: {done}"
 
     partial = path_of(cluster, "partial")
-    os.unlink(f"{server.directory}/blobs/{blob}")
+    stored.unlink()
     expect_refused(cluster.run("snapshot", "save", partial))
     assert not os.path.exists(partial), "an incomplete backup was saved"
     forced = cluster.run("snapshot", "save", partial, "--allow-missing-blobs")
     assert forced.returncode == 0 and "incomplete" in forced.stderr, f"a forced save: {forced}"
     expect_refused(cluster.run("snapshot", "inspect", partial))
     lose_disk(server)
-    pathlib.Path(partial + ".blobs", blob).write_bytes(b"damaged")
+    pathlib.Path(partial + ".blobs", stored.name).write_bytes(b"damaged")
     expect_refused(restore(cluster, partial, server))
     forced = restore(cluster, partial, server, "--allow-missing-blobs")
     assert forced.returncode == 0, f"a forced restore: {forced}"
-    assert os.listdir(f"{server.directory}/blobs") == [], "restored blobs that are damaged"
+    assert not objects_on(server), "restored blobs that are damaged"
 
     lose_disk(server)
     assert restore(cluster, file, server).returncode == 0, "exit code of snapshot restore"
@@ -349,16 +350,17 @@ def test_periodic_backups_have_their_blobs_and_are_pruned_only_by_their_owner(cl
     with FirstServers(cluster, "copied", count=1) as (server,):
         policy = {"snapshot_dir": str(folder), "snapshot_every_ms": 1000, "snapshot_keep": 2}
         blob = add_blob(server.start(), PROGRAM)
+        (stored,) = blob_objects_on(server, blob)
         set_policy(server, **policy)
 
         def copies():
-            return [folder / f"{name}.blobs" / blob for name in copies_in(folder)]
+            return [folder / f"{name}.blobs" / stored.name for name in copies_in(folder)]
 
         wait_until("backups share the blob", lambda: any(c.stat().st_nlink > 1 for c in copies()))
-        os.unlink(f"{server.directory}/blobs/{blob}")
+        stored.unlink()
         wait_until("the shared copy is damaged", lambda: copies()[-1].write_bytes(b"damaged"))
         wait_until("an alarm", lambda: blob in alarms_of(server).get("backup_failed", ""))
-        wait_until("incomplete backups replace nothing", lambda: len(copies()) > 3)
+        wait_until("the last complete backup stays", lambda: len(copies()) == 3)
         set_policy(server, snapshot_every_ms=3600000)
         server.end()
         server.start()

@@ -2,9 +2,11 @@
 #include "controlplane/objects/bucket_xml.h"
 #include "controlplane/objects/object_cipher.h"
 #include "controlplane/objects/object_collection.h"
+#include "controlplane/objects/object_pins.h"
 #include "lib/base/error.h"
 #include "lib/base/files/memory_file.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 #include "tests/unit/raft_fsm/build.h"
@@ -228,6 +230,48 @@ START_TEST(an_object_is_collected_only_once_its_commit_would_be_refused)
     ck_assert_int_eq(object_fate_of(state, &future, PLACE_DISK, true), FATE_KEEP);
 }
 
+START_TEST(a_blob_keeps_only_the_object_of_its_last_push)
+{
+    g_autofree char *sum = g_strnfill(64, 'a');
+    uint64_t index = state_index(state);
+    struct object_name first, second = object_name_of(sum, BLOB_FILES_ID, index << OBJECT_INDEX_SHIFT);
+    ck_assert(object_name_parse(object_text_of(&second).text, &first));
+    ck_assert(object_name_is_blob(&first));
+    DO(put_blob(sum, index));
+    DO(update(state_index(state), false));
+    ck_assert_int_eq(fate(&first, PLACE_DISK), FATE_KEEP);
+    ck_assert_int_eq(apply_code(state, put_blob(sum, index)), FAULT_UNAVAILABLE);
+    index = state_index(state);
+    second.id = index << OBJECT_INDEX_SHIFT;
+    DO(put_blob(sum, index));
+    g_autoptr(GPtrArray) changes = state_object_changes(state, index);
+    ck_assert_uint_eq(changes->len, 2);
+    ck_assert_int_eq(fate(&first, PLACE_DISK), FATE_DELETE);
+    ck_assert_int_eq(object_fate_of(state, &second, PLACE_DISK, true), FATE_KEEP);
+    DO(delete_blob(sum));
+    ck_assert_int_eq(object_fate_of(state, &second, PLACE_DISK, true), FATE_DELETE);
+}
+
+START_TEST(a_pin_covers_only_the_objects_of_its_snapshot_and_lapses)
+{
+    const uint64_t old = 3 << OBJECT_INDEX_SHIFT, needed = 9 << OBJECT_INDEX_SHIFT;
+    struct object_pins *pins = object_pins_new();
+    ck_assert(object_pins_renew(pins, 7, 10, 1000, 1));
+    ck_assert(object_pins_cover(pins, old, 1) && object_pins_cover(pins, needed, 1));
+    ck_assert(!object_pins_cover(pins, 10 << OBJECT_INDEX_SHIFT, 1));
+    ck_assert(!object_pins_have_shrunk(pins, 1));
+    object_pins_narrow(pins, 7, 10, g_array_append_val(g_array_new(FALSE, FALSE, sizeof needed), needed));
+    ck_assert(object_pins_have_shrunk(pins, 1));
+    ck_assert(object_pins_renew(pins, 7, 10, 1000, 500));
+    ck_assert(!object_pins_cover(pins, old, 1499) && object_pins_cover(pins, needed, 1499));
+    ck_assert(!object_pins_have_shrunk(pins, 1499));
+    ck_assert(!object_pins_cover(pins, needed, 1500));
+    ck_assert(object_pins_have_shrunk(pins, 1500));
+    for (uint64_t holder = 0; holder <= OBJECT_PINS_MAX; holder++)
+        ck_assert(object_pins_renew(pins, holder, 10, 1000, 2000) == (holder < OBJECT_PINS_MAX));
+    object_pins_free(pins);
+}
+
 START_TEST(the_disks_are_emptied_only_after_a_move_that_has_missed_no_upload)
 {
     struct object_name saved = begin_upload();
@@ -307,6 +351,8 @@ int main(void)
     tcase_add_test(tests, a_listing_must_say_whether_it_is_complete);
     tcase_add_test(tests, a_url_that_could_not_be_signed_or_has_a_password_is_refused);
     tcase_add_test(tests, an_object_is_collected_only_once_its_commit_would_be_refused);
+    tcase_add_test(tests, a_blob_keeps_only_the_object_of_its_last_push);
+    tcase_add_test(tests, a_pin_covers_only_the_objects_of_its_snapshot_and_lapses);
     tcase_add_test(tests, the_disks_are_emptied_only_after_a_move_that_has_missed_no_upload);
     tcase_add_test(tests, the_disks_keep_their_objects_during_a_move_between_buckets);
     tcase_add_test(tests, nothing_is_deleted_while_a_recovery_awaits_a_node);

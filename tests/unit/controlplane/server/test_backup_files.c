@@ -1,6 +1,7 @@
 /* test_backup_files.c — which copies of the state stay, and which go. */
 #include "controlplane/server/backups.h"
 #include "lib/base/error.h"
+#include "lib/base/files/folder.h"
 
 #include <check.h>
 #include <glib/gstdio.h>
@@ -28,6 +29,14 @@ static void add(const char *time)
 {
     g_autofree char *path = path_at(time);
     ck_assert(g_file_set_contents(path, "", 0, NULL));
+}
+
+static void mark_incomplete(const char *path)
+{
+    g_autofree char *objects = g_strconcat(path, ".blobs", NULL);
+    g_autofree char *mark = g_build_filename(objects, "incomplete", NULL);
+    ck_assert_int_eq(g_mkdir(objects, 0700), 0);
+    ck_assert(g_file_set_contents(mark, "", 0, NULL));
 }
 
 /* Takes it away, so that the folder can go. */
@@ -65,6 +74,28 @@ START_TEST(pruning_removes_future_dated_backups_first_and_keeps_the_new_one)
     ck_assert(!had("20261221T070000Z"));
     ck_assert(had("20261221T080000Z"));
     ck_assert_int_eq(g_rmdir(folder), 0);
+}
+END_TEST
+
+START_TEST(the_oldest_backups_give_way_but_not_the_newest_complete_one)
+{
+    static const char *const stay[] = {"20200101T070000Z", "20200101T090000Z", "29990101T000000Z"};
+    g_autofree char *newest = path_at(stay[1]), *middle = path_at("20200101T080000Z");
+    uint64_t at_ms = 0;
+    add("20200101T060000Z");
+    add("20200101T080000Z");
+    for (size_t i = 0; i < G_N_ELEMENTS(stay); i++)
+        add(stay[i]);
+    mark_incomplete(middle);
+    mark_incomplete(newest);
+    ck_assert(backups_delete_oldest(folder, OWNER, &at_ms));
+    ck_assert_uint_eq(at_ms, 1577858400000);
+    ck_assert(backups_delete_oldest(folder, OWNER, &at_ms));
+    ck_assert(!backups_delete_oldest(folder, OWNER, &at_ms));
+    ck_assert(!had("20200101T060000Z") && !had("20200101T080000Z"));
+    for (size_t i = 0; i < G_N_ELEMENTS(stay); i++)
+        ck_assert_msg(had(stay[i]), "%s", stay[i]);
+    ck_assert(folder_remove(folder, NULL));
 }
 END_TEST
 
@@ -125,6 +156,7 @@ int main(void)
     tcase_add_checked_fixture(tests, make_folder, NULL);
     tcase_add_test(tests, pruning_removes_the_oldest_backups);
     tcase_add_test(tests, pruning_removes_future_dated_backups_first_and_keeps_the_new_one);
+    tcase_add_test(tests, the_oldest_backups_give_way_but_not_the_newest_complete_one);
     tcase_add_test(tests, pruning_removes_only_the_owners_backups_blobs_and_leftovers);
     tcase_add_test(tests, a_folder_that_is_missing_is_not_made);
     suite_add_tcase(suite, tests);

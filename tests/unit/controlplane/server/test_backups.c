@@ -73,8 +73,7 @@ void object_close(struct object *object G_GNUC_UNUSED)
     g_assert_not_reached();
 }
 
-bool object_store_hold(struct object_store *store G_GNUC_UNUSED, uint64_t holder G_GNUC_UNUSED,
-                       uint64_t duration_ms G_GNUC_UNUSED)
+struct object_pins *object_store_pins(struct object_store *store G_GNUC_UNUSED)
 {
     g_assert_not_reached();
 }

@@ -1,0 +1,100 @@
+#include "controlplane/objects/old_versions.h"
+#include "controlplane/objects/object_batch.h"
+#include "controlplane/objects/object_references.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/child_files.h"
+
+#define PAGE_CHILDREN 256
+#define STEP_MS 200
+#define NOTICE_MS 1000 /* in which a server begins to delete its backups instead */
+#define PAUSE_MS 8000  /* in which objects are collected, and the servers report their space */
+
+void old_versions_clear(struct old_versions *old)
+{
+    g_clear_pointer(&old->cursor, g_free);
+}
+
+/* One server whose disk something else has filled must not cost the cluster its history. */
+static bool majority_has_room(struct object_store *store, const struct store_view *view)
+{
+    size_t with_room = view->self_counts && !server_status_lacks_space(&view->status);
+    const struct state *state = shared_state_read(store->plane->state);
+    EACH_IN (const struct store_server, peer, view->peers, view->peer_count) {
+        const Brood__ServerRecord *server = state_find_server(state, peer->id);
+        with_room += peer->counts && (server == NULL || !server->lacks_space);
+    }
+    shared_state_done(store->plane->state);
+    return with_room >= view->majority;
+}
+
+/* The size of the objects that only the versions outside `rest` need. */
+static uint64_t released_bytes(struct object_store *store, const struct named_files *named,
+                               const struct saved_files *rest)
+{
+    g_autoptr(GArray) names = object_batch_new();
+    uint64_t bytes = 0;
+    object_references_of_files(named->name, named->files, names);
+    EACH_ELEMENT (const struct object_name, name, names) {
+        if (saved_files_has_object(rest, name->id)) continue;
+        g_autoptr(object_file_scope) file = object_disk_read(store->disk, name, NULL);
+        if (file != NULL) bytes += file->size;
+    }
+    return bytes;
+}
+
+/* Advances the cursor by one page, or until `wanted_bytes` will have been freed. */
+static void choose_files(struct old_versions *old, struct object_store *store,
+                         uint64_t wanted_bytes, Brood__DropVersions *drop)
+{
+    struct shared_state *shared = store->plane->state;
+    g_autoptr(GPtrArray) page =
+        state_files_page(shared_state_read(shared), &old->cursor, PAGE_CHILDREN);
+    shared_state_done(shared);
+    EACH_POINTER (const struct named_files, named, page) {
+        g_autoptr(saved_files_scope) rest = saved_files_without_oldest(named->files);
+        if (rest == NULL) continue;
+        Brood__DropVersions__Files *files = message_new(&brood__drop_versions__files__descriptor);
+        files->name = g_strdup(named->name);
+        files->files_id = saved_files_id(named->files);
+        MESSAGE_APPEND(drop, files, files);
+        old->freed_bytes += released_bytes(store, named, rest);
+        if (old->freed_bytes < wanted_bytes) continue;
+        string_set(&old->cursor, named->name);
+        return;
+    }
+}
+
+/* Returns whether to continue. */
+static bool drop_page(struct old_versions *old, struct object_store *store, uint64_t wanted_bytes)
+{
+    message_autofree Brood__DropVersions *drop = message_new(&brood__drop_versions__descriptor);
+    if (old->cursor == NULL) old->lap_has_dropped = false;
+    choose_files(old, store, wanted_bytes, drop);
+    old->lap_has_dropped |= drop->n_files > 0;
+    Brood__Command command = BROOD__COMMAND__INIT;
+    command.kind_case = BROOD__COMMAND__KIND_DROP_VERSIONS;
+    command.drop_versions = drop;
+    if (drop->n_files > 0 && !store_apply(store, &command)) return false;
+    return old->freed_bytes < wanted_bytes && (old->cursor != NULL || old->lap_has_dropped);
+}
+
+void old_versions_step(struct old_versions *old, struct object_store *store,
+                       const struct store_view *view)
+{
+    uint64_t now_ms = clock_boot_ms();
+    bool may_drop = view->status.leads && view->bucket == NULL && view->knows_all_versions;
+    if (!may_drop || majority_has_room(store, view)) {
+        old->freed_bytes = 0;
+        old->resume_ms = MAX(old->resume_ms, now_ms + NOTICE_MS);
+    }
+    if (now_ms < old->resume_ms) return;
+    const struct disk_state *disk = &view->status.disk;
+    uint64_t needed = disk_reserve_for_backups(disk->reserve_bytes) + disk->refused_bytes;
+    uint64_t wanted_bytes =
+        MAX(needed - MIN(needed, disk->free_bytes), disk->reserve_bytes / 4 + 1);
+    while (drop_page(old, store, wanted_bytes))
+        if (clock_boot_ms() >= now_ms + STEP_MS) return;
+    old->freed_bytes = 0;
+    old->resume_ms = clock_boot_ms() + PAUSE_MS;
+}
