@@ -1,5 +1,6 @@
 /* The servers of the control plane: who is taken in, and that no id is used twice. */
 #include "lib/base/error.h"
+#include "lib/base/message.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/tokens.h"
 #include "tests/unit/raft_fsm/build.h"

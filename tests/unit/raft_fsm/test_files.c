@@ -659,7 +659,8 @@ Suite *suite_files(void)
     tcase_add_checked_fixture(tests, set_up_key, tear_down);
     tcase_add_test(tests,
                    a_key_starts_elsewhere_with_its_newest_version_and_its_old_copy_is_fenced);
-    tcase_add_loop_test(tests, on_a_full_disk_the_oldest_versions_give_way_but_never_the_last_good_one, 0, 3);
+    tcase_add_loop_test(
+        tests, on_a_full_disk_the_oldest_versions_give_way_but_never_the_last_good_one, 0, 3);
     tcase_add_test(tests, a_save_must_follow_the_newest_version_and_its_base);
     tcase_add_loop_test(tests, a_lost_version_needs_a_new_base_and_protects_stale_copies, 0, 2);
     tcase_add_test(tests, a_save_wakes_neither_the_agent_nor_watchers);

@@ -16,6 +16,7 @@ import zipfile
 
 import pytest
 
+from tests.lib.cluster import Cluster
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import connect
@@ -497,7 +498,7 @@ def test_blobs_reach_every_server_and_node_of_a_secured_cluster(cluster):
         wait_copy(cluster, number, one)
 
 
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_blobs_move_to_a_bucket_and_are_pushed_there(cluster):
     old, new = program(1, MIB), program(2, MIB)
     push(cluster, old)

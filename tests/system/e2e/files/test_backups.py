@@ -340,7 +340,8 @@ def test_an_abandoned_backup_pins_only_its_own_objects_and_not_for_long(cluster)
     saver, server = new_saver(cluster, keep=2), cluster.server(1)
     _, pinned = (saver.object_name(saver.commit(b"x")["base_id"]) for _ in range(2))
     index = cluster.get("/v1/cluster/snapshot?holder=7").index
-    kept = [saver.object_name(saver.commit(b"x")["base_id"]) for _ in range(4)][2:]
+    saver = new_saver(cluster, keep=1)
+    kept = [saver.object_name(saver.commit(b"x")["base_id"]) for _ in range(4)][-1:]
     pin = f"/v1/cluster/snapshot/pin?holder=7&snapshot_index={index}&duration_ms="
 
     def others_are_gone():

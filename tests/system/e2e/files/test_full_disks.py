@@ -37,7 +37,9 @@ def test_backups_give_way_first_then_versions_then_saves_and_the_log_last(cluste
 
     def back_up():
         before = set(backups())
-        cluster.api("PATCH", "/v1/cluster", {"snapshot_dir": str(folder), "snapshot_every_ms": 1000})
+        cluster.api(
+            "PATCH", "/v1/cluster", {"snapshot_dir": str(folder), "snapshot_every_ms": 1000}
+        )
         wait_until("a backup is written", lambda: set(backups()) - before)
         cluster.api("PATCH", "/v1/cluster", {"snapshot_every_ms": 3600000})
 
@@ -54,7 +56,9 @@ def test_backups_give_way_first_then_versions_then_saves_and_the_log_last(cluste
 
     def squeeze():
         disk.fill(leave=30 * MIB)
-        return numbers(cluster, "notes") == [5] and len(list(folder.parent.glob("objects/??/*"))) == 1
+        return (
+            numbers(cluster, "notes") == [5] and len(list(folder.parent.glob("objects/??/*"))) == 1
+        )
 
     wait_until("only the newest version is left", squeeze, 90 * cluster.slow)
     disk.fill(leave=30 * MIB)

@@ -234,7 +234,8 @@ START_TEST(a_blob_keeps_only_the_object_of_its_last_push)
 {
     g_autofree char *sum = g_strnfill(64, 'a');
     uint64_t index = state_index(state);
-    struct object_name first, second = object_name_of(sum, BLOB_FILES_ID, index << OBJECT_INDEX_SHIFT);
+    struct object_name first,
+        second = object_name_of(sum, BLOB_FILES_ID, index << OBJECT_INDEX_SHIFT);
     ck_assert(object_name_parse(object_text_of(&second).text, &first));
     ck_assert(object_name_is_blob(&first));
     DO(put_blob(sum, index));
@@ -260,7 +261,8 @@ START_TEST(a_pin_covers_only_the_objects_of_its_snapshot_and_lapses)
     ck_assert(object_pins_cover(pins, old, 1) && object_pins_cover(pins, needed, 1));
     ck_assert(!object_pins_cover(pins, 10 << OBJECT_INDEX_SHIFT, 1));
     ck_assert(!object_pins_have_shrunk(pins, 1));
-    object_pins_narrow(pins, 7, 10, g_array_append_val(g_array_new(FALSE, FALSE, sizeof needed), needed));
+    object_pins_narrow(pins, 7, 10,
+                       g_array_append_val(g_array_new(FALSE, FALSE, sizeof needed), needed));
     ck_assert(object_pins_have_shrunk(pins, 1));
     ck_assert(object_pins_renew(pins, 7, 10, 1000, 500));
     ck_assert(!object_pins_cover(pins, old, 1499) && object_pins_cover(pins, needed, 1499));
