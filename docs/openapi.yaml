@@ -4180,7 +4180,7 @@ paths:
       operationId: pinObjects
       tags: ["cluster"]
       summary: "Keep the objects of a snapshot during a backup"
-      description: "Renews or ends the pin that getSnapshot has created. Send it every few seconds while you download the objects, because a new leader knows no pins. That one then keeps all objects from before the index."
+      description: "Send it before getSnapshot with the highest index, and then with that of the snapshot every few seconds while you download its objects. A leader that has not sent that snapshot keeps all objects from before the index."
       parameters:
         - {"name": "holder", "in": "query", "description": "A random number that identifies the backup", "schema": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4294967295, "default": 1}}
         - {"name": "snapshot_index", "in": "query", "description": "The index of the snapshot", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 137438953472, "default": 0}}

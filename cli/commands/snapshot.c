@@ -218,12 +218,11 @@ static void on_bytes(const char *bytes, size_t size, void *data)
     else new_file_write(writing->file, bytes, size, &writing->error);
 }
 
-/* Keeps the cluster from deleting the objects of the snapshot while they are downloaded. The
- * request for the snapshot has created it. */
+/* Keeps the cluster from deleting the objects of the snapshot while they are downloaded. */
 struct pin {
     struct api *api;
     uint32_t holder;
-    uint64_t index;
+    uint64_t index; /* of the snapshot; LIMIT_INDEX until that is known */
     uv_timer_t timer;
     struct client_call *call; /* a renewal in progress, or NULL */
 };
@@ -270,19 +269,23 @@ static void begin_renewals(struct pin *pin, uint64_t index)
     pin->index = index;
     uv_timer_init(api_loop(pin->api), &pin->timer);
     pin->timer.data = pin;
-    uv_timer_start(&pin->timer, renew_pin, PIN_RENEWAL_MS, PIN_RENEWAL_MS);
+    uv_timer_start(&pin->timer, renew_pin, 0, PIN_RENEWAL_MS);
 }
 
-/* A renewal that arrived afterwards would create the pin again. */
-static void end_pin(struct pin *pin)
+/* Waits for the last one, which would otherwise create the pin again after its end. */
+static void end_renewals(struct pin *pin)
 {
     uv_close((uv_handle_t *)&pin->timer, NULL);
     while (pin->call != NULL)
         uv_run(api_loop(pin->api), UV_RUN_ONCE);
     uv_run(api_loop(pin->api), UV_RUN_NOWAIT);
-    g_autofree char *path = pin_path(pin, 0);
+}
+
+static bool set_pin(const struct pin *pin, unsigned duration_ms)
+{
+    g_autofree char *path = pin_path(pin, duration_ms);
     g_auto(api_response) response = {0};
-    api_send(pin->api, &(struct api_request){.method = "PUT", .path = path}, &response);
+    return api_send(pin->api, &(struct api_request){.method = "PUT", .path = path}, &response);
 }
 
 static bool download_object(const struct object_name *name, struct summed_file *to, void *data,
@@ -317,7 +320,7 @@ static bool check_and_keep(struct writing *writing, struct pin *pin, const char 
         .read = download_object, .may_continue = run_renewals, .data = pin};
     begin_renewals(pin, description->index);
     bool is_complete = backup_objects_write(blobs, &source, &writing->error);
-    end_pin(pin);
+    end_renewals(pin);
     if (!is_complete && !accept_missing_blob(&writing->error)) return false;
     if (!new_file_keep(g_steal_pointer(&writing->file), &writing->error)) return false;
     backup_objects_trim(blobs);
@@ -338,7 +341,9 @@ static int run_snapshot_save(const struct invocation *call)
     struct writing writing = {.file = download_file_open(path, &exit_code)};
     if (writing.file == NULL) return exit_code;
     g_auto(api_response) response = {0};
-    struct pin pin = {.api = call->api, .holder = g_random_int() | 1};
+    struct pin pin = {.api = call->api, .holder = g_random_int() | 1, .index = LIMIT_INDEX};
+    /* This goes to the leader, whereas a follower may send the snapshot. */
+    bool is_pinned = set_pin(&pin, OBJECT_PIN_MS);
     g_autofree char *target = g_strdup_printf("/v1/cluster/snapshot?holder=%u%s", pin.holder,
                                               options.plain_secrets ? "&plain_secrets" : "");
     struct api_request request = {.method = "GET", .path = target};
@@ -346,6 +351,7 @@ static int run_snapshot_save(const struct invocation *call)
     if (response.exit_code != EXIT_DONE) exit_code = api_fail(&response);
     else if (writing.error != NULL || !check_and_keep(&writing, &pin, path))
         exit_code = command_fail(EXIT_FAILED, "cannot save '%s': %s", path, writing.error->message);
+    if (is_pinned) set_pin(&pin, 0);
     new_file_drop(writing.file);
     g_clear_error(&writing.error);
     return exit_code;

@@ -1,4 +1,5 @@
 /* Blobs and prefetches, in orders of events that real processes rarely give. */
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/saved_files.h"
 #include "raft_fsm/store/blobs.h"
