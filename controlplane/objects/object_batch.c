@@ -1,6 +1,5 @@
 #include "controlplane/objects/object_batch.h"
 #include "lib/base/compare.h"
-#include "lib/base/hash.h"
 #include <stdlib.h>
 
 #define THREADS 8
@@ -15,32 +14,26 @@ GArray *object_batch_new(void)
     return g_array_new(FALSE, FALSE, sizeof(struct object_name));
 }
 
-static uint64_t hash_of(const struct object_name *name)
-{
-    return hash_string(HASH_INIT, object_text_of(name).text);
-}
-
 void object_listing_add(GArray *listing, const struct object_name *name)
 {
-    uint64_t hash = hash_of(name);
+    uint64_t hash = object_name_hash(name);
     g_array_append_val(listing, hash);
 }
 
-void object_listing_sort(GArray *listing)
+void object_ids_sort(GArray *ids)
 {
-    g_array_sort(listing, compare_uint64s);
+    g_array_sort(ids, compare_uint64s);
 }
 
-static bool has_hash(const GArray *listing, uint64_t hash)
+bool object_ids_contain(const GArray *ids, uint64_t id)
 {
-    return listing->len > 0 &&
-           bsearch(&hash, listing->data, listing->len, sizeof hash, compare_uint64s) != NULL;
+    return ids->len > 0 && bsearch(&id, ids->data, ids->len, sizeof id, compare_uint64s) != NULL;
 }
 
 bool object_listing_has(const GArray *listing, const struct object_name *name)
 {
     const struct object_name bundle = object_bundle_name(name->id);
-    return has_hash(listing, hash_of(name)) || has_hash(listing, hash_of(&bundle));
+    return object_ids_contain(listing, object_name_hash(name)) || object_ids_contain(listing, object_name_hash(&bundle));
 }
 
 static void run_task(void *name, void *data)

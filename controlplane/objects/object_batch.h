@@ -11,9 +11,12 @@
 /* An empty array of struct object_name. */
 GArray *object_batch_new(void);
 
-/* An array of uint64_t stands for a listing, by the hashes of its names. Sort it before a search. */
+/* For an array of uint64_t. Sort it before a search. */
+void object_ids_sort(GArray *ids);
+bool object_ids_contain(const GArray *ids, uint64_t id);
+
+/* Such an array stands for a listing, by the hashes of its names. */
 void object_listing_add(GArray *listing, const struct object_name *name);
-void object_listing_sort(GArray *listing);
 /* Whether it has the object, or its bundle. */
 bool object_listing_has(const GArray *listing, const struct object_name *name);
 

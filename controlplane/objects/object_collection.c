@@ -34,6 +34,7 @@ struct place {
     GQueue doomed;       /* by due time */
     GHashTable *bundles; /* id → struct bundle */
     GQueue due_bundles;  /* those to examine */
+    GQueue pinned; /* struct doomed that were due, and wait for the end of a pin */
     bool is_in_pass;
     char *cursor;
 };
@@ -80,6 +81,7 @@ static void place_clear(struct place *place)
     g_queue_clear_full(&place->doomed, g_free);
     g_queue_clear(&place->due_bundles);
     g_hash_table_remove_all(place->bundles);
+    g_queue_clear_full(&place->pinned, g_free);
     g_clear_pointer(&place->cursor, g_free);
     place->is_in_pass = false;
 }
@@ -112,7 +114,9 @@ static enum object_fate fate_of(const struct object_collection *collection,
     struct shared_state *shared = collection->store->plane->state;
     enum object_fate fate = object_fate_of(shared_state_read(shared), name, place, is_dead);
     shared_state_done(shared);
-    return fate;
+    if (fate != FATE_DELETE) return fate;
+    return object_pins_cover(collection->store->pins, name->id, clock_boot_ms()) ? FATE_PINNED
+                                                                                 : FATE_DELETE;
 }
 
 /* ------------------------------------------------------------------ finding */
@@ -179,7 +183,7 @@ static void continue_pass(struct object_collection *collection, enum object_plac
             continue;
         }
         enum object_fate fate = fate_of(collection, name, which, false);
-        if (fate == FATE_DELETE) doom(collection, which, name);
+        if (fate == FATE_DELETE || fate == FATE_PINNED) doom(collection, which, name);
         collection->has_undecided |= fate == FATE_UNDECIDED;
     }
 }
@@ -219,12 +223,13 @@ static void follow_orphans(struct object_collection *collection)
 
 /* ------------------------------------------------------------------ deleting */
 
-static bool is_held(struct object_store *store)
+/* They were due already, so they go to the front. Those that are still pinned return. */
+static void reconsider_pinned(struct object_collection *collection)
 {
-    LOCK_SCOPE(&store->mutex);
-    EACH_IN (const struct store_hold, hold, store->holds, STORE_HOLDS_MAX)
-        if (clock_boot_ms() < hold->until_ms) return true;
-    return false;
+    if (!object_pins_have_shrunk(collection->store->pins, clock_boot_ms())) return;
+    EACH_IN (struct place, place, collection->places, OBJECT_PLACES)
+        while (place->pinned.length > 0)
+            g_queue_push_head(&place->doomed, g_queue_pop_tail(&place->pinned));
 }
 
 static void delete_from_bucket(const struct object_name *name, void *data)
@@ -240,15 +245,18 @@ static void delete_from_bucket(const struct object_name *name, void *data)
 static GArray *take_due(struct object_collection *collection, enum object_place place)
 {
     GQueue *queue = &collection->places[place].doomed;
+    GQueue *pinned = &collection->places[place].pinned;
     GArray *names = object_batch_new();
     uint64_t now_ms = clock_boot_ms();
     while (names->len < OBJECT_BATCH_NAMES && queue->length > 0) {
         if (((const struct doomed *)g_queue_peek_head(queue))->due_ms > now_ms) break;
         g_autofree struct doomed *doomed = g_queue_pop_head(queue);
-        if (fate_of(collection, &doomed->name, place, true) != FATE_DELETE) continue;
-        g_array_append_val(names, doomed->name);
-        if ((doomed->name.id & OBJECT_BUNDLED) != 0)
+        enum object_fate fate = fate_of(collection, &doomed->name, place, true);
+        if (fate == FATE_DELETE) g_array_append_val(names, doomed->name);
+        if (fate == FATE_DELETE && (doomed->name.id & OBJECT_BUNDLED) != 0)
             suspect_bundle(&collection->places[place], doomed->name.id, true);
+        if (fate == FATE_PINNED && pinned->length < DOOMED_MAX)
+            g_queue_push_tail(pinned, g_steal_pointer(&doomed));
     }
     return names;
 }
@@ -258,7 +266,7 @@ static void delete_due(struct object_collection *collection, enum object_place p
     struct object_store *store = collection->store;
     uint64_t end_ms = clock_boot_ms() + STEP_MS;
     collection->has_failed = false;
-    while (!collection->has_failed && clock_boot_ms() < end_ms && !is_held(store)) {
+    while (!collection->has_failed && clock_boot_ms() < end_ms) {
         g_autoptr(GArray) names = take_due(collection, place);
         if (names->len == 0) return;
         if (place == PLACE_BUCKET) {
@@ -325,7 +333,7 @@ static bool examine_bundle(struct object_collection *collection, enum object_pla
     EACH_ELEMENT (const struct object_name, name, names) {
         enum object_fate fate = fate_of(collection, name, place, bundle->is_committed);
         collection->has_undecided |= fate == FATE_UNDECIDED;
-        if (fate == FATE_UNDECIDED) return true;
+        if (fate == FATE_UNDECIDED || fate == FATE_PINNED) return fate == FATE_UNDECIDED;
         if (fate == FATE_KEEP || (is_cached && !must_go && store_is_referenced(collection->store, name)))
             g_array_append_val(needed, *name);
         else must_go |= is_erased(collection, name);
@@ -345,8 +353,7 @@ static void examine_bundles(struct object_collection *collection, enum object_pl
 {
     struct place *place = &collection->places[which];
     uint64_t end_ms = clock_boot_ms() + STEP_MS;
-    while (place->due_bundles.length > 0 && !collection->has_failed && clock_boot_ms() < end_ms &&
-           !is_held(collection->store)) {
+    while (place->due_bundles.length > 0 && !collection->has_failed && clock_boot_ms() < end_ms) {
         struct bundle *bundle = g_queue_pop_head(&place->due_bundles);
         bundle->is_due = false;
         if (examine_bundle(collection, which, bundle)) g_hash_table_remove(place->bundles, &bundle->id);
@@ -372,6 +379,7 @@ void object_collection_step(struct object_collection *collection, const struct s
     }
     if (collection->should_advance) advance_since_index(collection);
     collection->should_advance = false;
+    reconsider_pinned(collection);
     for (enum object_place place = 0; place < OBJECT_PLACES; place++) {
         continue_pass(collection, place);
         delete_due(collection, place);

@@ -5,7 +5,6 @@
 #include "lib/base/files/disk_space.h"
 #include "lib/base/files/memory_file.h"
 #include "lib/base/files/new_file.h"
-#include "lib/base/hash.h"
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -74,7 +73,7 @@ bool object_file_copy(struct object_file *file, const struct object_file *from, 
 
 static unsigned shard_of(const struct object_name *name)
 {
-    return (unsigned)(hash_string(HASH_INIT, object_text_of(name).text) % SHARDS);
+    return (unsigned)(object_name_hash(name) % SHARDS);
 }
 
 static char *shard_path(const char *folder, unsigned shard)

@@ -1,6 +1,9 @@
 #include "controlplane/objects/object_name.h"
+#include "lib/base/hash.h"
 #include "lib/model/file_name.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/spec/artifact.h"
+#include "raft_fsm/store/blobs.h"
 #include <glib.h>
 #include <inttypes.h>
 
@@ -26,6 +29,11 @@ bool object_is_bundle(const struct object_name *name)
     return name->files_id == 0 && g_str_equal(name->child, BUNDLE_OWNER);
 }
 
+bool object_name_is_blob(const struct object_name *name)
+{
+    return name->files_id == BLOB_FILES_ID && sha256_is_valid(name->child);
+}
+
 struct object_text object_text_of(const struct object_name *name)
 {
     struct object_text result;
@@ -33,6 +41,11 @@ struct object_text object_text_of(const struct object_name *name)
                file_name_of(name->child).text, FILES_ID_DIGITS, name->files_id, ID_DIGITS,
                name->id);
     return result;
+}
+
+uint64_t object_name_hash(const struct object_name *name)
+{
+    return hash_string(HASH_INIT, object_text_of(name).text);
 }
 
 /* Cuts ".NUMBER" off the end of `text`. */
@@ -50,7 +63,8 @@ bool object_name_parse(const char *text, struct object_name *name)
     uint64_t files_id = 0, id = 0;
     if (!cut_number(file, &id)) return false;
     if (!cut_number(file, &files_id)) return false;
-    g_autofree char *child = child_name_of_file(file);
+    bool is_blob = files_id == BLOB_FILES_ID && sha256_is_valid(file);
+    g_autofree char *child = is_blob ? g_strdup(file) : child_name_of_file(file);
     if (child == NULL) return false;
     *name = object_name_of(child, files_id, id);
     return strcmp(object_text_of(name).text, text) == 0;

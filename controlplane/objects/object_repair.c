@@ -95,7 +95,7 @@ static void list_page(struct object_repair *repair)
         if (index >= repair->listing.since_index && index < repair->listing.index)
             repair->store->has_uploaded = true;
     }
-    if (repair->listing.cursor == NULL) object_listing_sort(repair->listing.names);
+    if (repair->listing.cursor == NULL) object_ids_sort(repair->listing.names);
 }
 
 /* An upload that was in progress may be absent too, so the object is then looked for. */

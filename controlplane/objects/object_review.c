@@ -60,6 +60,7 @@ static bool send_if_full(struct review *review, const ProtobufCMessage *item, GE
 /* An upload that began before the backup may have been committed after it. */
 static bool is_candidate(const struct state *state, const struct object_name *name)
 {
+    if (object_name_is_blob(name)) return false;
     if (name->id >> OBJECT_INDEX_SHIFT >= state_era(state).index) return false;
     struct files_owner owner;
     if (!state_find_files(state, name->child, name->files_id, &owner))
@@ -117,7 +118,7 @@ static bool list_all(struct review *review, GError **error)
         g_warning("recovering without the previous store: %s", failure->message);
         view->previous = NULL;
     }
-    object_listing_sort(review->present);
+    object_ids_sort(review->present);
     g_array_sort(review->candidates, compare_names);
     return true;
 }

@@ -7,6 +7,7 @@
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 #include <inttypes.h>
@@ -24,7 +25,7 @@
 #define TURN_WAIT_US (60 * G_TIME_SPAN_SECOND) /* of a replacement, for the saves in progress */
 #define NO_MAJORITY "cannot store the files on a majority of the servers"
 
-enum upload_kind { UPLOAD_SAVES, UPLOAD_REPLACEMENT, UPLOAD_MERGE };
+enum upload_kind { UPLOAD_SAVES, UPLOAD_REPLACEMENT, UPLOAD_MERGE, UPLOAD_BLOB };
 
 /* One object. */
 struct part {
@@ -213,8 +214,13 @@ static bool store_on_disks(struct object_upload *upload, GError **error)
  * object says whether it was committed. A replacement therefore has the child to itself, from
  * before it takes its id until its command has been applied. Of several saves, only the latest is
  * stored: one that its agent has given up may arrive late, and must not outrank its committed
- * retry. An earlier save is not awaited, because its connection may be dead. A merge
- * makes no new version, and needs no turn. */
+ * retry. An earlier save is not awaited, because its connection may be dead. Merges and
+ * blobs make no new version, and need no turn. */
+
+static bool makes_versions(const struct object_upload *upload)
+{
+    return upload->kind == UPLOAD_SAVES || upload->kind == UPLOAD_REPLACEMENT;
+}
 
 static void refuse(struct part *part, const char *format, ...) G_GNUC_PRINTF(2, 3);
 
@@ -352,7 +358,7 @@ static bool take_id(struct object_upload *upload)
     upload->name.id = upload->count > 1 ? id | OBJECT_BUNDLED : id;
     EACH_IN (struct part, part, upload->parts, upload->count) {
         part->name.id = upload->name.id;
-        if (upload->kind != UPLOAD_MERGE) take_turn(upload, part);
+        if (makes_versions(upload)) take_turn(upload, part);
     }
     upload->link.data = upload;
     g_queue_push_tail_link(&store->uploads, &upload->link);
@@ -401,8 +407,8 @@ static void describe_parts(struct object_upload *upload)
     const struct state *state = shared_state_read(upload->store->plane->state);
     upload->era = state_era(state);
     EACH_IN (struct part, part, upload->parts, upload->count) {
-        part->copy->links[0]->object_id = part->name.id;
-        if (upload->kind != UPLOAD_MERGE) number_part(upload, state, part);
+        if (upload->kind != UPLOAD_BLOB) part->copy->links[0]->object_id = part->name.id;
+        if (makes_versions(upload)) number_part(upload, state, part);
     }
     shared_state_done(upload->store->plane->state);
     EACH_IN (struct part, part, upload->parts, upload->count)
@@ -419,7 +425,7 @@ static bool begin_part(struct object_upload *upload, GError **error)
     const struct part *part = &upload->parts[upload->position];
     if (part->refusal != NULL) return true;
     Brood__ObjectHeader header = BROOD__OBJECT_HEADER__INIT;
-    header.copy = part->copy;
+    if (upload->kind != UPLOAD_BLOB) header.copy = part->copy;
     header.era_id = upload->era.id;
     if (upload->era.number > 1 && !upload->era.taken_over)
         MESSAGE_SET(&header, may_be_rehearsal, true);
@@ -489,6 +495,16 @@ bool object_upload_next(struct object_upload *upload, GError **error)
 const char *object_upload_refusal(const struct object_upload *upload, size_t position)
 {
     return upload->parts[position].refusal;
+}
+
+struct object_upload *object_upload_open_blob(struct object_store *store, const char *sum,
+                                              GError **error)
+{
+    Brood__FilesCopy named = BROOD__FILES_COPY__INIT;
+    const Brood__FilesCopy *copy = &named;
+    named.name = (char *)sum;
+    named.files_id = BLOB_FILES_ID;
+    return open_parts(store, UPLOAD_BLOB, &copy, 1, error);
 }
 
 uint64_t object_upload_id(const struct object_upload *upload)

@@ -546,6 +546,19 @@ struct saved_files *saved_files_lose_newest(const struct saved_files *files)
     return repack(files, versions, count);
 }
 
+struct saved_files *saved_files_without_oldest(const struct saved_files *files)
+{
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    size_t count = saved_files_list(files, versions), oldest = 0;
+    g_autoptr(GArray) chain = saved_files_chain(files, saved_files_newest(files).content_id);
+    for (size_t i = 1; i < count; i++)
+        if (!versions[i].retained && find_link(chain, versions[i].content_id) == NULL) oldest = i;
+    if (oldest == 0 || versions[0].lost) return NULL;
+    count -= 1;
+    memmove(&versions[oldest], &versions[oldest + 1], (count - oldest) * sizeof *versions);
+    return repack(files, versions, count);
+}
+
 static bool needs_any(const struct saved_files *files, const Brood__FilesVersion *version,
                       const uint64_t *ids, size_t count)
 {

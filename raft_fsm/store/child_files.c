@@ -1,5 +1,6 @@
 #include "raft_fsm/store/child_files.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include <string.h>
@@ -133,6 +134,8 @@ bool files_copy_is_valid(const struct state *state, const struct files_owner *ow
 bool state_object_is_referenced(const struct state *state, const char *name, uint64_t files_id,
                                 uint64_t object_id)
 {
+    const Brood__Blob *blob = files_id == BLOB_FILES_ID ? state_blob(state, name) : NULL;
+    if (blob != NULL) return blob->object_id == object_id;
     struct files_owner owner;
     return state_find_files(state, name, files_id, &owner) &&
            saved_files_has_object(owner.files, object_id);
@@ -267,7 +270,7 @@ void files_journal_restart(struct state *state)
     journal->known_after = journal->sweep_index = state->index;
 }
 
-static void record_object(struct state *state, const char *name, uint64_t files_id,
+void files_record_object(struct state *state, const char *name, uint64_t files_id,
                           uint64_t object_id)
 {
     struct files_journal *journal = state->files_journal;
@@ -294,7 +297,7 @@ static void record_objects(struct state *state, const char *name, uint64_t files
             if (other->content_id <= link->content_id) break;
         }
         if (other == NULL || other->object_id != link->object_id)
-            record_object(state, name, files_id, link->object_id);
+            files_record_object(state, name, files_id, link->object_id);
     }
 }
 

@@ -231,7 +231,7 @@ bool agents_receive_save(struct request *request, struct fault *fault)
     bool is_reviewed = state_has_reviewed_store(request_read_lock(request));
     request_read_unlock(request);
     if (!is_reviewed) return fault_set(fault, FAULT_UNAVAILABLE, "", REASON_STORE_UNREVIEWED);
-    struct saves *saves = transfer_begin(request, OBJECT_RECEIVE, NULL, sizeof *saves, fault);
+    struct saves *saves = transfer_begin(request, OBJECT_RECEIVE, sizeof *saves, fault);
     if (saves == NULL) return false;
     saves->inbound.transfer.clear = saves_clear;
     saves->inbound.write = write_body;
