@@ -99,6 +99,9 @@ bool copy_job_replace_record(struct copy_job *job, Brood__CopyRecord *record, GE
 {
     bool is_durable =
         is_flushed(record) || is_flushed(job->record) || is_local(record) != is_local(job->record);
+    /* A loss of power must not bring back a record that allows later changes to be deleted. */
+    if (job->record != NULL && job->record->has_durable_era_id)
+        is_durable |= record == NULL || !record->has_durable_era_id;
     if (!copy_records_write(job->node->records, job->name, record, is_durable, error)) {
         message_free(record);
         return false;

@@ -56,7 +56,7 @@ struct copy_job {
 
     /* For starts, and for copy_job_settle and copy_job_dispose. */
     Brood__Assignment *assignment; /* only `files`, the epoch and what describes the key */
-    bool is_restart, is_local;
+    bool is_restart, is_local, is_durable;
     uint64_t max_size_bytes;
     struct ownership ownership;
     bool guards_owner; /* files of other users are neither used nor moved */
@@ -87,7 +87,7 @@ void copy_job_free(struct copy_job *job);
 /* Makes the directory the valid copy for `assignment`, and records that it is in use. If that has
  * no `files`, the directory ceases to be a copy. */
 void copy_job_prepare(void *job);
-/* Verifies a copy that is not trusted. It is then trusted, or gone. */
+/* Verifies a copy that is not trusted. It is then trusted, gone, or left for a start to replace. */
 void copy_job_settle(void *job);
 /* Deletes a stale copy, or sets it aside. `assignment` has the newest version. */
 void copy_job_dispose(void *job);

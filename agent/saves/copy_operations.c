@@ -56,8 +56,11 @@ static struct copy_job *begin_job(struct copy *copy)
     job->owner = copy;
     job->memory = copy->memory;
     copy->memory = (struct copy_memory){.index = NULL};
-    if (copy->needs_doubt && job->record != NULL)
+    job->era_id = session_era_id(copy->saves->options.session);
+    if (copy->needs_doubt && job->record != NULL) {
         copy_record_doubt(job->record, job->record->copy->version);
+        job->record->has_durable_era_id = false;
+    }
     copy->needs_doubt = false;
     return job;
 }
@@ -74,7 +77,6 @@ static void address_servers(const struct copy *copy, unsigned failures)
     const struct session *session = copy->saves->options.session;
     copy->job->servers = session_urls(session, "");
     copy->job->cluster_id = g_strdup(session_cluster_id(session));
-    copy->job->era_id = session_era_id(session);
     copy->job->failures = failures;
 }
 
@@ -178,6 +180,7 @@ static void begin_prepare(struct copy *copy)
     job->assignment = assignment_for_job(assignment);
     job->is_restart = manager_status(manager, copy->name)->incarnation > 1;
     job->is_local = !spec_is_saved(assignment->spec);
+    job->is_durable = spec_saves(assignment->spec)->durable_responses;
     job->max_size_bytes = spec_saves(assignment->spec)->max_size_bytes;
     job->ownership = copy->start->ownership;
     job->guards_owner = data_directory_guards_owners(saves->options.tls != NULL);

@@ -127,7 +127,8 @@ static bool set_aside(struct copy_job *job, GError **error)
     } while (access(aside, F_OK) == 0);
     g_autofree char *entry = g_path_get_basename(aside);
     g_autofree char *name = files_name_of_entry(entry);
-    if (!copy_records_write(job->node->records, name, record, false, error)) return false;
+    /* No sweep would report a directory whose record a loss of power has undone. */
+    if (!copy_records_write(job->node->records, name, record, true, error)) return false;
     if (rename(path, aside) != 0) {
         fail_errno(error, "set aside", path);
         copy_records_write(job->node->records, name, NULL, false, NULL);
@@ -149,7 +150,7 @@ static bool dispose(struct copy_job *job, GError **error)
     enum copy_disposal disposal = COPY_DELETE;
     if (examine(path) == COPY_DIRECTORY_FILLED)
         disposal =
-            copy_plan_disposal(job->record, job->node->boot_id, files != NULL ? files->files_id : 0,
+            copy_plan_disposal(job->record, job->node->boot_id, job->era_id, files != NULL ? files->files_id : 0,
                                files != NULL ? files->version : NULL);
     if (disposal == COPY_COMPARE)
         disposal = equals_version(job, job->record->copy->version) ? COPY_DELETE : COPY_SET_ASIDE;
@@ -387,6 +388,8 @@ static bool prepare(struct copy_job *job, GError **error)
                                .boot_id = job->node->boot_id,
                                .files = assignment->files,
                                .epoch = assignment->epoch,
+                               .era_id = job->era_id,
+                               .is_durable = job->is_durable,
                                .is_restart = job->is_restart,
                                .is_local = job->is_local};
     if (job->guards_owner && job->record == NULL && start.directory == COPY_DIRECTORY_FILLED &&
@@ -417,10 +420,13 @@ static bool settle(struct copy_job *job, GError **error)
                                      .has_asked = true};
     const Brood__FilesVersion *newest = start.files->version;
     enum copy_plan plan = plan_and_verify(job, &start);
-    if (plan == COPY_REPLACE || plan == COPY_WAIT) return dispose(job, error);
+    /* Such a copy owes no save. It stays, untrusted, until a restore has succeeded. */
+    bool is_spare = plan == COPY_REPLACE && newest != NULL &&
+                    copy_has_only_unseen_changes(job->record, job->era_id, start.files->files_id, newest);
+    if (!is_spare && (plan == COPY_REPLACE || plan == COPY_WAIT)) return dispose(job, error);
     Brood__CopyRecord *record = message_copy(&job->record->base);
-    string_set(&record->boot_id, job->node->boot_id);
-    if (plan == COPY_VERIFY) copy_record_saved(record, newest, true);
+    if (!is_spare) string_set(&record->boot_id, job->node->boot_id);
+    if (is_spare || plan == COPY_VERIFY) copy_record_saved(record, newest, true);
     else if (!copy_versions_equal(record->copy->version, newest)) copy_record_doubt(record, newest);
     return copy_job_replace_record(job, record, error);
 }

@@ -77,7 +77,7 @@ static void follow_verdict(struct saves *saves, const struct swept *swept,
 {
     struct copy *copy = copy_find(saves, swept->name);
     if (copy == NULL || copy->record == NULL) return;
-    /* The recovered cluster has gone on without this copy, which must therefore be set aside. */
+    /* The store lacks what this copy has, so it must be saved or else be set aside. */
     bool is_saved = !copy->record->is_local && !copy->record->copy->set_aside;
     if (response->unsaved && is_saved && copy->record->copy->epoch == swept->epoch)
         copy->needs_doubt = true;

@@ -81,9 +81,15 @@ void saves_on_assignment(struct saves *saves, const Brood__Assignment *assignmen
     if (files == NULL || assignment->spec == NULL || assignment->spec->name == NULL) return;
     struct copy *copy = copy_find(saves, assignment->spec->name);
     if (copy == NULL || !copy_has_token(copy->record, files)) return;
-    if (!copy_must_replace(copy->record, files->version)) return;
-    copy->needs_doubt = true;
-    copy_save_soon(copy);
+    bool is_failing = copy->record->copy->error != NULL && copy->phase != COPY_UPLOADING;
+    /* Only a commit releases the child, even if the changes have been reverted. */
+    bool is_bound = files->unsaved && copy->record->state != COPY_STATE(SAVED) && !copy->record->is_local;
+    if (is_bound || copy_must_replace(copy->record, files->version)) {
+        copy->needs_doubt = true;
+        copy_save_soon(copy);
+    } else if (is_failing) { /* a delayed upload has released it */
+        saves->options.changed(copy->name, saves->options.data);
+    }
 }
 
 static void show_start(const struct copy *copy, Brood__ChildStatus *status)

@@ -56,7 +56,7 @@ struct copy {
     char *set_aside;     /* what a start has displaced */
 
     bool is_fenced;   /* the last save was refused for its token */
-    bool needs_doubt; /* the servers may have lost its version */
+    bool needs_doubt; /* the servers need a save, or may have lost its version */
     bool hides_aside; /* `set_aside` has a former child's files, which may have been deleted */
     bool holds_end;   /* a report waits for the final save */
     bool owes_sweep;  /* it must be reported once its child has left the node */

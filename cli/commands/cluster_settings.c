@@ -101,6 +101,7 @@ static int change(struct api *api, const Brood__ClusterPatch *patch,
 
 static struct {
     char *url, *region, *access_key_id, *secret_file;
+    bool abandons_data;
 } store;
 
 static const struct cli_option set_options[] = {
@@ -124,6 +125,8 @@ static const struct cli_option set_options[] = {
      "Access key for that bucket (default: $AWS_ACCESS_KEY_ID)"},
     {"files-secret-file", 0, OPTION_PATH(&store.secret_file, "FILE"),
      "File with that key's secret, or - for standard input (default: $AWS_SECRET_ACCESS_KEY)"},
+    {"abandon-data", 0, OPTION_FLAG(&store.abandons_data),
+     "Give up the previous bucket, and the versions that exist only there"},
     {0},
 };
 
@@ -134,9 +137,12 @@ static int read_store_options(Brood__ClusterPatch *patch)
     if (!is_bucket &&
         (store.region != NULL || store.access_key_id != NULL || store.secret_file != NULL))
         return command_fail(EXIT_USAGE, "the options for a bucket require --files-store URL");
+    if (store.url == NULL && store.abandons_data)
+        return command_fail(EXIT_USAGE, "--abandon-data requires --files-store");
     if (store.url == NULL) return EXIT_DONE;
     Brood__FilesStore *wanted = patch->files_store = message_new(&brood__files_store__descriptor);
     wanted->url = g_strdup(is_bucket ? store.url : "");
+    if (store.abandons_data) MESSAGE_SET(wanted, abandon_data, true);
     if (!is_bucket) return EXIT_DONE;
     if (store.region != NULL) wanted->region = g_strdup(store.region);
     wanted->access_key_id =

@@ -112,12 +112,12 @@ ROW(BLOBS_MISSING, ERROR, SERVER, "A server lacks blobs",
     "the missing files")
 ROW(BUCKET_FAILING, ERROR, SERVER, "The bucket for saved files is failing",
     "check the bucket's server and the network; 'brood cluster set --files-store' changes the "
-    "credentials")
+    "credentials or the store")
 ROW(VERSIONS_LOST, ERROR, SERVER, "Versions of saved files are missing or damaged",
     "put the objects back from a backup, or restore an earlier version of those files")
 ROW(VERSIONS_NOT_COPIED, ERROR, SERVER, "A server cannot copy versions of saved files",
     "free up space on its disk, and check the other servers and the buckets; a change of the store "
-    "does not finish until then")
+    "does not finish until then, unless you repeat it with --abandon-data")
 ROW(BACKUP_FAILED, ERROR, SERVER, "A backup has failed",
     "the directory of 'brood cluster set --snapshot-dir' must exist on every server, with free "
     "space, and be writable (under systemd, see ReadWritePaths); push a missing or damaged blob "

@@ -5,7 +5,6 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/affinity.h"
-#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
@@ -66,7 +65,7 @@ bool rebalance_may_move(const struct child_record *child)
 {
     return child->node != NULL && !rebalance_is_leaving(child) && !child_runs_lost_spec(child) &&
            child->rare->pinned_node == NULL && !child->spec->bound &&
-           child_binding(child) == NULL && !copy_has_failed(child->rare->copy_state) &&
+           child_binding(child) == NULL &&
            !child->rare->surge && child->spec->rare->follows == NULL &&
            child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            child->state == BROOD__CHILD_STATE__RUNNING &&

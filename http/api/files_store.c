@@ -31,6 +31,7 @@ struct selection_attempt {
     struct transfer transfer;
     struct object_store *store;
     Brood__Bucket *bucket; /* NULL: the disks */
+    bool abandons;
     Brood__PutCluster *put;
     write_done done;
     unsigned proposals; /* so far */
@@ -50,7 +51,7 @@ static bool prepare_settings(struct request *request, struct fault *fault)
     g_clear_pointer(&attempt->put->object_store, message_free);
     const Brood__ObjectStoreSettings *current = state_object_settings(request_read_lock(request));
     if (current != NULL)
-        attempt->put->object_store = object_settings_select(current, attempt->bucket, fault);
+        attempt->put->object_store = object_settings_select(current, attempt->bucket, attempt->abandons, fault);
     else
         fault_set(fault, FAULT_UNAVAILABLE, "", "the store of saved files has not been set up yet");
     request_read_unlock(request);
@@ -139,6 +140,7 @@ void files_store_select(struct request *request, const Brood__FilesStore *wanted
         attempt->store = request->thread->server->objects;
         attempt->put = message_copy(&put->base);
         attempt->done = done;
+        attempt->abandons = wanted->abandon_data;
         is_valid = read_bucket(request, wanted, &attempt->bucket, &fault);
     }
     if (is_valid) is_valid = prepare_settings(request, &fault);

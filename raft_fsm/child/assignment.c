@@ -516,6 +516,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     prefetch_apply_status(state, next, status);
     data_apply_status(next, status);
     copy_apply_status(state, next, status);
+    copy_review_move(state, next);
     data_search_apply_status(state, next, status);
     bool moves = next->want_down != child->want_down || next->state != child->state;
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";

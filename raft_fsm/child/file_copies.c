@@ -2,16 +2,20 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/human.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys_internal.h"
 #include <string.h>
 
 #define TEXT_BYTES_MAX 400
 #define ERROR_INCOMPLETE "its process ended without a final save"
+#define ERROR_LOST "the store has lost their newest version"
 
 char *copy_bound_text(const char *text)
 {
@@ -45,7 +49,9 @@ Brood__FilesAssignment *child_files_assignment(const struct child_record *child)
     if (!uses_valid_copy(child)) return files;
     Brood__FilesVersion newest = saved_files_newest(child->files);
     if (newest.number != 0) files->version = message_copy(&newest.base);
-    if (child_has_unsaved_files(child)) MESSAGE_SET(files, unsaved, true);
+    /* A node may have evicted the copy of a lost version, and must then try to restore it. */
+    if (child_has_unsaved_files(child) && child->rare->copy_state != FILE_COPY(SOLE))
+        MESSAGE_SET(files, unsaved, true);
     return files;
 }
 
@@ -60,11 +66,29 @@ static void assign_copy(const struct state *state, struct child_record *next)
     next->assigned->saves_release = next->spec->saved ? child_release_label(state, next).number : 0;
 }
 
-static bool has_valid_copy(const struct state *state, const struct child_record *next)
+static bool has_valid_copy(const struct state *state, const struct child_record *next,
+                           const char *node)
 {
     struct files_owner owner = child_as_files_owner(next);
     owner.child = NULL; /* the new assignment proves nothing about the copy */
-    return files_copy_is_valid(state, &owner, next->node, next->copy_epoch);
+    return files_copy_is_valid(state, &owner, node, next->copy_epoch);
+}
+
+static void remember_former_copy(const struct state *state, struct child_record *next)
+{
+    const char *node = next->rare->copy_on;
+    if (!next->spec->saved || !saved_files_has_versions(next->files) ||
+        next->rare->copy_state != FILE_COPY(VALID) || !has_valid_copy(state, next, node))
+        return;
+    string_set(&next->assigned->former_copy_on, node);
+    next->assigned->former_copy_epoch = next->copy_epoch;
+}
+
+static void forget_former_copy(struct child_record *next)
+{
+    if (next->assigned->former_copy_on == NULL) return;
+    string_set(&next->assigned->former_copy_on, NULL);
+    next->assigned->former_copy_epoch = 0;
 }
 
 /* A release may damage the files, so the version that it starts from is kept. The numbers of
@@ -88,9 +112,11 @@ void copy_begin_assignment(struct state *state, struct child_record *next)
     bool has_files_here = g_strcmp0(child_files_on(next), next->node) == 0;
     bool keeps_unsaved = has_files_here && child_has_unsaved_files(next) && !is_rebind;
     bool needs_copy = spec->saved || (spec->bound && saved_files_has_versions(next->files));
-    /* The error ends first: no epoch may be issued to a copy of which only an error is left. */
-    if (!spec->saved || !keeps_unsaved) child_change_copy(next, COPY_ERROR_ENDED, 0, NULL);
-    if (is_rebind || !has_valid_copy(state, next)) child_change_copy(next, COPY_REVOKED, 0, NULL);
+    if (!spec->saved) child_change_copy(next, COPY_ERROR_ENDED, 0, NULL);
+    if (is_rebind || !has_valid_copy(state, next, next->node)) {
+        if (!is_rebind) remember_former_copy(state, next);
+        child_change_copy(next, COPY_REVOKED, 0, NULL);
+    }
     if (!has_files_here || (needs_copy && !keeps_unsaved))
         child_change_copy(next, COPY_FILES_GONE, 0, NULL);
     if (!needs_copy) {
@@ -110,6 +136,7 @@ void copy_adopt_assignment(struct state *state, struct child_record *next,
 {
     g_clear_pointer(&next->assigned->files, message_free);
     next->assigned->saves_release = 0;
+    forget_former_copy(next);
     const Brood__FilesAssignment *files = live->files;
     /* The child was created in the lost history, perhaps in place of one that the copy has. */
     if (files != NULL && files->files_id != child_files_id(next) &&
@@ -129,13 +156,13 @@ void copy_adopt_assignment(struct state *state, struct child_record *next,
 
 /* ------------------------------------------------------------------ reports */
 
-/* A child stays bound until a save is committed, so its error stays too. */
-static char *reported_save_error(const struct child_record *child, const Brood__ChildStatus *status)
+/* For g_free; or NULL. A child stays bound until a save is committed, so its error stays too. */
+static char *new_save_error(const struct child_record *child, const Brood__ChildStatus *status)
 {
-    if (status->saves != NULL && status->saves->error != NULL)
-        return copy_bound_text(status->saves->error);
-    return child->rare->copy_state == FILE_COPY(STRANDED) ? g_strdup(child->rare->save_error)
-                                                          : NULL;
+    if (status->saves == NULL || status->saves->error == NULL) return NULL;
+    g_autofree char *save_error = copy_bound_text(status->saves->error);
+    bool is_known = g_strcmp0(save_error, child->rare->save_error) == 0;
+    return is_known ? NULL : g_steal_pointer(&save_error);
 }
 
 static char *reported_restore_error(const struct child_record *child,
@@ -163,9 +190,9 @@ static bool saves_valid_copy(const struct child_record *child)
 bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
 {
     if (!saves_valid_copy(child)) return false;
-    g_autofree char *save_error = reported_save_error(child, status);
+    g_autofree char *save_error = new_save_error(child, status);
     g_autofree char *restore_error = reported_restore_error(child, status);
-    return g_strcmp0(save_error, child->rare->save_error) != 0 ||
+    return save_error != NULL ||
            g_strcmp0(restore_error, child->rare->restore_error) != 0 ||
            has_newly_set_aside(child, status);
 }
@@ -174,7 +201,6 @@ static void child_record_unsaved(const struct state *state, struct child_record 
                                  uint64_t epoch, const char *error)
 {
     child_change_copy(next, COPY_SAVE_FAILED, 0, error);
-    child_change_copy(next, COPY_FILES_KEPT, 0, NULL);
     data_locate_unsaved(&next->rare->data, state_node(state, next->rare->copy_on), epoch);
 }
 
@@ -182,26 +208,120 @@ void copy_apply_status(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status)
 {
     if (!saves_valid_copy(next)) return;
-    g_autofree char *save_error = reported_save_error(next, status);
+    g_autofree char *save_error = new_save_error(next, status);
     g_autofree char *restore_error = reported_restore_error(next, status);
-    child_change_copy(next, save_error != NULL ? COPY_SAVE_FAILED : COPY_ERROR_ENDED, 0,
-                      save_error);
     string_set(&next->rare->restore_error, restore_error);
-    /* Without a version, it could only start empty elsewhere. Its next save will cover the files.
-     */
-    if (next->rare->copy_state == FILE_COPY(FAILING) && !saved_files_has_versions(next->files))
+    if (status->pid != 0 || status->has_started_at) forget_former_copy(next);
+    /* The node has no copy of the lost version after all. */
+    if (next->rare->copy_state == FILE_COPY(SOLE) && status->failure == FAILURE(DATA_MISSING) &&
+        restore_error != NULL)
+        child_forget_unsaved_files(next);
+    if (save_error != NULL) {
+        /* The assignment asks for a save, even if the changes are reverted. Any save of this epoch
+         * covers the files. */
+        if (next->rare->copy_state != FILE_COPY(STRANDED)) next->wanted_index = state->index;
         child_record_unsaved(state, next, next->epoch - 1, save_error);
+    }
     if (has_newly_set_aside(next, status)) copy_record_set_aside(state, next, next->node);
+}
+
+/* ------------------------------------------------------------ the former copy */
+
+/* The former node, or NULL if it has been reinstalled, or a recovery may have hidden a restore. */
+static const struct node_record *find_former_node(const struct state *state,
+                                                  const struct child_record *child)
+{
+    const char *name = child_former_copy_on(child);
+    const struct node_record *node = name != NULL ? state_node(state, name) : NULL;
+    if (node == NULL || node->create_index > child->epoch) return NULL;
+    return child->epoch > state->era.index ? node : NULL;
+}
+
+/* While the former node is unavailable, the restore is the better hope, unless it cannot succeed. */
+static bool must_undo_move(const struct state *state, const struct child_record *child)
+{
+    const struct node_record *node = find_former_node(state, child);
+    if (node == NULL || !child_cannot_restore(child) || child_stop_has_begun(child)) return false;
+    if (saved_files_newest(child->files).lost) return true;
+    g_auto(fit_scope) fit = fit_open(state, state_child(state, child->name), child);
+    return fit_allows(&fit, node);
+}
+
+void copy_review_move(struct state *state, struct child_record *next)
+{
+    if (!must_undo_move(state, next)) return;
+    const char *node = next->assigned->former_copy_on;
+    g_autofree char *text =
+        g_strdup_printf("it returns to its files on '%s', after a failure on '%s': %s", node, next->node,
+                        next->rare->restore_error);
+    child_record_incident(state, next, text);
+    next->rare->undone_index = state->index;
+    string_set(&next->rare->move_to, node);
+    child_order_stop(state, next, text);
+}
+
+void copies_return_to_node(struct state *state, const char *node)
+{
+    if (state_find_leaving_copy(state, node, true) == NULL) return;
+    g_autoptr(GPtrArray) children = children_collect(walk_unconverged(state, NULL));
+    EACH_POINTER (const struct child_record, child, children) {
+        if (!must_undo_move(state, child)) continue;
+        struct child_record *next = child_copy(child);
+        copy_review_move(state, next);
+        child_store(state, next, "move");
+    }
+}
+
+/* The event ends the agent's wait for assignments. The response makes it sweep, or has the child's
+ * assignment with the lost version. */
+static void notify_of_loss(struct state *state, const char *node, const char *name)
+{
+    g_autofree char *reason =
+        g_strdup_printf("the store has lost the newest version of '%s', so this node saves its "
+                        "copy again if it still has one",
+                        name);
+    files_request_sweep(state);
+    state_node_slot(state, node)->wanted_index = state->index;
+    state_emit(state, &(struct event){.topic = BROOD__EVENT__TOPIC__NODE,
+                                      .type = "version_lost",
+                                      .name = node,
+                                      .node = node,
+                                      .reason = reason,
+                                      .assignment = true,
+                                      .state = -1,
+                                      .previous_state = -1});
+}
+
+static void bind_to_sole_copy(const struct state *state, struct child_record *next)
+{
+    child_change_copy(next, COPY_VERSION_LOST, 0, ERROR_LOST);
+    data_locate_unsaved(&next->rare->data, state_node(state, next->rare->copy_on),
+                        next->copy_epoch);
+}
+
+/* No version has been committed since, or the former copy would have been forgotten. */
+static void return_to_former_copy(struct state *state, struct child_record *next)
+{
+    const struct node_record *node = find_former_node(state, next);
+    if (node == NULL || next->rare->copy_state != FILE_COPY(VALID)) return;
+    child_take_copy(next, (struct file_copy){FILE_COPY(VALID), next->assigned->former_copy_epoch,
+                                             node->name, NULL});
+    if (!saved_files_newest(next->files).lost) return;
+    bind_to_sole_copy(state, next);
+    notify_of_loss(state, node->name, next->name);
 }
 
 /* -------------------------------------------------------- the end of an assignment */
 
 static void record_lost_node(struct state *state, struct child_record *next)
 {
-    if (child_has_unsaved_files(next)) return; /* it waits for the node */
-    child_change_copy(next, COPY_ERROR_ENDED, 0, NULL);
+    /* It waits for the node. A save that is still under way no longer covers its files. */
+    if (next->rare->copy_state == FILE_COPY(STRANDED))
+        data_locate_unsaved(&next->rare->data, state_node(state, next->node), next->epoch);
+    if (child_has_unsaved_files(next)) return;
     Brood__FilesVersion newest = saved_files_newest(next->files);
-    if (newest.number == 0) return;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(next));
+    if (newest.number == 0 || spec_saves(spec)->durable_responses) return;
     uint64_t age_ms = state->stamp_ms - MIN(newest.saved_at, state->stamp_ms);
     g_autofree char *age = human_format_duration((int64_t)MIN(age_ms, INT64_MAX));
     g_autofree char *text = g_strdup_printf(
@@ -237,7 +357,8 @@ static void end_for_other_owner(struct state *state, const struct child_record *
         return;
     g_autofree char *error = find_final_error(child, status);
     if (error != NULL) owner_record_unsaved(state, &owner, child->epoch, error);
-    else if (status->saves != NULL && status->saves->complete)
+    else if (status->saves != NULL && status->saves->complete &&
+             !saved_files_newest(owner.files).lost)
         owner_record_save(state, &owner, NULL, true);
 }
 
@@ -250,11 +371,15 @@ void copy_end_assignment(struct state *state, struct child_record *next,
         end_for_other_owner(state, next, status);
     } else if (status == NULL) {
         record_lost_node(state, next);
+        return_to_former_copy(state, next);
     } else {
         copy_apply_status(state, next, status);
         g_autofree char *error = find_final_error(next, status);
         if (error != NULL) child_record_unsaved(state, next, next->epoch, error);
-        else if (status->saves != NULL && status->saves->complete) child_forget_unsaved_files(next);
+        else if (status->saves != NULL && status->saves->complete &&
+                 !saved_files_newest(next->files).lost)
+            child_forget_unsaved_files(next);
+        return_to_former_copy(state, next);
     }
 }
 
@@ -262,7 +387,6 @@ void copy_disown(struct state *state, struct child_record *next)
 {
     files_record_release(state, next->name, next->files, next->copy_epoch);
     saved_files_set(&next->files, NULL);
-    child_change_copy(next, COPY_ERROR_ENDED, 0, NULL);
     child_change_copy(next, COPY_REVOKED, 0, NULL);
     string_set(&next->rare->restore_error, NULL);
     if (next->spec->saved) child_forget_unsaved_files(next);
@@ -292,7 +416,6 @@ void owner_record_unsaved(struct state *state, const struct files_owner *owner, 
     }
     struct key_record *next = key_copy(owner->key);
     key_change_copy(next, COPY_SAVE_FAILED, 0, error);
-    key_change_copy(next, COPY_FILES_KEPT, 0, NULL);
     data_locate_unsaved(&next->data, state_node(state, next->node), epoch);
     key_table_put(owner->table, next);
     state->children_index = state->index;
@@ -312,10 +435,12 @@ void owner_record_save(struct state *state, const struct files_owner *owner,
     if (files != NULL) files_record_change(state, owner->name, owner->files, files);
     if (owner->child != NULL) {
         struct child_record *next = child_copy(owner->child);
+        if (saved_files_newest(files).number > saved_files_newest(next->files).number)
+            forget_former_copy(next);
         if (files != NULL) saved_files_set(&next->files, files);
         if (settles) child_forget_unsaved_files(next);
-        /* Without a save of its own, the agent would keep waiting for the unsaved files. */
-        if (settles && files == NULL && next->node != NULL) next->wanted_index = state->index;
+        /* The assignment no longer has `unsaved`. */
+        if (settles && next->node != NULL) next->wanted_index = state->index;
         /* No decision depends on the versions, so a save neither wakes watchers nor fails a request
          * with If-Match. */
         if (settles || trial_review(state, owner->child, next)) child_store(state, next, "state");
@@ -333,37 +458,28 @@ void owner_record_save(struct state *state, const struct files_owner *owner,
     key_table_put(owner->table, next);
 }
 
-/* The event ends the agent's wait for assignments. The response makes it sweep, or has the child's
- * assignment with the lost version. */
-static void notify_of_loss(struct state *state, const char *node, const char *name)
-{
-    g_autofree char *reason =
-        g_strdup_printf("the store has lost the newest version of '%s', so this node saves its "
-                        "copy again if it still has one",
-                        name);
-    state_node_slot(state, node)->wanted_index = state->index;
-    state_emit(state, &(struct event){.topic = BROOD__EVENT__TOPIC__NODE,
-                                      .type = "version_lost",
-                                      .name = node,
-                                      .node = node,
-                                      .reason = reason,
-                                      .assignment = true,
-                                      .state = -1,
-                                      .previous_state = -1});
-}
-
 void owner_record_loss(struct state *state, const struct files_owner *owner)
 {
-    files_request_sweep(state);
-    if (files_copy_is_valid(state, owner, owner->copy.node, owner->copy.epoch))
-        notify_of_loss(state, owner->copy.node, owner->name);
-    struct saved_files *files = saved_files_lose_newest(owner->files);
-    if (owner->child == NULL) {
-        owner_record_save(state, owner, files, false);
+    bool has_copy = files_copy_is_valid(state, owner, owner->copy.node, owner->copy.epoch);
+    bool binds = has_copy && owner->copy.state == FILE_COPY(VALID);
+    if (has_copy) notify_of_loss(state, owner->copy.node, owner->name);
+    else files_request_sweep(state);
+    if (owner->child != NULL) {
+        struct child_record *next = child_copy(owner->child);
+        saved_files_set(&next->files, saved_files_lose_newest(next->files));
+        bool is_restoring = child_former_copy_on(next) != NULL || next->failure == FAILURE(DATA_MISSING);
+        if (binds && next->spec->saved && !is_restoring) bind_to_sole_copy(state, next);
+        if (next->node != NULL) next->wanted_index = state->index;
+        copy_review_move(state, next);
+        child_store(state, next, "state");
         return;
     }
-    struct child_record *next = child_copy(owner->child);
-    saved_files_set(&next->files, files);
-    if (next->node != NULL) next->wanted_index = state->index;
-    child_store(state, next, NULL);
+    struct key_record *next = key_copy(owner->key);
+    saved_files_set(&next->files, saved_files_lose_newest(next->files));
+    if (binds) {
+        key_change_copy(next, COPY_VERSION_LOST, 0, ERROR_LOST);
+        data_locate_unsaved(&next->data, state_node(state, next->node), next->copy_epoch);
+        state->children_index = state->index;
+    }
+    key_table_put(owner->table, next);
 }

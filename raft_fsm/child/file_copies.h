@@ -1,5 +1,9 @@
 /* file_copies.h — follows a child's copy of its saved files through its assignments. See
- * store/child_files.h for the terms. Pure. */
+ * store/child_files.h for the terms. Pure.
+ *
+ * A copy remains the source of the child's files until another node has restored them. An
+ * assignment that needs a restore therefore remembers the *former copy*, which becomes valid again
+ * if the assignment ends before that. */
 #ifndef BROOD_RAFT_FSM_CHILD_FILE_COPIES_H
 #define BROOD_RAFT_FSM_CHILD_FILE_COPIES_H
 
@@ -15,6 +19,9 @@ void copy_begin_assignment(struct state *state, struct child_record *next);
 /* After a recovery, that assignment is of a process that was started in the lost history. */
 void copy_adopt_assignment(struct state *state, struct child_record *next,
                            const Brood__LiveChild *live);
+/* Stops the child if its restore fails, and its former copy is of more use. Call this after
+ * copy_apply_status. */
+void copy_review_move(struct state *state, struct child_record *next);
 /* Whether the status says something new about the files of the assigned child. */
 bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
 void copy_apply_status(struct state *state, struct child_record *next,
@@ -27,6 +34,9 @@ void copy_end_assignment(struct state *state, struct child_record *next,
                          const Brood__ChildStatus *status);
 /* It is being removed, and gives up its files. They are deleted unless they have been kept. */
 void copy_disown(struct state *state, struct child_record *next);
+/* Undoes the moves away from the node that wait for a failing restore, if it can now take those
+ * children. Cost: O(unconverged children). */
+void copies_return_to_node(struct state *state, const char *node);
 /* Releases the children with saved files from a node that has been removed. Sleepers are released
  * when they are read. Cost: O(children). */
 void copies_abandon_node(struct state *state, const char *node);
@@ -40,7 +50,7 @@ void owner_record_unsaved(struct state *state, const struct files_owner *owner, 
  * newest version has all of the unsaved files. */
 void owner_record_save(struct state *state, const struct files_owner *owner,
                        struct saved_files *files, bool covers_copy);
-/* Marks the newest version as lost, and tells the node with the valid copy to save that again. */
+/* Marks the newest version as lost, and binds the owner to the valid copy until that is saved. */
 void owner_record_loss(struct state *state, const struct files_owner *owner);
 
 /* An agent's text, cut to a length that the state can hold for every key. For g_free. */

@@ -8,7 +8,6 @@
 #include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/changes.h"
-#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/rollouts.h"
@@ -492,11 +491,10 @@ static bool surge_blocks_drain(const struct state *state, const struct child_rec
     return surge_check(state, child, SURGE_FOR_DRAIN_PLAN) == SURGE_REFUSED;
 }
 
-/* A child whose saves fail is bound once it has stopped, unless the final one succeeds. */
 static bool stays_with_data(const struct child_record *child)
 {
     const Brood__DataLocation *binding = child_binding(child);
-    return binding != NULL ? !binding->rebind : copy_has_failed(child->rare->copy_state);
+    return binding != NULL && !binding->rebind;
 }
 
 /* A sidecar is decided afterwards, by inherit_action. */

@@ -76,11 +76,16 @@ Brood__SaveResponse *files_check_save(const struct state *state, const Brood__Co
         !files_copy_is_valid(state, &owner, save->node, save->copy_epoch))
         return save_response_new(SAVE_RESULT(FENCED), NULL);
     Brood__FilesVersion newest = saved_files_newest(owner.files);
+    const Brood__ObjectStoreSettings *store = state_object_settings(state);
+    /* The previous store may be gone for good. */
+    bool is_moving = store != NULL && object_settings_phase(store) == STORE_COPYING &&
+                     !state_accepts_object(state, save->base_id);
     bool has_base = !save->has_difference_id ||
-                    (newest.number != 0 && !newest.lost && save->base_id == newest.base_id);
+                    (newest.number != 0 && !newest.lost && !is_moving && save->base_id == newest.base_id);
     if (save->after == newest.number && has_base) return NULL;
     Brood__SaveResponse *response = save_response_new(SAVE_RESULT(OUT_OF_SEQUENCE), owner.files);
-    if (g_strcmp0(owner.unsaved_on, save->node) == 0) MESSAGE_SET(response, unsaved, true);
+    if (owner.unsaved_on != NULL && owner.copy.state != FILE_COPY(SOLE))
+        MESSAGE_SET(response, unsaved, true);
     return response;
 }
 
@@ -88,6 +93,7 @@ Brood__SaveResponse *files_check_save(const struct state *state, const Brood__Co
 static bool covers_unsaved_files(const struct files_owner *owner, const Brood__CommitSave *save)
 {
     if (owner->unsaved_on == NULL) return true;
+    if (owner->copy.state == FILE_COPY(SOLE)) return true;
     if (save->has_epoch && save->epoch != unsaved_epoch(owner))
         return save->epoch > unsaved_epoch(owner);
     if (save->is_final) return copy_has_failed(owner->copy.state);
@@ -192,7 +198,6 @@ static bool check_existing(const struct state *state, const Brood__ReplaceFiles 
         !key_check_record(state, state_service_of(state, child), child_key(child), fault))
         return false;
     const char *node = child_has_unsaved_files(child) ? child_files_on(child) : NULL;
-    if (copy_has_failed(child->rare->copy_state)) node = child_copy_on(child);
     if (node == NULL || command->abandon_data) return true;
     fault_set(fault, FAULT_CONFLICT, "/abandon_data", "'%s' has files on '%s' that are not saved",
               child->name, node);
@@ -337,13 +342,25 @@ static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const c
     if (copy->set_aside) return VERDICT(STALE);
     if (files_copy_is_valid(state, owner, node, copy->copy_epoch)) return VERDICT(CURRENT);
     if (!is_adopted) return VERDICT(KEEP);
+    if (owner->child != NULL && g_strcmp0(child_former_copy_on(owner->child), node) == 0)
+        return VERDICT(KEEP);
     /* It may be newer than the recovered versions, or be all that a removed child has. */
     if (state_index_is_lost(state, copy->copy_epoch) && owner->copy.epoch < copy->copy_epoch)
         return VERDICT(KEEP);
-    /* If the store has lost the newest version, a former copy may be all that is left of it. */
+    /* If the store cannot supply the newest version, a stale copy may be the best that is left. */
     if (saved_files_newest(owner->files).lost) return VERDICT(KEEP);
     if (owner_rare(owner) != NULL && owner_rare(owner)->restore_error != NULL) return VERDICT(KEEP);
     return g_strcmp0(owner->unsaved_on, node) == 0 ? VERDICT(KEEP) : VERDICT(STALE);
+}
+
+/* Whether the copy must be set aside when it becomes stale, even if its responses were durable. */
+static bool is_irreplaceable(const struct files_owner *owner, const Brood__FilesCopy *copy)
+{
+    if (!copy->unsaved || copy->set_aside) return false;
+    if (copy->version != NULL && saved_files_find(owner->files, copy->version->number).lost)
+        return true;
+    return owner->copy.state == FILE_COPY(STRANDED) && owner->copy.epoch == copy->copy_epoch &&
+           copy->error != NULL;
 }
 
 Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
@@ -360,6 +377,7 @@ Brood__FilesCopy *files_judge_copy(const struct state *state, const char *node,
         response->verdict = VERDICT(STALE);
         MESSAGE_SET(response, unsaved, true);
     }
+    if (is_irreplaceable(&owner, copy)) MESSAGE_SET(response, unsaved, true);
     response->version = newest_version_new(owner.files);
     if (response->verdict != VERDICT(CURRENT)) return response;
     message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
@@ -416,7 +434,8 @@ static enum copy_news find_news(const struct state *state, const char *node,
         return g_strcmp0(error, owner->copy.error) != 0 ? NEWS_UNSAVED : NEWS_NONE;
     }
     uint64_t number = copy->version != NULL ? copy->version->number : 0;
-    bool is_saved = !copy->unsaved && number == saved_files_newest(owner->files).number;
+    Brood__FilesVersion newest = saved_files_newest(owner->files);
+    bool is_saved = !copy->unsaved && number == newest.number && !newest.lost;
     return is_saved && copy_has_failed(owner->copy.state) ? NEWS_SAVED : NEWS_NONE;
 }
 
@@ -476,10 +495,27 @@ static bool review_copy(struct state *state, const char *node, const Brood__File
 
 /* ------------------------------------------------------------ lost versions */
 
+/* The owner's list without the earlier versions that were left in an abandoned bucket, for
+ * saved_files_unref; or NULL if that changes nothing. */
+static struct saved_files *without_abandoned(const struct state *state,
+                                             const struct files_owner *owner,
+                                             const Brood__MissingObjects *lost)
+{
+    EACH_IN (const uint64_t, id, lost->ids, lost->n_ids)
+        if (!state_has_abandoned_object(state, *id) || !saved_files_has_object(owner->files, *id))
+            return NULL;
+    if (lost->n_ids == 0) return NULL;
+    g_autoptr(saved_files_scope) rest = saved_files_without(owner->files, lost->ids, lost->n_ids);
+    bool keeps_newest = saved_files_newest(rest).number == saved_files_newest(owner->files).number;
+    return keeps_newest ? g_steal_pointer(&rest) : NULL;
+}
+
 bool files_loss_is_news(const struct state *state, const Brood__MissingObjects *lost)
 {
     struct files_owner owner;
     if (!state_find_files(state, lost->name, lost->files_id, &owner)) return false;
+    g_autoptr(saved_files_scope) rest = without_abandoned(state, &owner, lost);
+    if (rest != NULL) return true;
     Brood__FilesVersion newest = saved_files_newest(owner.files);
     if (newest.number == 0 || newest.lost) return false;
     EACH_IN (const uint64_t, id, lost->ids, lost->n_ids)
@@ -488,14 +524,16 @@ bool files_loss_is_news(const struct state *state, const Brood__MissingObjects *
     return false;
 }
 
-/* The version stays in the list, because its object may be put back, and because the child must not
+/* The newest version stays in the list, because its object may be put back, and because the child must not
  * return to an earlier one unnoticed. */
 static bool record_loss(struct state *state, const Brood__MissingObjects *lost)
 {
     if (!files_loss_is_news(state, lost)) return false;
     struct files_owner owner;
     state_find_files(state, lost->name, lost->files_id, &owner);
-    owner_record_loss(state, &owner);
+    struct saved_files *rest = without_abandoned(state, &owner, lost);
+    if (rest != NULL) owner_record_save(state, &owner, rest, false);
+    else owner_record_loss(state, &owner);
     return true;
 }
 

@@ -5,6 +5,7 @@
 #include "lib/model/lease_parameters.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/tokens.h"
 
@@ -141,8 +142,9 @@ static bool is_draining(const struct state *state, const char *name)
     const struct node_record *node = state_node(state, name);
     if (node == NULL || node_is_gone(node) || !node->draining) return false;
     if (state_node_child_count(state, name) > 0 || awaits_other_witnesses(state, name)) return true;
-    /* The agent needs its credentials to repeat a save that has failed during the drain. */
-    return !state_machine_abandons_data(state, name) &&
+    if (state_machine_abandons_data(state, name)) return false;
+    /* The agent needs its credentials to repeat a save that fails or is lost during the drain. */
+    return state_find_leaving_copy(state, name, false) != NULL ||
            !check_node_is_dispensable(state, name, &(struct fault){0});
 }
 

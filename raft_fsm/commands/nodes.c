@@ -301,6 +301,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     result->registered = registration_response(state, command);
     if (trusts_past)
         era_record_kills(state, command->name, command->registration, result->registered);
+    copies_return_to_node(state, command->name);
 }
 
 /* ----------------------------------------------------------------- changes */
@@ -340,9 +341,6 @@ static bool check_platform_labels(const struct node_record *node, const Brood__N
 bool check_node_is_dispensable(const struct state *state, const char *node, struct fault *fault)
 {
     g_autofree char *data = claims_describe_node(state, node);
-    EACH_CHILD (child, walk_assigned(state, node, 0))
-        if (data == NULL && copy_has_failed(child->rare->copy_state))
-            data = g_strdup_printf("the last save of %s has failed", child->name);
     if (data == NULL) return true;
     fault_set(fault, FAULT_CONFLICT, "/abandon_data",
               "cannot remove '%s', which has the only copy of some files (%.200s)", node, data);
@@ -544,6 +542,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         break;
     default: node_patch(state, command, next); break;
     }
+    copies_return_to_node(state, command->name);
     node_unref(result->node);
     result->node = node_ref(state_node(state, command->name));
 }

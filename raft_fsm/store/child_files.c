@@ -1,6 +1,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include <string.h>
 
@@ -34,6 +35,31 @@ bool child_has_unsaved_files(const struct child_record *child)
 bool key_has_unsaved_files(const struct key_record *key)
 {
     return is_unsaved(key->copy_state, key->files);
+}
+
+const char *child_former_copy_on(const struct child_record *child)
+{
+    const Brood__ChildAssigned *assigned = child->assigned;
+    /* A replacement of the files ends the validity of both copies. */
+    bool has_former =
+        assigned->former_copy_on != NULL && assigned->files->copy_epoch == child->copy_epoch;
+    return has_former ? assigned->former_copy_on : NULL;
+}
+
+bool child_cannot_restore(const struct child_record *child)
+{
+    return child_former_copy_on(child) != NULL && child->rare->restore_error != NULL &&
+           child->failure == FAILURE(DATA_MISSING);
+}
+
+const struct child_record *state_find_leaving_copy(const struct state *state, const char *node,
+                                                   bool is_failing)
+{
+    EACH_CHILD (child, walk_unconverged(state, NULL)) {
+        if (g_strcmp0(child_former_copy_on(child), node) != 0) continue;
+        if (!is_failing || child_cannot_restore(child)) return child;
+    }
+    return NULL;
 }
 
 /* A location is also needed for shared storage, and for the rollback to a state directory. */

@@ -6,8 +6,8 @@
  *
  * The owner has a *copy epoch*, which was issued to one node, or else 0. Only that node's copy is
  * valid, and only that node may save. The owner has *unsaved files* if its last node has files that
- * no version has, and no process whose saves will cover them. A child with saved files is then
- * bound to that node (data_locations.h). */
+ * the store lacks: they were written without saves, their save has failed, or the store has lost
+ * it. A child with saved files is then bound to that node (data_locations.h). */
 #ifndef BROOD_RAFT_FSM_STORE_CHILD_FILES_H
 #define BROOD_RAFT_FSM_STORE_CHILD_FILES_H
 
@@ -18,6 +18,15 @@
 uint64_t child_files_id(const struct child_record *child);
 bool child_has_unsaved_files(const struct child_record *child);
 bool key_has_unsaved_files(const struct key_record *key);
+/* The node that gets the valid copy back unless the child's present node restores its files, or
+ * NULL. Borrowed. */
+const char *child_former_copy_on(const struct child_record *child);
+/* Whether there is such a node, and the present one has reported that the restore fails. */
+bool child_cannot_restore(const struct child_record *child);
+/* A child for which `node` is that node and, if `is_failing`, the latter holds too; or NULL. Cost:
+ * O(unconverged children). */
+const struct child_record *state_find_leaving_copy(const struct state *state, const char *node,
+                                                   bool is_failing);
 
 /* A view of the record that owns some files. Its pointers are borrowed until the state changes. */
 struct files_owner {

@@ -3,40 +3,41 @@
 #include "raft_fsm/store/key_table.h"
 #include "raft_fsm/store/state_internal.h"
 
-enum { ABSENT, PLAIN, VALID, FAILING, CHANGED, STRANDED, ORPHANED, VANISHED, STATES, DEFECT };
-G_STATIC_ASSERT(VANISHED == (int)FILE_COPY(VANISHED));
+enum { ABSENT, PLAIN, VALID, CHANGED, STRANDED, SOLE, STATES, DEFECT };
+G_STATIC_ASSERT(SOLE == (int)FILE_COPY(SOLE));
 
 /* The next state. The columns are the present one, in the order above. */
 static const uint8_t transitions[COPY_EVENTS][STATES] = {
-    [COPY_ISSUED] = {VALID, CHANGED, DEFECT, DEFECT, DEFECT, DEFECT, STRANDED, DEFECT},
-    [COPY_REVOKED] = {ABSENT, PLAIN, ABSENT, VANISHED, PLAIN, ORPHANED, ORPHANED, VANISHED},
-    [COPY_FILES_KEPT] = {PLAIN, PLAIN, CHANGED, STRANDED, CHANGED, STRANDED, ORPHANED, ORPHANED},
-    [COPY_FILES_GONE] = {ABSENT, ABSENT, VALID, FAILING, VALID, FAILING, VANISHED, VANISHED},
-    [COPY_SAVE_FAILED] = {DEFECT, DEFECT, FAILING, FAILING, STRANDED, STRANDED, DEFECT, DEFECT},
-    [COPY_ERROR_ENDED] = {ABSENT, PLAIN, VALID, VALID, CHANGED, CHANGED, PLAIN, ABSENT},
-    [COPY_SETTLED] = {ABSENT, ABSENT, VALID, VALID, VALID, VALID, ABSENT, ABSENT},
+    [COPY_ISSUED] = {VALID, CHANGED, DEFECT, DEFECT, DEFECT, DEFECT},
+    [COPY_REVOKED] = {ABSENT, PLAIN, ABSENT, PLAIN, PLAIN, ABSENT},
+    [COPY_FILES_KEPT] = {PLAIN, PLAIN, CHANGED, CHANGED, STRANDED, STRANDED},
+    [COPY_FILES_GONE] = {ABSENT, ABSENT, VALID, VALID, VALID, VALID},
+    [COPY_SAVE_FAILED] = {DEFECT, DEFECT, STRANDED, STRANDED, STRANDED, STRANDED},
+    [COPY_VERSION_LOST] = {DEFECT, DEFECT, SOLE, DEFECT, DEFECT, DEFECT},
+    [COPY_ERROR_ENDED] = {ABSENT, PLAIN, VALID, CHANGED, CHANGED, VALID},
+    [COPY_SETTLED] = {ABSENT, ABSENT, VALID, VALID, VALID, VALID},
 };
 
 #define IS(name) (state == FILE_COPY(name))
 
 bool copy_is_issued(Brood__ChildRare__CopyState state)
 {
-    return IS(VALID) || IS(FAILING) || IS(CHANGED) || IS(STRANDED);
+    return IS(VALID) || IS(CHANGED) || IS(STRANDED) || IS(SOLE);
 }
 
 bool copy_has_files(Brood__ChildRare__CopyState state)
 {
-    return IS(PLAIN) || IS(CHANGED) || IS(STRANDED) || IS(ORPHANED);
+    return IS(PLAIN) || IS(CHANGED) || IS(STRANDED) || IS(SOLE);
 }
 
 bool copy_has_failed(Brood__ChildRare__CopyState state)
 {
-    return IS(FAILING) || IS(STRANDED) || IS(ORPHANED) || IS(VANISHED);
+    return IS(STRANDED) || IS(SOLE);
 }
 
 static bool has_node(Brood__ChildRare__CopyState state)
 {
-    return copy_is_issued(state) || copy_has_files(state);
+    return !IS(ABSENT);
 }
 
 bool copy_is_consistent(struct file_copy copy)

@@ -21,9 +21,9 @@ bool copy_is_consistent(struct file_copy copy);
 
 /* The node has been given a copy epoch, so it may save. */
 bool copy_is_issued(Brood__ChildRare__CopyState state);
-/* The node has files that no version has, and that no process saves as a matter of course. */
+/* The node has files that the store lacks, and not merely until the next periodic save. */
 bool copy_has_files(Brood__ChildRare__CopyState state);
-/* The last save has failed. */
+/* That is because a save has failed, or the store has lost one. */
 bool copy_has_failed(Brood__ChildRare__CopyState state);
 /* The node of a copy that is issued, or that has files; or else NULL. Borrowed. */
 const char *child_copy_on(const struct child_record *child);
@@ -37,6 +37,7 @@ enum copy_event {
     COPY_FILES_KEPT,  /* a process leaves files behind; on next->node, unless the copy is issued */
     COPY_FILES_GONE,  /* the child has deleted them, or starts without them */
     COPY_SAVE_FAILED, /* with `error` */
+    COPY_VERSION_LOST, /* with `error` */
     COPY_ERROR_ENDED, /* no save is being repeated any more */
     COPY_SETTLED,     /* all changes have been saved, or are abandoned */
     COPY_EVENTS
@@ -47,7 +48,7 @@ void child_change_copy(struct child_record *next, enum copy_event event, uint64_
                        const char *error);
 void key_change_copy(struct key_record *next, enum copy_event event, uint64_t epoch,
                      const char *error);
-/* These only carry a copy over from another record of the same files. */
+/* These only carry a copy over from another record of the same files, or an earlier one. */
 void child_take_copy(struct child_record *next, struct file_copy copy);
 void key_take_copy(struct key_record *next, struct file_copy copy);
 

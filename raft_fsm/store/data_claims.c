@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
@@ -283,6 +284,9 @@ char *claims_describe_node(const struct state *state, const char *node)
     }
     EACH_TREE_VALUE (const struct key_table, table, state->keys->removed)
         describe_keys(text, &count, table, node);
+    const struct child_record *leaving = state_find_leaving_copy(state, node, true);
+    if (leaving != NULL && count++ < DESCRIBED_MAX)
+        g_string_append_printf(text, "%s%s (not restored)", count > 1 ? "; " : "", leaving->name);
     if (count > DESCRIBED_MAX) g_string_append_printf(text, "; and %u more", count - DESCRIBED_MAX);
     return count > 0 ? g_strdup_printf("data stays on %s: %s", node, text->str) : NULL;
 }

@@ -77,6 +77,7 @@ bool data_is_in_use(const struct state *state, const char *name, const char *nod
     return g_strcmp0(child->node != NULL ? child->node : child->previous_node, node) == 0 ||
            g_strcmp0(child->rare->move_to, node) == 0 ||
            g_strcmp0(child_copy_on(child), node) == 0 ||
+           g_strcmp0(child_former_copy_on(child), node) == 0 ||
            (child->rare->data != NULL && strcmp(child->rare->data->node, node) == 0);
 }
 
@@ -222,12 +223,6 @@ void data_follow_assignment(struct state *state, struct child_record *next)
 bool data_set_rebind(const struct state *state, struct child_record *next, const char *node,
                      bool rebinds)
 {
-    /* The final save of a running child may fail too. */
-    if (rebinds && next->spec->saved && next->node != NULL &&
-        copy_has_failed(next->rare->copy_state) && child_binding(next) == NULL) {
-        child_change_copy(next, COPY_FILES_KEPT, 0, NULL);
-        data_locate_unsaved(&next->rare->data, state_node(state, next->node), next->epoch - 1);
-    }
     rebinds =
         rebinds && (next->spec->bound || next->spec->has_shared || child_binding(next) != NULL);
     const struct node_record *target = node != NULL ? state_node(state, node) : NULL;
@@ -511,6 +506,8 @@ const char *data_check_invariants(const struct state *state)
             return "a child that is being removed owns saved files";
         if (!copy_is_consistent(child_file_copy(child)))
             return "the fields of a child's copy contradict its state";
+        if (child->assigned->former_copy_on != NULL && child->assigned->saves_release == 0)
+            return "an assignment that saves no files has a former copy";
         if (child->assigned->saves_release != 0 && child->assigned->files == NULL)
             return "an assignment saves files, but has no copy";
         if (g_hash_table_contains(state->retained->by_name, child->name))

@@ -103,7 +103,7 @@ static const char *describe_store(const Brood__Bucket *bucket)
 }
 
 Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSettings *current,
-                                                   const Brood__Bucket *bucket, struct fault *fault)
+                                                   const Brood__Bucket *bucket, bool abandons, struct fault *fault)
 {
     enum store_phase phase = object_settings_phase(current);
     bool stays = is_same_store(bucket, current->bucket);
@@ -111,7 +111,7 @@ Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSetti
     if (!stays && phase == STORE_COPYING && !returns) {
         fault_set(fault, FAULT_CONFLICT, "/files_store",
                   "versions are still being moved from %s to %s; wait for that, or select one of "
-                  "these two",
+                  "these two, with --abandon-data ('abandon_data' in the API) if the other is a bucket that is gone for good",
                   describe_store(current->previous), describe_store(current->bucket));
         return NULL;
     }
@@ -127,6 +127,11 @@ Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSetti
     if (!stays) {
         next.previous = current->bucket;
         MESSAGE_SET(&next, migrating, true);
+    }
+    /* The move goes on, and finds that the objects which have not been copied are lost. */
+    if (abandons && next.previous != NULL) {
+        next.previous = NULL;
+        if (next.migrating) MESSAGE_SET(&next, abandoned_index, UINT64_MAX); /* until it is stored */
     }
     return message_copy(&next.base);
 }
@@ -165,6 +170,11 @@ void state_put_object_settings(struct state *state, const Brood__ObjectStoreSett
     else
         MESSAGE_SET(stored, since_index,
                     MAX(former->since_index, MIN(stored->since_index, state->index)));
+    if (former != NULL && stored->abandoned_index > state->index) {
+        stored->abandoned_index = state->index;
+        add_event(state, "abandoning the versions that exist only in ",
+                  moves ? former->bucket : former->previous);
+    }
     if (moves) MESSAGE_SET(stored, unread_index, state->index);
     if (moves) add_event(state, "saved files are being moved to ", stored->bucket);
     if (moves || former == NULL || !former->migrating || stored->migrating) return;
@@ -200,6 +210,12 @@ bool state_check_new_object(const struct state *state, uint64_t object_id, struc
     if (state_accepts_object(state, object_id)) return true;
     return fault_set(fault, FAULT_UNAVAILABLE, "",
                      "the store of saved files changed during the upload; try again");
+}
+
+bool state_has_abandoned_object(const struct state *state, uint64_t object_id)
+{
+    return state->object_store != NULL &&
+           object_id >> OBJECT_INDEX_SHIFT < state->object_store->abandoned_index;
 }
 
 bool state_knows_all_versions(const struct state *state)

@@ -37,10 +37,10 @@ bool bucket_settings_check(const Brood__Bucket *bucket, struct fault *fault);
 /* Checks what must hold in any state, such as a restored one. */
 bool object_settings_check(const Brood__ObjectStoreSettings *settings, struct fault *fault);
 /* The settings that follow `current` if `bucket` (NULL: the disks) is selected, for message_free.
- * While objects are being copied, only the two stores concerned can be selected. NULL with a fault.
- */
+ * While objects are being copied, only the two stores concerned can be selected. `abandons`: the
+ * bucket that is being left is no longer read or emptied. NULL with a fault. */
 Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSettings *current,
-                                                   const Brood__Bucket *bucket,
+                                                   const Brood__Bucket *bucket, bool abandons,
                                                    struct fault *fault);
 
 /* NULL until the first leader has stored them. Borrowed. */
@@ -49,6 +49,8 @@ const Brood__ObjectStoreSettings *state_object_settings(const struct state *stat
 bool state_accepts_object(const struct state *state, uint64_t object_id);
 /* The same with a retryable fault, for the commands that add objects. */
 bool state_check_new_object(const struct state *state, uint64_t object_id, struct fault *fault);
+/* Whether the object, if it is missing, was given up with a bucket. */
+bool state_has_abandoned_object(const struct state *state, uint64_t object_id);
 /* Whether the state lists every version that is wanted. After a recovery it does not, until the
  * versions that are newer than the backup have been adopted. Nothing is deleted before then. */
 bool state_knows_all_versions(const struct state *state);

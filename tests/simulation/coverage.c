@@ -137,6 +137,8 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_BACK_AT_UNSAVED_FILES] = "started with unsaved files",
     [COVERED_OBJECT_COLLECTED] = "object collected",
     [COVERED_LOST_VERSION_SAVED] = "lost version saved again",
+    [COVERED_BOUND_WHILE_RUNNING] = "bound by a failing save",
+    [COVERED_MOVE_UNDONE] = "move undone after a restore",
 };
 
 const char *coverage_name(enum covered what)

@@ -82,6 +82,12 @@ void copy_jobs_begin_failures(moment until)
     copies.failures_until = until;
 }
 
+static bool is_store_failing(void)
+{
+    g_autofree char *period = g_strdup_printf("store %u", (unsigned)(world_now() / FAILURE_PERIOD));
+    return world_now() < copies.failures_until && random_of(period) % 4 == 0;
+}
+
 /* ---- directories and programs */
 
 static struct directory *directory_of(const struct copy_job *job)
@@ -434,6 +440,10 @@ void copy_job_prepare(void *data)
         error_set(&job->error, ERROR_NOT_FOUND, "its files are missing");
         return;
     }
+    if (restores && is_store_failing()) {
+        error_set(&job->error, ERROR_FAILED, "the store cannot be read");
+        return;
+    }
     if (restores) coverage_count(COVERED_FILES_RESTORED);
     if (plan == COPY_REPLACE) {
         directory_of(job)->contents = objects_contents(files->version);
@@ -495,12 +505,6 @@ void copy_job_capture(void *data)
     job->outcome = OUTCOME_CHANGED;
 }
 
-static bool is_store_failing(void)
-{
-    g_autofree char *period = g_strdup_printf("store %u", (unsigned)(world_now() / FAILURE_PERIOD));
-    return world_now() < copies.failures_until && random_of(period) % 4 == 0;
-}
-
 /* Stores the capture as a base, or as a difference. */
 static Brood__CommitSave store_capture(const struct copy_job *job)
 {
@@ -528,6 +532,7 @@ void copy_job_upload(void *data)
         copy_record_doubt(job->record, job->record->copy->version);
         store_record(job);
         if (is_store_failing()) {
+            file_checks_save_failed(job->record->copy, copies.current->node->number, job->capture->contents);
             error_set(&job->error, ERROR_NO_SPACE, "the store is full");
             return;
         }

@@ -22,8 +22,11 @@ struct object {
 /* What the next process of one name must find. */
 struct promise {
     uint64_t files_id;
-    uint64_t stopped; /* the contents at the last end that its agent has reported, or 0 */
+    uint64_t stopped; /* the contents at the last end or failure that its agent has reported, or 0 */
     unsigned stopped_on;
+    /* The first contents that the store has refused in the newest epoch with a refusal: */
+    uint64_t refused, refused_epoch;
+    unsigned refused_on;
     /* The last write of the newest epoch that has written: */
     uint64_t written, written_epoch;
     unsigned written_on;
@@ -197,6 +200,15 @@ uint64_t file_checks_write(const struct task *task, uint64_t contents)
     return written;
 }
 
+void file_checks_save_failed(const Brood__FilesCopy *copy, unsigned node, uint64_t contents)
+{
+    struct promise *promise = promise_of(copy->name);
+    if (copy->epoch <= promise->refused_epoch) return;
+    promise->refused = contents;
+    promise->refused_epoch = copy->epoch;
+    promise->refused_on = node;
+}
+
 /* After a second recovery, the copy may be from before the first. */
 static void check_recovered_start(const struct child_record *child, const struct task *task,
                                   uint64_t contents)
@@ -235,6 +247,7 @@ void file_checks_started(const struct state *state, const struct task *task, uin
                    " when it was stopped on n%u",
                    task->name, task->node, contents, promise->stopped, promise->stopped_on);
     if (child_has_unsaved_files(child)) coverage_count(COVERED_BACK_AT_UNSAVED_FILES);
+    if (child->copy_epoch < child->rare->undone_index) coverage_count(COVERED_MOVE_UNDONE);
 }
 
 void file_checks_bound(const struct state *state, const Brood__FilesCopy *copy, uint64_t contents,
@@ -255,6 +268,7 @@ void file_checks_power_off(unsigned node)
     EACH_HASH_VALUE (struct promise, promise, files.promises) {
         if (promise->stopped_on == node) promise->stopped = 0;
         if (promise->written_on == node) promise->written = 0;
+        if (promise->refused_on == node) promise->refused = 0;
     }
 }
 
@@ -265,12 +279,27 @@ void file_checks_forget_history(void)
 
 /* ---- commands */
 
+/* Once the servers know that saves fail, not even a lost node costs the changes until then. */
+static void follow_failure(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    struct promise *promise = promise_of(status->name);
+    if (child == NULL || child->node == NULL || child->epoch != status->epoch ||
+        child->rare->save_error == NULL || status->saves == NULL || status->saves->error == NULL ||
+        promise->refused_epoch != status->epoch || promise->refused <= promise->stopped)
+        return;
+    coverage_count(COVERED_BOUND_WHILE_RUNNING);
+    promise->files_id = child_files_id(child);
+    promise->stopped = promise->refused;
+    promise->stopped_on = promise->refused_on;
+}
+
 /* An end counts once, in the command that takes the child off its node. */
 static void follow_report(const struct state *state, const Brood__Report *report)
 {
     EACH_REPEATED (const Brood__ChildStatus, status, report->report, children) {
         g_autoptr(child_scope) child = state_child_or_sleeper(state, status->name);
         struct promise *promise = promise_of(status->name);
+        follow_failure(child, status);
         if (!status->ended || child == NULL || child->modify_index != state_index(state) ||
             child->epoch != status->epoch || promise->written_epoch != status->epoch ||
             child->copy_epoch == 0 || child->copy_epoch > status->epoch)
@@ -283,8 +312,8 @@ static void follow_report(const struct state *state, const Brood__Report *report
 
 static void abandon(const char *name)
 {
-    promise_of(name)->stopped = promise_of(name)->written = 0;
-    promise_of(name)->written_epoch = files.index;
+    promise_of(name)->stopped = promise_of(name)->written = promise_of(name)->refused = 0;
+    promise_of(name)->written_epoch = promise_of(name)->refused_epoch = files.index;
 }
 
 /* Unless an operator has asked for it, only the end of a trial returns to an earlier version. */

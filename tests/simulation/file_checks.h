@@ -14,6 +14,8 @@ void file_checks_close(void);
 
 /* Returns the contents after a process has written to a directory that had `contents`. */
 uint64_t file_checks_write(const struct task *task, uint64_t contents);
+/* The store has refused these contents of the copy, which is on `node`. */
+void file_checks_save_failed(const Brood__FilesCopy *copy, unsigned node, uint64_t contents);
 /* The program of `task` begins with these contents. `state` is the newest one. */
 void file_checks_started(const struct state *state, const struct task *task, uint64_t contents);
 /* A recovered cluster binds a child to the copy. A loss of power would leave it with `flushed`. */

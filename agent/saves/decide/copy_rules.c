@@ -43,6 +43,15 @@ bool copy_is_ahead(const Brood__CopyRecord *record, const Brood__FilesVersion *n
     return files_version_is_later(record->copy->version, newest);
 }
 
+bool copy_has_only_unseen_changes(const Brood__CopyRecord *record, uint64_t era_id,
+                                  uint64_t files_id, const Brood__FilesVersion *newest)
+{
+    /* A recovery may have lost versions, and have given their numbers to others. */
+    if (!record->has_durable_era_id || record->durable_era_id != era_id) return false;
+    if (record->copy->files_id != files_id || copy_is_ahead(record, newest)) return false;
+    return newest == NULL || !newest->lost;
+}
+
 bool copy_is_trusted(const Brood__CopyRecord *record, const char *boot_id)
 {
     return record->is_local || record->state == COPY_STATE(FLUSHED) ||
@@ -120,6 +129,20 @@ Brood__CopyRecord *copy_record_new(const char *name)
     return record;
 }
 
+/* Durable responses say nothing about the changes that earlier processes have left. */
+static bool begins_durable(const struct copy_start *start, enum copy_plan plan)
+{
+    const Brood__FilesAssignment *files = start->files;
+    if (!start->is_durable || start->is_local || files->unsaved || plan == COPY_ADOPT) return false;
+    if (plan != COPY_USE) return true;
+    const Brood__CopyRecord *record = start->record;
+    if (copy_has_only_unseen_changes(record, start->era_id, files->files_id, files->version))
+        return true;
+    return record->state == COPY_STATE(SAVED) &&
+           copy_versions_equal(record->copy->version, files->version) &&
+           !copy_must_replace(record, files->version);
+}
+
 Brood__CopyRecord *copy_record_start(const struct copy_start *start, const char *name,
                                      enum copy_plan plan)
 {
@@ -137,6 +160,8 @@ Brood__CopyRecord *copy_record_start(const struct copy_start *start, const char 
     record->copy->copy_epoch = files->copy_epoch;
     MESSAGE_SET(record->copy, epoch, start->epoch);
     record->has_is_local = record->is_local = start->is_local;
+    record->has_durable_era_id = begins_durable(start, plan);
+    record->durable_era_id = start->era_id;
     if (start->is_local) g_clear_pointer(&record->copy->error, g_free);
     if (copy_must_replace(record, files->version)) copy_record_doubt(record, files->version);
     string_set(&record->boot_id, start->boot_id);
@@ -182,11 +207,13 @@ uint64_t copy_count_failure(struct copy_failures *failures, bool is_temporary, u
 
 /* ---------------------------------------------------------------- removal */
 
-enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const char *boot_id,
+enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const char *boot_id, uint64_t era_id,
                                       uint64_t files_id, const Brood__FilesVersion *newest)
 {
-    if (record != NULL && record->state == COPY_STATE(RESTORING)) return COPY_DELETE;
-    if (record == NULL || record->is_local || record->copy->unsaved) return COPY_SET_ASIDE;
+    if (record == NULL) return COPY_SET_ASIDE;
+    if (record->state == COPY_STATE(RESTORING)) return COPY_DELETE;
+    if (copy_has_only_unseen_changes(record, era_id, files_id, newest)) return COPY_DELETE;
+    if (record->is_local || record->copy->unsaved) return COPY_SET_ASIDE;
     /* Objects are not compared, because a rollback makes earlier ones the newest version. */
     if (record->copy->files_id == files_id &&
         copy_version_number(record->copy->version) > copy_version_number(newest))

@@ -24,6 +24,10 @@ bool copy_must_replace(const Brood__CopyRecord *record, const Brood__FilesVersio
 /* Whether the record has a later version than `newest`, which may be NULL. A recovered cluster has
  * then lost that version. */
 bool copy_is_ahead(const Brood__CopyRecord *record, const Brood__FilesVersion *newest);
+/* Whether the versions of `files_id`, of which `newest` may be NULL, have every change of the copy
+ * that a response has revealed. */
+bool copy_has_only_unseen_changes(const Brood__CopyRecord *record, uint64_t era_id,
+                                  uint64_t files_id, const Brood__FilesVersion *newest);
 /* False if a loss of power may have damaged the copy since it was last written or verified. */
 bool copy_is_trusted(const Brood__CopyRecord *record, const char *boot_id);
 
@@ -37,7 +41,8 @@ struct copy_start {
     enum copy_directory directory;
     const char *boot_id;
     const Brood__FilesAssignment *files;
-    uint64_t epoch;
+    uint64_t epoch, era_id;
+    bool is_durable; /* the spec has durable responses */
     bool is_restart; /* a process of this epoch may have run */
     bool is_local;   /* the spec has `files: local` */
     bool has_asked;  /* `files->version` is what the leader has just named as the newest */
@@ -94,8 +99,8 @@ enum copy_disposal {
     COPY_SET_ASIDE, /* it may have changes that exist nowhere else */
 };
 /* For a directory with files that is no longer the valid copy. `record` may be NULL. `newest` is
- * the newest version of `files_id`, or NULL. */
-enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const char *boot_id,
+ * the newest version of `files_id` in the era `era_id`, or NULL. */
+enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const char *boot_id, uint64_t era_id,
                                       uint64_t files_id, const Brood__FilesVersion *newest);
 
 /* The error of the last save, for the child's status; borrowed, or NULL. A copy that is not

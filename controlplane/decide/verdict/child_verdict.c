@@ -314,6 +314,9 @@ void evaluate_child(struct evaluation *evaluation, const struct child_record *ch
         evaluation_find(evaluation, OUTCOME(CONFLICT), 0,
                         "%s stays on '%s', because its files could not be saved: %s", child->name,
                         child->node, child->rare->save_error);
+    else if (goal == GOAL_MOVED && child->rare->undone_index > evaluation->expected->since)
+        evaluation_find(evaluation, OUTCOME(CONFLICT), 0, "%s was not moved: %s", child->name,
+                        child->rare->incident ?: "its files could not be restored");
 }
 
 /* ------------------------------------------------------------------ a name */

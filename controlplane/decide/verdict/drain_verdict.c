@@ -5,7 +5,7 @@
 #include "controlplane/decide/verdict/evaluation.h"
 #include "lib/base/message.h"
 #include "raft_fsm/child/surge.h"
-#include "raft_fsm/store/copy_state.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
@@ -122,11 +122,29 @@ static void evaluate_remaining(struct evaluation *evaluation, const struct node_
 
 /* ------------------------------------------------------------------ the node is empty */
 
-/* A child that is already starting elsewhere is not waited for. */
+static void evaluate_arrival(struct evaluation *evaluation, const struct child_record *child)
+{
+    const char *node = evaluation->expected->name;
+    if (!child_wants_to_run(child)) return;
+    if (child_awaits_data(child))
+        evaluation_find(evaluation, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
+                        "%s is empty, but %s cannot start: %s", node, child->name, child->reason);
+    else if (is_on_its_way(child) || child_waiting_for(child) == WAITING_FOR(PLACEMENT))
+        evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s has not started on another node yet",
+                        child->name);
+}
+
+/* A child that is already starting elsewhere is waited for only until it has its files. */
 static void evaluate_evicted(const struct child_record *child, struct evaluation *evaluation)
 {
     uint64_t since = evaluation->expected->since;
-    if (g_strcmp0(child->previous_node, evaluation->expected->name) != 0) return;
+    if (g_strcmp0(child_former_copy_on(child), evaluation->expected->name) == 0)
+        evaluate_arrival(evaluation, child);
+    /* It may have tried another node, and have returned to its copy. */
+    const char *last = child->node == NULL ? child_copy_on(child) : NULL;
+    if (g_strcmp0(child->previous_node, evaluation->expected->name) != 0 &&
+        g_strcmp0(last, evaluation->expected->name) != 0)
+        return;
     evaluate_last_stop(evaluation, child);
     if (child->node != NULL) return;
     if (spec_is_job(child->spec)) {
@@ -165,19 +183,19 @@ static void review_stop(struct evaluation *evaluation, const struct event *event
         evaluate_last_stop(evaluation, child);
 }
 
-/* A child with a shared directory has found a node only when it runs there, and may try several. */
+/* A child with a shared directory has found a node only when it runs there, and may try several.
+ * A key with saved files may have fallen asleep because they could not be restored. */
 static void review_data_search(struct evaluation *evaluation, const struct event *event)
 {
     const char *node = evaluation->expected->name;
     if (event->topic != BROOD__EVENT__TOPIC__CHILD || g_strcmp0(event->node, node) != 0) return;
-    const struct child_record *child = state_child(evaluation->state, event->name);
-    if (child == NULL || !child->spec->has_shared || !child_wants_to_run(child)) return;
-    if (child_awaits_data(child))
+    const struct key_record *key = state_sleeper(evaluation->state, event->name);
+    if (key != NULL && key->rare != NULL && key->rare->restore_error != NULL)
         evaluation_find(evaluation, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
-                        "%s is empty, but %s cannot start: %s", node, child->name, child->reason);
-    else if (is_on_its_way(child) || child_waiting_for(child) == WAITING_FOR(PLACEMENT))
-        evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s has not started on another node yet",
-                        child->name);
+                        "%s is empty, but %s cannot start: %s", node, key->name,
+                        key->rare->restore_error);
+    const struct child_record *child = state_child(evaluation->state, event->name);
+    if (child != NULL && child->spec->has_shared) evaluate_arrival(evaluation, child);
 }
 
 /* Every child has to be examined only if the events no longer cover the whole drain. */

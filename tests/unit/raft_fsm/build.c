@@ -421,7 +421,7 @@ Brood__Command *select_store(const struct state *state, const char *url)
     bucket.url = (char *)url;
     bucket.region = bucket.access_key_id = (char *)"a";
     bucket.secret_access_key = secret;
-    put->object_store = object_settings_select(current, url != NULL ? &bucket : NULL, NULL);
+    put->object_store = object_settings_select(current, url != NULL ? &bucket : NULL, false, NULL);
     return command;
 }
 

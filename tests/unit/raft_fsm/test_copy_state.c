@@ -8,24 +8,25 @@
 
 static const struct file_copy copies[] = {
     {FILE_COPY(ABSENT), 0, NULL, NULL},    {FILE_COPY(PLAIN), 0, "n1", NULL},
-    {FILE_COPY(VALID), 7, "n1", NULL},     {FILE_COPY(FAILING), 7, "n1", "old"},
-    {FILE_COPY(CHANGED), 7, "n1", NULL},   {FILE_COPY(STRANDED), 7, "n1", "old"},
-    {FILE_COPY(ORPHANED), 0, "n1", "old"}, {FILE_COPY(VANISHED), 0, NULL, "old"},
+    {FILE_COPY(VALID), 7, "n1", NULL},     {FILE_COPY(CHANGED), 7, "n1", NULL},
+    {FILE_COPY(STRANDED), 7, "n1", "old"}, {FILE_COPY(SOLE), 7, "n1", "old"},
 };
 #define STATES ((int)G_N_ELEMENTS(copies))
 
-/* What each event does, stated without the product's table. */
+/* What each event does, stated without the product's table. `changes` are files that no version
+ * has ever had. */
 enum effect { KEEPS, SETS, CLEARS };
 static const struct rule {
-    enum effect epoch, files, error;
+    enum effect epoch, changes, error;
 } rules[COPY_EVENTS] = {
     [COPY_ISSUED] = {.epoch = SETS},
-    [COPY_REVOKED] = {.epoch = CLEARS},
-    [COPY_FILES_KEPT] = {.files = SETS},
-    [COPY_FILES_GONE] = {.files = CLEARS},
-    [COPY_SAVE_FAILED] = {.error = SETS},
+    [COPY_REVOKED] = {.epoch = CLEARS, .error = CLEARS},
+    [COPY_FILES_KEPT] = {.changes = SETS},
+    [COPY_FILES_GONE] = {.changes = CLEARS, .error = CLEARS},
+    [COPY_SAVE_FAILED] = {.changes = SETS, .error = SETS},
+    [COPY_VERSION_LOST] = {.error = SETS},
     [COPY_ERROR_ENDED] = {.error = CLEARS},
-    [COPY_SETTLED] = {.files = CLEARS, .error = CLEARS},
+    [COPY_SETTLED] = {.changes = CLEARS, .error = CLEARS},
 };
 
 static struct state *state;
@@ -62,20 +63,27 @@ static void tear_down(void)
 
 static bool is_allowed(struct file_copy from, enum copy_event event)
 {
-    if (event == COPY_ISSUED) return from.epoch == 0 && from.state != FILE_COPY(VANISHED);
+    if (event == COPY_ISSUED) return from.epoch == 0;
+    if (event == COPY_VERSION_LOST) return from.state == FILE_COPY(VALID);
     return event != COPY_SAVE_FAILED || from.epoch != 0;
+}
+
+static bool has_changes(struct file_copy copy)
+{
+    return copy_has_files(copy.state) && copy.state != FILE_COPY(SOLE);
 }
 
 static void ck_effect(struct file_copy from, struct rule rule, struct file_copy to)
 {
     const uint64_t epochs[] = {[KEEPS] = from.epoch, [SETS] = 9, [CLEARS] = 0};
-    const bool files[] = {[KEEPS] = copy_has_files(from.state), [SETS] = true, [CLEARS] = false};
+    const bool changes[] = {[KEEPS] = has_changes(from), [SETS] = true, [CLEARS] = false};
     const char *errors[] = {[KEEPS] = from.error, [SETS] = "new", [CLEARS] = NULL};
     ck_assert(copy_is_consistent(to));
     ck_assert_uint_eq(to.epoch, epochs[rule.epoch]);
-    ck_assert_int_eq(copy_has_files(to.state), files[rule.files]);
+    ck_assert_int_eq(has_changes(to), changes[rule.changes]);
+    ck_assert(to.error == NULL || copy_has_files(to.state));
     ck_assert_pstr_eq(to.error, errors[rule.error]);
-    ck_assert_pstr_eq(to.node, to.epoch != 0 || files[rule.files] ? "n1" : NULL);
+    ck_assert_pstr_eq(to.node, to.epoch != 0 || changes[rule.changes] ? "n1" : NULL);
 }
 
 START_TEST(each_event_has_its_effect_in_each_state_or_is_a_defect)
@@ -83,7 +91,7 @@ START_TEST(each_event_has_its_effect_in_each_state_or_is_a_defect)
     struct file_copy from = copies[_i % STATES];
     enum copy_event event = _i / STATES;
     uint64_t epoch = event == COPY_ISSUED ? 9 : 0;
-    const char *error = event == COPY_SAVE_FAILED ? "new" : NULL;
+    const char *error = rules[event].error == SETS ? "new" : NULL;
     struct rule rule = is_allowed(from, event) ? rules[event] : (struct rule){0};
 
     child_take_copy(child, from);

@@ -180,12 +180,18 @@ START_TEST(a_lost_version_needs_a_new_base_and_protects_stale_copies)
     ck_assert_uint_eq(state_sweep_index(state), state_index(state));
     ck_assert_uint_eq(state_node_wanted_index(state, "n2"), state_index(state));
     ck_assert(newest(KEY).lost);
+    ck_assert_pstr_eq(bound_node(KEY), "n2");
+    if (_i == 0) complete(KEY);
+    message_autofree Brood__FilesCopy *sole = copy_of(KEY);
+    DO(review_files(state, "n2", sole)); /* it is equal to the version, which does not help */
+    ck_assert_pstr_eq(bound_node(KEY), "n2");
     ck_assert_int_eq(verdict_on("n1", stale), VERDICT(KEEP));
     message_autofree Brood__Command *difference = commit_save(state, KEY, object);
     MESSAGE_SET(difference->commit_save, difference_id, ++last_object);
     ck_assert_int_eq(try_save(difference), SAVE_RESULT(OUT_OF_SEQUENCE));
     save(KEY);
     ck_assert(!newest(KEY).lost);
+    ck_assert_ptr_null(bound_node(KEY));
     ck_assert_int_eq(verdict_on("n1", stale), VERDICT(STALE));
 }
 END_TEST
@@ -314,18 +320,19 @@ START_TEST(a_sweep_releases_a_key_unless_it_describes_an_earlier_epoch)
 END_TEST
 
 /* With _i == 1, it has a version. */
-START_TEST(a_key_with_failing_saves_leaves_a_lost_node_only_if_it_has_a_version)
+START_TEST(a_key_with_failing_saves_leaves_a_lost_node_only_if_it_is_rebound)
 {
     if (_i == 1) save(KEY);
     DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__RUNNING, false), "{'error':'full'}"));
     REFUSED(CHILD(KEY, MOVE), CONFLICT);
     REFUSED(remove_machine("n1", 0, true), CONFLICT);
     message_autofree Brood__FilesCopy *copy = copy_of(KEY);
+    message_autofree Brood__Command *delayed = next_save(KEY);
     DO(NODE("n1", LOST));
-    ck_assert_pstr_eq(bound_node(KEY), _i == 1 ? NULL : "n1");
-    if (_i == 1)
-        ck_assert_ptr_nonnull(strstr(state_child(state, KEY)->rare->incident, "version 1"));
-    else DO(rebind(KEY));
+    ck_assert_pstr_eq(bound_node(KEY), "n1");
+    ck_assert_int_eq(try_save(delayed), SAVE_RESULT(COMMITTED));
+    ck_assert_pstr_eq(bound_node(KEY), "n1");
+    DO(rebind(KEY));
     start_on(KEY, "n2");
     message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
     ck_assert(!files->unsaved);
@@ -339,6 +346,34 @@ START_TEST(a_key_with_failing_saves_leaves_a_lost_node_only_if_it_has_a_version)
     ck_assert_str_eq(state_sleeper(state, KEY)->rare->set_aside_on, "n1");
     ck_assert(!files_copy_has_news(state, "n1", copy));
     ck_assert(!files_copy_has_news(state, "n2", copy)); /* two nodes do not take turns */
+}
+END_TEST
+
+START_TEST(a_failing_save_binds_a_running_key_and_asks_its_node_for_a_save)
+{
+    save(KEY);
+    DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__RUNNING, false), "{'error':'full'}"));
+    ck_assert_uint_eq(state_node_wanted_index(state, "n1"), state_index(state));
+    message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
+    ck_assert(files->unsaved);
+    DO(report(state, KEY, BROOD__CHILD_STATE__RUNNING, false)); /* its agent has restarted */
+    ck_assert_pstr_eq(bound_node(KEY), "n1");
+    save(KEY);
+    ck_assert_ptr_null(bound_node(KEY));
+    ck_assert_uint_eq(state_node_wanted_index(state, "n1"), state_index(state));
+}
+END_TEST
+
+/* With _i == 1, its responses are durable. */
+START_TEST(a_lost_node_causes_a_warning_only_if_a_visitor_may_have_seen_a_lost_change)
+{
+    if (_i == 1) deploy(web_with(1, ON_DEMAND ",'channel':true,'saves':{'durable_responses':true}"));
+    else deploy(web_with(1, ON_DEMAND));
+    wake_on("n1");
+    save(KEY);
+    DO(NODE("n1", LOST));
+    ck_assert_ptr_null(bound_node(KEY));
+    ck_assert_int_eq(state_child(state, KEY)->rare->incident == NULL, _i == 1);
 }
 END_TEST
 
@@ -378,25 +413,117 @@ START_TEST(the_removal_of_a_machine_waits_for_a_save_that_fails_during_its_drain
 }
 END_TEST
 
-START_TEST(a_key_that_cannot_be_restored_is_listed_while_it_sleeps)
+/* ------------------------------------------------------------------ failing restores */
+
+static void report_unstarted(Brood__ChildState reported, bool ended)
+{
+    Brood__Command *command = with_saves(report(state, KEY, reported, ended), NULL);
+    Brood__ChildStatus *status = command->report->report->children[0];
+    status->has_pid = status->has_started_at = false;
+    status->pid = 0;
+    if (!ended) {
+        MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__DATA_MISSING);
+        status->reason = g_strdup("damaged");
+    }
+    DO(command);
+}
+
+static void fail_restore(void)
+{
+    report_unstarted(BROOD__CHILD_STATE__STARTING, false);
+}
+
+static void end_restore(void)
+{
+    report_unstarted(BROOD__CHILD_STATE__STOPPED, true);
+}
+
+/* Returns the copy on n1. */
+static Brood__FilesCopy *begin_restore_on_n2(void)
 {
     save(KEY);
     complete(KEY);
-    message_autofree Brood__FilesCopy *former = copy_of(KEY);
+    Brood__FilesCopy *former = copy_of(KEY);
     DO(key_request("a", false));
     DO(assign(state, KEY, "n2"));
-    Brood__Command *command = report(state, KEY, BROOD__CHILD_STATE__STARTING, false);
-    Brood__ChildStatus *status = command->report->report->children[0];
-    MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__DATA_MISSING);
-    status->reason = g_strdup("damaged");
-    status->pid = 0;
-    DO(command);
+    ck_assert_int_eq(verdict_on("n1", former), VERDICT(KEEP));
+    return former;
+}
+
+/* The former node is available (_i == 0), drained (1) or lost (2) at first. */
+START_TEST(a_move_that_cannot_restore_is_undone_once_the_former_node_is_available)
+{
+    message_autofree Brood__FilesCopy *former = begin_restore_on_n2();
+    message_autofree Brood__Command *late = next_save(KEY);
+    if (_i > 0) DO(_i == 1 ? NODE("n1", DRAIN) : NODE("n1", LOST));
+    fail_restore();
+    ck_assert_int_eq(state_child(state, KEY)->want_down, _i == 0);
+    REFUSED(remove_machine("n1", 0, false), CONFLICT);
+    if (_i > 0) DO(_i == 1 ? NODE("n1", UNCORDON) : register_node("n1", "n1", "boot"));
+    ck_assert(state_child(state, KEY)->want_down);
+    end_restore();
+    ck_assert_pstr_eq(state_child(state, KEY)->rare->move_to, "n1");
+    ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
+    start_on(KEY, "n1");
+    ck_assert_uint_eq(state_child(state, KEY)->copy_epoch, former->copy_epoch);
+    ck_assert_ptr_null(state_child(state, KEY)->rare->restore_error);
+}
+END_TEST
+
+/* The new node has only been assigned (_i == 0), has started (1), or has saved unannounced (2). */
+START_TEST(the_former_copy_outlasts_a_lost_node_that_has_not_used_the_files)
+{
+    message_autofree Brood__FilesCopy *former = begin_restore_on_n2();
+    if (_i == 1) DO(report(state, KEY, BROOD__CHILD_STATE__RUNNING, false));
+    if (_i == 2) save(KEY);
+    DO(NODE("n2", LOST));
+    ck_assert_int_eq(verdict_on("n1", former), _i == 0 ? VERDICT(CURRENT) : VERDICT(STALE));
+}
+END_TEST
+
+START_TEST(a_drained_node_saves_a_version_that_is_lost_during_the_move)
+{
+    message_autofree Brood__FilesCopy *former = begin_restore_on_n2();
+    DO(remove_machine("n1", 0, false));
+    ck_assert_int_eq(state_machine_removal(state, "n1"), REMOVAL(DRAINING));
+    lose_object(former->files_id, last_object);
+    fail_restore();
+    end_restore();
+    ck_assert_pstr_eq(bound_node(KEY), "n1");
+    ck_assert_uint_eq(state_sweep_index(state), state_index(state));
+    ck_assert_int_eq(verdict_on("n1", former), VERDICT(CURRENT));
+    ck_assert_int_eq(state_machine_removal(state, "n1"), REMOVAL(DRAINING));
+    save(KEY);
+    start_on(KEY, "n2");
+    ck_assert_int_eq(state_machine_removal(state, "n1"), REMOVAL(REVOKED));
+}
+END_TEST
+
+START_TEST(a_node_without_a_copy_of_the_lost_version_does_not_hold_the_key)
+{
+    uint64_t object = save(KEY), files_id = child_files_id(state_child(state, KEY));
+    complete(KEY);
+    lose_object(files_id, object);
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    message_autofree Brood__FilesAssignment *files = assigned_files(KEY);
+    ck_assert(!files->unsaved);
+    ck_assert_pstr_eq(bound_node(KEY), "n1");
+    fail_restore();
+    ck_assert_ptr_null(bound_node(KEY));
+}
+END_TEST
+
+START_TEST(a_key_that_cannot_be_restored_is_listed_while_it_sleeps)
+{
+    message_autofree Brood__FilesCopy *former = begin_restore_on_n2();
+    fail_restore();
     DO(CHILD(KEY, STOP));
-    DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__STOPPED, true), NULL));
+    end_restore();
     ck_assert_ptr_null(bound_node(KEY));
     struct record_walk keys = walk_last_keys(state, "web", KEYS_WITH_FILE_ERROR);
     ck_assert_ptr_eq(keys.next(&keys), state_sleeper(state, KEY));
-    ck_assert_int_eq(verdict_on("n1", former), VERDICT(KEEP));
+    ck_assert_int_eq(verdict_on("n1", former), VERDICT(CURRENT));
     DO(replace_files(state, KEY, ++last_object));
     ck_assert_int_eq(verdict_on("n1", former), VERDICT(STALE));
     keys = walk_last_keys(state, "web", KEYS_WITH_FILE_ERROR);
@@ -648,11 +775,16 @@ Suite *suite_files(void)
     tcase_add_test(tests, a_key_whose_final_save_fails_is_bound_until_its_node_has_saved);
     tcase_add_test(tests, an_end_without_a_final_save_binds_only_if_a_process_may_have_run);
     tcase_add_test(tests, a_sweep_releases_a_key_unless_it_describes_an_earlier_epoch);
-    tcase_add_loop_test(tests, a_key_with_failing_saves_leaves_a_lost_node_only_if_it_has_a_version,
+    tcase_add_loop_test(tests, a_key_with_failing_saves_leaves_a_lost_node_only_if_it_is_rebound,
                         0, 2);
     tcase_add_test(tests, a_node_with_the_only_copy_is_removed_only_if_that_is_abandoned);
     tcase_add_loop_test(
         tests, the_removal_of_a_machine_waits_for_a_save_that_fails_during_its_drain, 0, 2);
+    tcase_add_test(tests, a_failing_save_binds_a_running_key_and_asks_its_node_for_a_save);
+    tcase_add_loop_test(tests, a_move_that_cannot_restore_is_undone_once_the_former_node_is_available, 0, 3);
+    tcase_add_loop_test(tests, the_former_copy_outlasts_a_lost_node_that_has_not_used_the_files, 0, 3);
+    tcase_add_test(tests, a_drained_node_saves_a_version_that_is_lost_during_the_move);
+    tcase_add_test(tests, a_node_without_a_copy_of_the_lost_version_does_not_hold_the_key);
     tcase_add_test(tests, a_key_that_cannot_be_restored_is_listed_while_it_sleeps);
     tcase_add_test(tests, a_replacement_stops_the_process_fences_it_and_keeps_the_last_version);
     tcase_add_test(tests, an_upload_creates_a_sleeping_key_but_overwrites_no_unsaved_files);
@@ -667,6 +799,7 @@ Suite *suite_files(void)
     tcase_add_checked_fixture(tests, set_up_nodes, tear_down);
     tcase_add_loop_test(tests, an_undone_removal_brings_back_the_final_save_and_a_purge_erases_it,
                         0, G_N_ELEMENTS(workloads));
+    tcase_add_loop_test(tests, a_lost_node_causes_a_warning_only_if_a_visitor_may_have_seen_a_lost_change, 0, 2);
     tcase_add_test(tests, a_child_that_is_removed_during_its_trial_leaves_the_earlier_files);
     tcase_add_loop_test(tests, a_replica_that_was_scaled_away_returns_to_its_files, 0, 2);
     tcase_add_loop_test(tests, files_from_before_saves_bind_the_key_until_they_are_saved, 0,

@@ -127,7 +127,7 @@ START_TEST(a_directory_without_a_record_is_adopted_only_on_request)
 {
     start.record = NULL;
     ck_assert_int_eq(copy_plan_start(&start), COPY_REPLACE);
-    ck_assert_int_eq(copy_plan_disposal(NULL, "this", 10, &newest), COPY_SET_ASIDE);
+    ck_assert_int_eq(copy_plan_disposal(NULL, "this", 1, 10, &newest), COPY_SET_ASIDE);
     files.adopts_directory = true;
     ck_assert_int_eq(copy_plan_start(&start), COPY_ADOPT);
     start.directory = COPY_DIRECTORY_EMPTY;
@@ -150,14 +150,50 @@ END_TEST
 
 START_TEST(what_may_exist_nowhere_else_is_set_aside)
 {
-    ck_assert_int_eq(copy_plan_disposal(&record, "this", 10, &newest), COPY_DELETE);
-    ck_assert_int_eq(copy_plan_disposal(&record, "this", 11, NULL), COPY_DELETE);
-    ck_assert_int_eq(copy_plan_disposal(&record, "this", 10, NULL), COPY_SET_ASIDE);
-    ck_assert_int_eq(copy_plan_disposal(&record, "next", 10, &newest), COPY_COMPARE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 1, 10, &newest), COPY_DELETE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 1, 11, NULL), COPY_DELETE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 1, 10, NULL), COPY_SET_ASIDE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "next", 1, 10, &newest), COPY_COMPARE);
     record.state = COPY_STATE(IN_USE);
-    ck_assert_int_eq(copy_plan_disposal(&record, "this", 10, &newest), COPY_COMPARE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 1, 10, &newest), COPY_COMPARE);
     copy.unsaved = true;
-    ck_assert_int_eq(copy_plan_disposal(&record, "this", 10, &newest), COPY_SET_ASIDE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "this", 1, 10, &newest), COPY_SET_ASIDE);
+}
+END_TEST
+
+START_TEST(changes_that_no_visitor_has_seen_are_deleted_only_if_the_store_has_the_others)
+{
+    record.state = COPY_STATE(IN_USE);
+    copy.unsaved = true;
+    MESSAGE_SET(&record, durable_era_id, 1);
+    ck_assert_int_eq(copy_plan_disposal(&record, "next", 1, 10, &newest), COPY_DELETE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "next", 2, 10, &newest), COPY_SET_ASIDE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "next", 1, 11, &newest), COPY_SET_ASIDE);
+    ck_assert_int_eq(copy_plan_disposal(&record, "next", 1, 10, NULL), COPY_SET_ASIDE);
+    newest.lost = true;
+    ck_assert_int_eq(copy_plan_disposal(&record, "next", 1, 10, &newest), COPY_SET_ASIDE);
+}
+END_TEST
+
+static bool begins_durable(enum copy_plan plan)
+{
+    message_autofree Brood__CopyRecord *next = copy_record_start(&start, "db", plan);
+    return next->has_durable_era_id;
+}
+
+START_TEST(durable_responses_do_not_cover_the_changes_of_earlier_processes)
+{
+    ck_assert(!begins_durable(COPY_USE));
+    start.is_durable = true;
+    ck_assert(begins_durable(COPY_USE));
+    ck_assert(!begins_durable(COPY_ADOPT));
+    record.state = COPY_STATE(IN_USE);
+    ck_assert(!begins_durable(COPY_USE));
+    ck_assert(begins_durable(COPY_REPLACE));
+    MESSAGE_SET(&record, durable_era_id, start.era_id);
+    ck_assert(begins_durable(COPY_USE));
+    files.unsaved = true;
+    ck_assert(!begins_durable(COPY_USE));
 }
 END_TEST
 
@@ -223,6 +259,8 @@ Suite *suite_copy_rules(void)
     tcase_add_test(tests, a_directory_without_a_record_is_adopted_only_on_request);
     tcase_add_test(tests, only_a_new_epoch_knows_the_newest_version);
     tcase_add_test(tests, what_may_exist_nowhere_else_is_set_aside);
+    tcase_add_test(tests, changes_that_no_visitor_has_seen_are_deleted_only_if_the_store_has_the_others);
+    tcase_add_test(tests, durable_responses_do_not_cover_the_changes_of_earlier_processes);
     tcase_add_test(tests, verdicts_apply_only_to_the_copy_that_they_name);
     tcase_add_test(tests, a_check_is_never_later_than_the_interval_and_never_at_once);
     tcase_add_test(tests, a_temporary_failure_is_reported_only_if_it_lasts);

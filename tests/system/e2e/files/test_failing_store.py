@@ -1,0 +1,139 @@
+"""A store that fails never costs a key its newest files: the node's copy stays valid until another
+node has restored them."""
+
+import shutil
+
+import pytest
+
+from tests.lib.cluster import Cluster
+from tests.lib.harness import wait_until
+from tests.lib.s3 import Rclone, wait_migrated
+from tests.system.e2e.children.test_data import brood
+from tests.system.e2e.children.test_runner_features import require_wrapper
+from tests.system.e2e.files.test_copies import (
+    ANN,
+    NEVER,
+    OFTEN,
+    change_boot_id,
+    deploy,
+    directory,
+    files,
+    kill_node,
+    listed,
+    newest,
+    other,
+    run,
+    start,
+    stop,
+)
+
+AWAKE = {"idle_ms": 0}
+DURABLE = NEVER | {"durable_responses": True}
+SHORT_LEASE = ["--lease-ms", "4000"]
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=2, server_flags=SHORT_LEASE)
+def test_a_key_whose_saves_fail_waits_for_its_lost_node(cluster):
+    deploy(cluster, saves=OFTEN | {"max_size_bytes": 65536}, on_demand=AWAKE)
+    home = run(cluster, "echo January >diary; echo $BROOD_NODE")
+    wait_until("it is saved", lambda: newest(cluster))
+    run(cluster, "head -c 200000 /dev/urandom >video")
+    wait_until("it is bound", lambda: files(cluster)["unsaved_on"] == home)
+    run(cluster, "rm video")  # the directory is equal to its version again
+    wait_until("it is released", lambda: files(cluster)["unsaved_on"] is None)
+
+    run(cluster, "head -c 200000 /dev/urandom >video; echo March >diary")
+    wait_until("it is bound again", lambda: files(cluster)["unsaved_on"] == home)
+    kill_node(cluster, home)
+    wait_until(
+        "status shows the way out",
+        lambda: f"brood child move {ANN} --rebind" in cluster.run("status").stdout,
+        60 * cluster.slow,
+        0.2,
+    )
+    cluster.start()
+    assert run(cluster, "echo $BROOD_NODE $(cat diary)") == f"{home} March"
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=2)
+def test_a_move_and_a_drain_that_cannot_restore_are_undone(cluster):
+    deploy(cluster, saves=NEVER, on_demand=AWAKE)
+    with Rclone(cluster) as s3:
+        s3.select()
+        home = run(cluster, "echo a >notes; echo $BROOD_NODE")
+        stop(cluster)
+        start(cluster)
+    assert "cannot restore" in brood(cluster, "child", "move", ANN, other(home), exits=4)
+    assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{home} a"
+
+    assert "cannot restore" in brood(cluster, "drain", home, exits=5)
+    brood(cluster, "node", "uncordon", home)
+    assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{home} a"
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_dead_bucket_is_abandoned_and_the_copies_are_saved_anew(cluster):
+    keys = {"ann": "running", "bob": "stopped"}
+    deploy(cluster, saves=NEVER, on_demand=AWAKE)
+    with Rclone(cluster) as s3:
+        s3.select()
+        for key in keys:
+            for text in ("old", key):
+                run(cluster, f"echo {text} >notes", key)
+                stop(cluster, f"room/{key}")
+                start(cluster, f"room/{key}")
+        stop(cluster, "room/bob")
+    before = {key: newest(cluster, f"room/{key}") for key in keys}
+    brood(cluster, "cluster", "set", "--files-store", "servers")
+    with Rclone(cluster, 1) as third:
+        refusal = cluster.api("PATCH", "/v1/cluster", {"files_store": third.settings()}, 409)
+        assert "--abandon-data" in refusal["detail"]
+        brood(cluster, "cluster", "set", "--files-store", "servers", "--abandon-data")
+        wait_migrated(cluster)
+
+        def has_only_a_new_version(key):
+            numbers = [each["number"] for each in files(cluster, f"room/{key}")["versions"]]
+            return numbers and min(numbers) > before[key]
+
+        wait_until("they are saved anew", lambda: all(map(has_only_a_new_version, keys)), 60)
+        assert {key: cluster.child(f"room/{key}")["state"] for key in keys} == keys
+        wait_until("all is well", lambda: not cluster.problems("error"), 60)
+        third.select()
+        for key in keys:
+            stop(cluster, f"room/{key}")
+            shutil.rmtree(directory(cluster, "n1", f"room/{key}"))
+            start(cluster, f"room/{key}")
+            assert run(cluster, "cat notes", key) == key
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=2, server_flags=SHORT_LEASE)
+def test_a_durable_key_leaves_neither_a_warning_nor_a_copy_on_a_lost_node(cluster):
+    deploy(cluster, saves=DURABLE, on_demand=AWAKE)
+    home = run(cluster, "echo seen >notes; echo $BROOD_NODE")
+    kill_node(cluster, home)
+    (directory(cluster, home) / "notes").write_text("unseen")
+    wait_until("it has moved", lambda: cluster.child(ANN)["node"] == other(home), 60 * cluster.slow)
+    assert run(cluster, "cat notes") == "seen"
+    cluster.wait_state(ANN, "running")
+    cluster.start()
+    wait_until("the copy is deleted", lambda: not listed(cluster, home))
+    assert "child_incident" not in cluster.problems()
+
+
+@pytest.mark.root
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_durable_key_leaves_neither_a_warning_nor_a_copy_after_a_loss_of_power(cluster):
+    require_wrapper("unshare", "--mount")
+    deploy(cluster, saves=DURABLE, on_demand=AWAKE)
+    run(cluster, "echo seen >notes")
+    kill_node(cluster, "n1")
+    (directory(cluster, "n1") / "notes").write_text("torn")
+    change_boot_id(cluster, "n1")
+    cluster.start()
+    wait_until("it has its files", lambda: run(cluster, "cat notes") == "seen")
+    assert listed(cluster, "n1") == [ANN]
+    assert "child_incident" not in cluster.problems()
