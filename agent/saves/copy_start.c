@@ -149,9 +149,9 @@ static bool dispose(struct copy_job *job, GError **error)
     g_autofree char *path = copy_job_directory(job);
     enum copy_disposal disposal = COPY_DELETE;
     if (examine(path) == COPY_DIRECTORY_FILLED)
-        disposal =
-            copy_plan_disposal(job->record, job->node->boot_id, job->era_id, files != NULL ? files->files_id : 0,
-                               files != NULL ? files->version : NULL);
+        disposal = copy_plan_disposal(job->record, job->node->boot_id, job->era_id,
+                                      files != NULL ? files->files_id : 0,
+                                      files != NULL ? files->version : NULL);
     if (disposal == COPY_COMPARE)
         disposal = equals_version(job, job->record->copy->version) ? COPY_DELETE : COPY_SET_ASIDE;
     bool is_gone = false;
@@ -421,8 +421,9 @@ static bool settle(struct copy_job *job, GError **error)
     const Brood__FilesVersion *newest = start.files->version;
     enum copy_plan plan = plan_and_verify(job, &start);
     /* Such a copy owes no save. It stays, untrusted, until a restore has succeeded. */
-    bool is_spare = plan == COPY_REPLACE && newest != NULL &&
-                    copy_has_only_unseen_changes(job->record, job->era_id, start.files->files_id, newest);
+    bool is_spare =
+        plan == COPY_REPLACE && newest != NULL &&
+        copy_has_only_unseen_changes(job->record, job->era_id, start.files->files_id, newest);
     if (!is_spare && (plan == COPY_REPLACE || plan == COPY_WAIT)) return dispose(job, error);
     Brood__CopyRecord *record = message_copy(&job->record->base);
     if (!is_spare) string_set(&record->boot_id, job->node->boot_id);

@@ -83,7 +83,8 @@ void saves_on_assignment(struct saves *saves, const Brood__Assignment *assignmen
     if (copy == NULL || !copy_has_token(copy->record, files)) return;
     bool is_failing = copy->record->copy->error != NULL && copy->phase != COPY_UPLOADING;
     /* Only a commit releases the child, even if the changes have been reverted. */
-    bool is_bound = files->unsaved && copy->record->state != COPY_STATE(SAVED) && !copy->record->is_local;
+    bool is_bound =
+        files->unsaved && copy->record->state != COPY_STATE(SAVED) && !copy->record->is_local;
     if (is_bound || copy_must_replace(copy->record, files->version)) {
         copy->needs_doubt = true;
         copy_save_soon(copy);

@@ -65,8 +65,8 @@ bool rebalance_may_move(const struct child_record *child)
 {
     return child->node != NULL && !rebalance_is_leaving(child) && !child_runs_lost_spec(child) &&
            child->rare->pinned_node == NULL && !child->spec->bound &&
-           child_binding(child) == NULL &&
-           !child->rare->surge && child->spec->rare->follows == NULL &&
+           child_binding(child) == NULL && !child->rare->surge &&
+           child->spec->rare->follows == NULL &&
            child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            child->state == BROOD__CHILD_STATE__RUNNING &&
            child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && !child->held &&

@@ -51,7 +51,8 @@ static bool prepare_settings(struct request *request, struct fault *fault)
     g_clear_pointer(&attempt->put->object_store, message_free);
     const Brood__ObjectStoreSettings *current = state_object_settings(request_read_lock(request));
     if (current != NULL)
-        attempt->put->object_store = object_settings_select(current, attempt->bucket, attempt->abandons, fault);
+        attempt->put->object_store =
+            object_settings_select(current, attempt->bucket, attempt->abandons, fault);
     else
         fault_set(fault, FAULT_UNAVAILABLE, "", "the store of saved files has not been set up yet");
     request_read_unlock(request);

@@ -192,8 +192,7 @@ bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus
     if (!saves_valid_copy(child)) return false;
     g_autofree char *save_error = new_save_error(child, status);
     g_autofree char *restore_error = reported_restore_error(child, status);
-    return save_error != NULL ||
-           g_strcmp0(restore_error, child->rare->restore_error) != 0 ||
+    return save_error != NULL || g_strcmp0(restore_error, child->rare->restore_error) != 0 ||
            has_newly_set_aside(child, status);
 }
 
@@ -237,7 +236,8 @@ static const struct node_record *find_former_node(const struct state *state,
     return child->epoch > state->era.index ? node : NULL;
 }
 
-/* While the former node is unavailable, the restore is the better hope, unless it cannot succeed. */
+/* While the former node is unavailable, the restore is the better hope, unless it cannot succeed.
+ */
 static bool must_undo_move(const struct state *state, const struct child_record *child)
 {
     const struct node_record *node = find_former_node(state, child);
@@ -252,8 +252,8 @@ void copy_review_move(struct state *state, struct child_record *next)
     if (!must_undo_move(state, next)) return;
     const char *node = next->assigned->former_copy_on;
     g_autofree char *text =
-        g_strdup_printf("it returns to its files on '%s', after a failure on '%s': %s", node, next->node,
-                        next->rare->restore_error);
+        g_strdup_printf("it returns to its files on '%s', after a failure on '%s': %s", node,
+                        next->node, next->rare->restore_error);
     child_record_incident(state, next, text);
     next->rare->undone_index = state->index;
     string_set(&next->rare->move_to, node);
@@ -467,7 +467,8 @@ void owner_record_loss(struct state *state, const struct files_owner *owner)
     if (owner->child != NULL) {
         struct child_record *next = child_copy(owner->child);
         saved_files_set(&next->files, saved_files_lose_newest(next->files));
-        bool is_restoring = child_former_copy_on(next) != NULL || next->failure == FAILURE(DATA_MISSING);
+        bool is_restoring =
+            child_former_copy_on(next) != NULL || next->failure == FAILURE(DATA_MISSING);
         if (binds && next->spec->saved && !is_restoring) bind_to_sole_copy(state, next);
         if (next->node != NULL) next->wanted_index = state->index;
         copy_review_move(state, next);

@@ -80,8 +80,8 @@ Brood__SaveResponse *files_check_save(const struct state *state, const Brood__Co
     /* The previous store may be gone for good. */
     bool is_moving = store != NULL && object_settings_phase(store) == STORE_COPYING &&
                      !state_accepts_object(state, save->base_id);
-    bool has_base = !save->has_difference_id ||
-                    (newest.number != 0 && !newest.lost && !is_moving && save->base_id == newest.base_id);
+    bool has_base = !save->has_difference_id || (newest.number != 0 && !newest.lost && !is_moving &&
+                                                 save->base_id == newest.base_id);
     if (save->after == newest.number && has_base) return NULL;
     Brood__SaveResponse *response = save_response_new(SAVE_RESULT(OUT_OF_SEQUENCE), owner.files);
     if (owner.unsaved_on != NULL && owner.copy.state != FILE_COPY(SOLE))
@@ -524,8 +524,8 @@ bool files_loss_is_news(const struct state *state, const Brood__MissingObjects *
     return false;
 }
 
-/* The newest version stays in the list, because its object may be put back, and because the child must not
- * return to an earlier one unnoticed. */
+/* The newest version stays in the list, because its object may be put back, and because the child
+ * must not return to an earlier one unnoticed. */
 static bool record_loss(struct state *state, const Brood__MissingObjects *lost)
 {
     if (!files_loss_is_news(state, lost)) return false;

@@ -52,6 +52,13 @@ bool child_cannot_restore(const struct child_record *child)
            child->failure == FAILURE(DATA_MISSING);
 }
 
+const char *child_returns_to(const struct child_record *child)
+{
+    if (child_cannot_restore(child)) return child_former_copy_on(child);
+    bool is_undone = child->node == NULL && child->rare->undone_index > child->epoch;
+    return is_undone ? child_copy_on(child) : NULL;
+}
+
 const struct child_record *state_find_leaving_copy(const struct state *state, const char *node,
                                                    bool is_failing)
 {

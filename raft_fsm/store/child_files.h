@@ -23,7 +23,9 @@ bool key_has_unsaved_files(const struct key_record *key);
 const char *child_former_copy_on(const struct child_record *child);
 /* Whether there is such a node, and the present one has reported that the restore fails. */
 bool child_cannot_restore(const struct child_record *child);
-/* A child for which `node` is that node and, if `is_failing`, the latter holds too; or NULL. Cost:
+/* The node to which a failing restore sends the child back, until it is assigned there; or NULL. */
+const char *child_returns_to(const struct child_record *child);
+/* A child whose former copy is on `node`, and which cannot restore if `is_failing`; or NULL. Cost:
  * O(unconverged children). */
 const struct child_record *state_find_leaving_copy(const struct state *state, const char *node,
                                                    bool is_failing);

@@ -32,14 +32,14 @@ const char *child_files_on(const struct child_record *child);
 /* ---- For raft_fsm/ alone. `next` is an edited record, which the caller stores. */
 
 enum copy_event {
-    COPY_ISSUED,      /* with `epoch`, to next->node */
-    COPY_REVOKED,     /* the child starts elsewhere, or its files are replaced */
-    COPY_FILES_KEPT,  /* a process leaves files behind; on next->node, unless the copy is issued */
-    COPY_FILES_GONE,  /* the child has deleted them, or starts without them */
-    COPY_SAVE_FAILED, /* with `error` */
+    COPY_ISSUED,       /* with `epoch`, to next->node */
+    COPY_REVOKED,      /* the child starts elsewhere, or its files are replaced */
+    COPY_FILES_KEPT,   /* a process leaves files behind; on next->node, unless the copy is issued */
+    COPY_FILES_GONE,   /* the child has deleted them, or starts without them */
+    COPY_SAVE_FAILED,  /* with `error` */
     COPY_VERSION_LOST, /* with `error` */
-    COPY_ERROR_ENDED, /* no save is being repeated any more */
-    COPY_SETTLED,     /* all changes have been saved, or are abandoned */
+    COPY_ERROR_ENDED,  /* no save is being repeated any more */
+    COPY_SETTLED,      /* all changes have been saved, or are abandoned */
     COPY_EVENTS
 };
 /* `epoch` and `error` are 0 and NULL unless the event has them. An event that the table does not

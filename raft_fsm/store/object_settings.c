@@ -103,7 +103,8 @@ static const char *describe_store(const Brood__Bucket *bucket)
 }
 
 Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSettings *current,
-                                                   const Brood__Bucket *bucket, bool abandons, struct fault *fault)
+                                                   const Brood__Bucket *bucket, bool abandons,
+                                                   struct fault *fault)
 {
     enum store_phase phase = object_settings_phase(current);
     bool stays = is_same_store(bucket, current->bucket);
@@ -111,7 +112,8 @@ Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSetti
     if (!stays && phase == STORE_COPYING && !returns) {
         fault_set(fault, FAULT_CONFLICT, "/files_store",
                   "versions are still being moved from %s to %s; wait for that, or select one of "
-                  "these two, with --abandon-data ('abandon_data' in the API) if the other is a bucket that is gone for good",
+                  "these two, with --abandon-data ('abandon_data' in the API) if the other is a "
+                  "bucket that is gone for good",
                   describe_store(current->previous), describe_store(current->bucket));
         return NULL;
     }
@@ -131,7 +133,8 @@ Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSetti
     /* The move goes on, and finds that the objects which have not been copied are lost. */
     if (abandons && next.previous != NULL) {
         next.previous = NULL;
-        if (next.migrating) MESSAGE_SET(&next, abandoned_index, UINT64_MAX); /* until it is stored */
+        if (next.migrating)
+            MESSAGE_SET(&next, abandoned_index, UINT64_MAX); /* until it is stored */
     }
     return message_copy(&next.base);
 }

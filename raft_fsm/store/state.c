@@ -543,6 +543,9 @@ const char *node_refuses_child(const struct node_record *node, const struct chil
     if (refusal != NULL) return refusal;
     enum tie tie = TIE_NONE;
     if (replica_leaves_with_node(child) || child->spec->rare->follows != NULL) tie = TIE_PINNED;
+    /* The deadline of a drain would only send it away again. */
+    else if (g_strcmp0(child_returns_to(child), node->name) == 0)
+        tie = node->drain_until_ms == 0 ? TIE_PINNED : TIE_BOUND;
     else if (child_bound_node(child) != NULL) tie = TIE_BOUND;
     return find_refusal(node, tie, spec, constraint);
 }

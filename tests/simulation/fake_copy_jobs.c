@@ -532,7 +532,8 @@ void copy_job_upload(void *data)
         copy_record_doubt(job->record, job->record->copy->version);
         store_record(job);
         if (is_store_failing()) {
-            file_checks_save_failed(job->record->copy, copies.current->node->number, job->capture->contents);
+            file_checks_save_failed(job->record->copy, copies.current->node->number,
+                                    job->capture->contents);
             error_set(&job->error, ERROR_NO_SPACE, "the store is full");
             return;
         }

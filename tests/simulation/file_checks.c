@@ -22,7 +22,8 @@ struct object {
 /* What the next process of one name must find. */
 struct promise {
     uint64_t files_id;
-    uint64_t stopped; /* the contents at the last end or failure that its agent has reported, or 0 */
+    uint64_t
+        stopped; /* the contents at the last end or failure that its agent has reported, or 0 */
     unsigned stopped_on;
     /* The first contents that the store has refused in the newest epoch with a refusal: */
     uint64_t refused, refused_epoch;

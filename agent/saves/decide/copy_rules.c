@@ -207,8 +207,9 @@ uint64_t copy_count_failure(struct copy_failures *failures, bool is_temporary, u
 
 /* ---------------------------------------------------------------- removal */
 
-enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const char *boot_id, uint64_t era_id,
-                                      uint64_t files_id, const Brood__FilesVersion *newest)
+enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const char *boot_id,
+                                      uint64_t era_id, uint64_t files_id,
+                                      const Brood__FilesVersion *newest)
 {
     if (record == NULL) return COPY_SET_ASIDE;
     if (record->state == COPY_STATE(RESTORING)) return COPY_DELETE;

@@ -100,8 +100,9 @@ enum copy_disposal {
 };
 /* For a directory with files that is no longer the valid copy. `record` may be NULL. `newest` is
  * the newest version of `files_id` in the era `era_id`, or NULL. */
-enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const char *boot_id, uint64_t era_id,
-                                      uint64_t files_id, const Brood__FilesVersion *newest);
+enum copy_disposal copy_plan_disposal(const Brood__CopyRecord *record, const char *boot_id,
+                                      uint64_t era_id, uint64_t files_id,
+                                      const Brood__FilesVersion *newest);
 
 /* The error of the last save, for the child's status; borrowed, or NULL. A copy that is not
  * trusted has none, because an error could bind the child to files that may be damaged. */

@@ -77,6 +77,13 @@ static char *describe_wait(const struct state *state, const struct child_record 
                            peer->name, peer->name, condition);
 }
 
+/* Whether it has come back to its files, and stays until the drain is requested again. */
+static bool has_returned(const struct child_record *child)
+{
+    return child->rare->undone_index != 0 && !child_stop_has_begun(child) &&
+           !child_move_waits(child) && child->rare->pinned_node == NULL;
+}
+
 static void evaluate_remaining(struct evaluation *evaluation, const struct node_record *node)
 {
     g_autoptr(GPtrArray) children = state_assigned(evaluation->state, node->name, 0);
@@ -98,6 +105,12 @@ static void evaluate_remaining(struct evaluation *evaluation, const struct node_
             evaluate_surge_wait(evaluation, child, node->drain_until_ms != 0);
             waits = true;
             continue;
+        }
+        if (has_returned(child)) {
+            evaluation_find(evaluation, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
+                            "the drain is blocked: %s was not moved: %s", child->name,
+                            child->rare->incident ?: "its files could not be restored");
+            waits = true;
         }
         if (!child_move_waits(child)) continue;
         if (peer != NULL) {

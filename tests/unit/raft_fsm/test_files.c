@@ -367,7 +367,8 @@ END_TEST
 /* With _i == 1, its responses are durable. */
 START_TEST(a_lost_node_causes_a_warning_only_if_a_visitor_may_have_seen_a_lost_change)
 {
-    if (_i == 1) deploy(web_with(1, ON_DEMAND ",'channel':true,'saves':{'durable_responses':true}"));
+    if (_i == 1)
+        deploy(web_with(1, ON_DEMAND ",'channel':true,'saves':{'durable_responses':true}"));
     else deploy(web_with(1, ON_DEMAND));
     wake_on("n1");
     save(KEY);
@@ -450,16 +451,20 @@ static Brood__FilesCopy *begin_restore_on_n2(void)
     return former;
 }
 
-/* The former node is available (_i == 0), drained (1) or lost (2) at first. */
+/* The former node is ready (_i == 0), drained (1), drained with a deadline (2) or lost (3). */
 START_TEST(a_move_that_cannot_restore_is_undone_once_the_former_node_is_available)
 {
     message_autofree Brood__FilesCopy *former = begin_restore_on_n2();
     message_autofree Brood__Command *late = next_save(KEY);
-    if (_i > 0) DO(_i == 1 ? NODE("n1", DRAIN) : NODE("n1", LOST));
+    if (_i > 0) {
+        Brood__Command *change = _i == 3 ? NODE("n1", LOST) : NODE("n1", DRAIN);
+        if (_i == 2) MESSAGE_SET(change->node_change, deadline_ms, 60000);
+        DO(change);
+    }
     fail_restore();
-    ck_assert_int_eq(state_child(state, KEY)->want_down, _i == 0);
+    ck_assert_int_eq(state_child(state, KEY)->want_down, _i < 2);
     REFUSED(remove_machine("n1", 0, false), CONFLICT);
-    if (_i > 0) DO(_i == 1 ? NODE("n1", UNCORDON) : register_node("n1", "n1", "boot"));
+    if (_i >= 2) DO(_i == 2 ? NODE("n1", UNCORDON) : register_node("n1", "n1", "boot"));
     ck_assert(state_child(state, KEY)->want_down);
     end_restore();
     ck_assert_pstr_eq(state_child(state, KEY)->rare->move_to, "n1");
@@ -775,14 +780,16 @@ Suite *suite_files(void)
     tcase_add_test(tests, a_key_whose_final_save_fails_is_bound_until_its_node_has_saved);
     tcase_add_test(tests, an_end_without_a_final_save_binds_only_if_a_process_may_have_run);
     tcase_add_test(tests, a_sweep_releases_a_key_unless_it_describes_an_earlier_epoch);
-    tcase_add_loop_test(tests, a_key_with_failing_saves_leaves_a_lost_node_only_if_it_is_rebound,
-                        0, 2);
+    tcase_add_loop_test(tests, a_key_with_failing_saves_leaves_a_lost_node_only_if_it_is_rebound, 0,
+                        2);
     tcase_add_test(tests, a_node_with_the_only_copy_is_removed_only_if_that_is_abandoned);
     tcase_add_loop_test(
         tests, the_removal_of_a_machine_waits_for_a_save_that_fails_during_its_drain, 0, 2);
     tcase_add_test(tests, a_failing_save_binds_a_running_key_and_asks_its_node_for_a_save);
-    tcase_add_loop_test(tests, a_move_that_cannot_restore_is_undone_once_the_former_node_is_available, 0, 3);
-    tcase_add_loop_test(tests, the_former_copy_outlasts_a_lost_node_that_has_not_used_the_files, 0, 3);
+    tcase_add_loop_test(
+        tests, a_move_that_cannot_restore_is_undone_once_the_former_node_is_available, 0, 4);
+    tcase_add_loop_test(tests, the_former_copy_outlasts_a_lost_node_that_has_not_used_the_files, 0,
+                        3);
     tcase_add_test(tests, a_drained_node_saves_a_version_that_is_lost_during_the_move);
     tcase_add_test(tests, a_node_without_a_copy_of_the_lost_version_does_not_hold_the_key);
     tcase_add_test(tests, a_key_that_cannot_be_restored_is_listed_while_it_sleeps);
@@ -799,7 +806,8 @@ Suite *suite_files(void)
     tcase_add_checked_fixture(tests, set_up_nodes, tear_down);
     tcase_add_loop_test(tests, an_undone_removal_brings_back_the_final_save_and_a_purge_erases_it,
                         0, G_N_ELEMENTS(workloads));
-    tcase_add_loop_test(tests, a_lost_node_causes_a_warning_only_if_a_visitor_may_have_seen_a_lost_change, 0, 2);
+    tcase_add_loop_test(
+        tests, a_lost_node_causes_a_warning_only_if_a_visitor_may_have_seen_a_lost_change, 0, 2);
     tcase_add_test(tests, a_child_that_is_removed_during_its_trial_leaves_the_earlier_files);
     tcase_add_loop_test(tests, a_replica_that_was_scaled_away_returns_to_its_files, 0, 2);
     tcase_add_loop_test(tests, files_from_before_saves_bind_the_key_until_they_are_saved, 0,

@@ -69,6 +69,11 @@ def test_a_move_and_a_drain_that_cannot_restore_are_undone(cluster):
     assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{home} a"
 
     assert "cannot restore" in brood(cluster, "drain", home, exits=5)
+    assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{home} a"
+
+    # With a deadline, the node is about to be switched off.
+    assert "cannot restore" in brood(cluster, "drain", home, "--deadline", "10m", exits=5)
+    assert cluster.child(ANN)["node"] == other(home)
     brood(cluster, "node", "uncordon", home)
     assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{home} a"
 

@@ -259,7 +259,8 @@ Suite *suite_copy_rules(void)
     tcase_add_test(tests, a_directory_without_a_record_is_adopted_only_on_request);
     tcase_add_test(tests, only_a_new_epoch_knows_the_newest_version);
     tcase_add_test(tests, what_may_exist_nowhere_else_is_set_aside);
-    tcase_add_test(tests, changes_that_no_visitor_has_seen_are_deleted_only_if_the_store_has_the_others);
+    tcase_add_test(tests,
+                   changes_that_no_visitor_has_seen_are_deleted_only_if_the_store_has_the_others);
     tcase_add_test(tests, durable_responses_do_not_cover_the_changes_of_earlier_processes);
     tcase_add_test(tests, verdicts_apply_only_to_the_copy_that_they_name);
     tcase_add_test(tests, a_check_is_never_later_than_the_interval_and_never_at_once);
