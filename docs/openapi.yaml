@@ -5716,6 +5716,7 @@ components:
         access_key_id: {"type": "string", "maxLength": 1024, "nullable": true}
         secret_access_key: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Responses never contain it."}
         migrating: {"type": "boolean", "nullable": true, "readOnly": true, "description": "Versions are still being moved here from the previous store."}
+        abandon_data: {"type": "boolean", "nullable": true, "description": "Only in a request. Gives up the bucket that is being left, and the versions that exist only there."}
     FilesVersion:
       type: "object"
       nullable: true
@@ -7234,13 +7235,14 @@ components:
     StoredFilesStore:
       type: "object"
       description: "Where the versions of saved files are stored."
-      required: ["url", "region", "access_key_id", "secret_access_key", "migrating"]
+      required: ["url", "region", "access_key_id", "secret_access_key", "migrating", "abandon_data"]
       properties:
         url: {"type": "string", "maxLength": 4096, "description": "`http[s]://HOST[:PORT]/BUCKET[/PREFIX]` of an S3-compatible server. An empty string selects the servers' disks."}
         region: {"type": "string", "maxLength": 1024}
         access_key_id: {"type": "string", "maxLength": 1024, "nullable": true}
         secret_access_key: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Responses never contain it."}
         migrating: {"type": "boolean", "nullable": true, "readOnly": true, "description": "Versions are still being moved here from the previous store."}
+        abandon_data: {"type": "boolean", "nullable": true, "description": "Only in a request. Gives up the bucket that is being left, and the versions that exist only there."}
     StoredFilesVersion:
       type: "object"
       description: "One saved state of a child's BROOD_DATA_DIR."

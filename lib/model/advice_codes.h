@@ -32,6 +32,8 @@ ROW(REBIND_WITHOUT_DATA,
     "run 'brood child move {1} --rebind' to start it on another node without that data")
 ROW(REBIND_WITHOUT_CHANGES,
     "run 'brood child move {1} --rebind' to abandon them and start it from its last version")
+ROW(ABANDON_BUCKET,
+    "if one is a bucket that is gone for good, select the other with --abandon-data")
 ROW(ABANDON_DATA, "to give that up, confirm with --abandon-data ('abandon_data' in the API)")
 ROW(LIST_DATA, "'brood node data ls {1}' lists them")
 ROW(GIVE_UP_REPLICA, "run 'brood node rm {1} --abandon-data' to give up this replica")

@@ -1,5 +1,6 @@
 #include "raft_fsm/store/object_settings.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/state_internal.h"
@@ -112,9 +113,9 @@ Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSetti
     if (!stays && phase == STORE_COPYING && !returns) {
         fault_set(fault, FAULT_CONFLICT, "/files_store",
                   "versions are still being moved from %s to %s; wait for that, or select one of "
-                  "these two, with --abandon-data ('abandon_data' in the API) if the other is a "
-                  "bucket that is gone for good",
+                  "these two",
                   describe_store(current->previous), describe_store(current->bucket));
+        fault_advise(fault, ADVICE_ABANDON_BUCKET, NULL, NULL);
         return NULL;
     }
     if (!stays && phase == STORE_EMPTYING) {

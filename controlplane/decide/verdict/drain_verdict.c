@@ -108,7 +108,8 @@ static void evaluate_remaining(struct evaluation *evaluation, const struct node_
         }
         if (has_returned(child)) {
             evaluation_find(evaluation, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
-                            "the drain is blocked: %s was not moved: %s", child->name,
+                            "the drain is blocked until you repeat it: %s was not moved: %s",
+                            child->name,
                             child->rare->incident ?: "its files could not be restored");
             waits = true;
         }

@@ -68,7 +68,7 @@ def test_a_move_and_a_drain_that_cannot_restore_are_undone(cluster):
     assert "cannot restore" in brood(cluster, "child", "move", ANN, other(home), exits=4)
     assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{home} a"
 
-    assert "cannot restore" in brood(cluster, "drain", home, exits=5)
+    assert "cannot restore" in brood(cluster, "drain", home, exits=13)
     assert run(cluster, "echo $BROOD_NODE $(cat notes)") == f"{home} a"
 
     # With a deadline, the node is about to be switched off.
