@@ -92,7 +92,7 @@ void copy_job_free(struct copy_job *job);
 /* Makes the directory the valid copy for `assignment`, and records that it is in use. If that has
  * no `files`, the directory ceases to be a copy. */
 void copy_job_prepare(void *job);
-/* Verifies a copy that is not trusted. It is then trusted, or gone. */
+/* Verifies a copy that is not trusted. It is then trusted, gone, or left for a start to replace. */
 void copy_job_settle(void *job);
 /* Deletes a stale copy, or sets it aside. `assignment` has the newest version. */
 void copy_job_dispose(void *job);

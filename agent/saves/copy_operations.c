@@ -47,8 +47,11 @@ static struct copy_job *begin_job(struct copy *copy)
     job->owner = copy;
     job->memory = copy->memory;
     copy->memory = (struct copy_memory){.index = NULL};
-    if (copy->needs_doubt && job->record != NULL)
+    job->era_id = session_era_id(copy->saves->options.session);
+    if (copy->needs_doubt && job->record != NULL) {
         copy_record_doubt(job->record, job->record->copy->version);
+        job->record->has_durable_era_id = false;
+    }
     copy->needs_doubt = false;
     return job;
 }
@@ -65,7 +68,6 @@ static void address_servers(const struct copy *copy, unsigned failures)
     const struct session *session = copy->saves->options.session;
     copy->job->servers = session_urls(session, "");
     copy->job->cluster_id = g_strdup(session_cluster_id(session));
-    copy->job->era_id = session_era_id(session);
     copy->job->failures = failures;
 }
 

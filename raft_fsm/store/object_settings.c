@@ -1,5 +1,6 @@
 #include "raft_fsm/store/object_settings.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/state_internal.h"
@@ -103,7 +104,8 @@ static const char *describe_store(const Brood__Bucket *bucket)
 }
 
 Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSettings *current,
-                                                   const Brood__Bucket *bucket, struct fault *fault)
+                                                   const Brood__Bucket *bucket, bool abandons,
+                                                   struct fault *fault)
 {
     enum store_phase phase = object_settings_phase(current);
     bool stays = is_same_store(bucket, current->bucket);
@@ -113,6 +115,7 @@ Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSetti
                   "versions are still being moved from %s to %s; wait for that, or select one of "
                   "these two",
                   describe_store(current->previous), describe_store(current->bucket));
+        fault_advise(fault, ADVICE_ABANDON_BUCKET, NULL, NULL);
         return NULL;
     }
     if (!stays && phase == STORE_EMPTYING) {
@@ -127,6 +130,12 @@ Brood__ObjectStoreSettings *object_settings_select(const Brood__ObjectStoreSetti
     if (!stays) {
         next.previous = current->bucket;
         MESSAGE_SET(&next, migrating, true);
+    }
+    /* The move goes on, and finds that the objects which have not been copied are lost. */
+    if (abandons && next.previous != NULL) {
+        next.previous = NULL;
+        if (next.migrating)
+            MESSAGE_SET(&next, abandoned_index, UINT64_MAX); /* until it is stored */
     }
     return message_copy(&next.base);
 }
@@ -165,6 +174,11 @@ void state_put_object_settings(struct state *state, const Brood__ObjectStoreSett
     else
         MESSAGE_SET(stored, since_index,
                     MAX(former->since_index, MIN(stored->since_index, state->index)));
+    if (former != NULL && stored->abandoned_index > state->index) {
+        stored->abandoned_index = state->index;
+        add_event(state, "abandoning the versions that exist only in ",
+                  moves ? former->bucket : former->previous);
+    }
     if (moves) MESSAGE_SET(stored, unread_index, state->index);
     if (moves) add_event(state, "saved files are being moved to ", stored->bucket);
     if (moves || former == NULL || !former->migrating || stored->migrating) return;
@@ -200,6 +214,12 @@ bool state_check_new_object(const struct state *state, uint64_t object_id, struc
     if (state_accepts_object(state, object_id)) return true;
     return fault_set(fault, FAULT_UNAVAILABLE, "",
                      "the object store changed during the upload; try again");
+}
+
+bool state_has_abandoned_object(const struct state *state, uint64_t object_id)
+{
+    return state->object_store != NULL &&
+           object_id >> OBJECT_INDEX_SHIFT < state->object_store->abandoned_index;
 }
 
 bool state_knows_all_versions(const struct state *state)

@@ -138,6 +138,8 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_OBJECT_COLLECTED] = "object collected",
     [COVERED_LOST_VERSION_SAVED] = "lost version saved again",
     [COVERED_LINKS_MERGED] = "links of saved files merged",
+    [COVERED_BOUND_WHILE_RUNNING] = "bound by a failing save",
+    [COVERED_MOVE_UNDONE] = "move undone after a restore",
 };
 
 const char *coverage_name(enum covered what)
