@@ -5,7 +5,7 @@
 packages_build="libc6-dev ca-certificates check $(build-aux/needs debian | tr '\n' ' ')"
 # For ./runtests, then for the other scenarios, and for the checks of the source and the archives.
 packages_test="curl jq binutils e2fsprogs openssl xz-utils zstd iproute2 nftables tzdata python3-pytest python3-pytest-timeout python3-jsonschema python3-websocket"
-packages_scenarios="bind9-dnsutils git man-db python3-gdbm python3-lmdb redis-server tcpdump wrk"
+packages_scenarios="bind9-dnsutils btrfs-progs git man-db python3-gdbm python3-lmdb redis-server tcpdump wrk xfsprogs"
 packages_lint="clang flake8 patchelf shellcheck"
 # For tests that are skipped where these cannot be installed.
 packages_format="clang-format-19"

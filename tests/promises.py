@@ -110,6 +110,9 @@ PROMISES = {
     "Saved files follow their key": Promise(
         (f"{E2E}files/", "tests/unit/agent/saves/", "tests/unit/controlplane/objects/"),
         {
+            "e2e/files/test_chains.py": """
+                saves_hold_only_the_changes_and_are_merged_without_the_node
+                keys_share_bundles_and_a_purge_erases_only_its_own_objects""",
             "e2e/files/test_copies.py": """
                 files_survive_sleep_a_release_and_drains
                 a_key_outlives_its_node_whose_unsaved_changes_are_set_aside

@@ -36,7 +36,8 @@ static void load_memory(struct copy_job *job)
     const Brood__Saves *saves = job->record->saves;
     if (job->is_final) g_clear_pointer(&memory->watch, file_watch_free);
     else if (memory->watch == NULL)
-        memory->watch = file_watch_new(job->node->watcher, saves != NULL && saves->durable_responses);
+        memory->watch =
+            file_watch_new(job->node->watcher, saves != NULL && saves->durable_responses);
     else if (job->has_new_saves) file_watch_mark_all(memory->watch);
 }
 
@@ -56,7 +57,8 @@ static void list_held(struct copy_job *job)
     g_array_set_size(held->open, 0);
     g_array_set_size(held->mapped, 0);
     held->uses_aio = false;
-    memory->hides_files = job->processes != NULL && !child_processes_list_held(job->processes, held);
+    memory->hides_files =
+        job->processes != NULL && !child_processes_list_held(job->processes, held);
 }
 
 static int open_directory(const struct copy_job *job, GError **error)
@@ -70,8 +72,8 @@ static int open_directory(const struct copy_job *job, GError **error)
 /* The directory is equal to `version`, or to the record's if that is NULL. */
 static void record_saved(struct copy_job *job, const Brood__FilesVersion *version)
 {
-    bool has_changed = version != NULL || job->is_final || job->record->copy->error != NULL ||
-                       job->has_new_saves;
+    bool has_changed =
+        version != NULL || job->is_final || job->record->copy->error != NULL || job->has_new_saves;
     copy_record_saved(job->record, version, job->is_final);
     if (job->is_final) string_set(&job->record->boot_id, job->node->boot_id);
     copy_job_store_index(job);

@@ -61,7 +61,8 @@ static bool equals_version(struct copy_job *job, const Brood__FilesVersion *vers
     }
     if (job->memory.index == NULL) job->memory.index = file_index_read(index_path, NULL);
     struct file_index *index = job->memory.index;
-    return index != NULL && file_index_content(index) == version->content_id && equals_index(job, index);
+    return index != NULL && file_index_content(index) == version->content_id &&
+           equals_index(job, index);
 }
 
 /* ---------------------------------------------------------------- removal */

@@ -60,7 +60,7 @@ bool file_capture_take(struct file_index *index, int directory,
                        GError **error);
 
 struct capture_object {
-    const struct file_spool *spool; /* which the capture owns */
+    const struct file_spool *spool;         /* which the capture owns */
     uint64_t parent_id, bytes, whole_bytes; /* as in ChainLink */
     uint64_t size_bytes;                    /* as in FilesVersion */
 };

@@ -66,7 +66,8 @@ static struct file_status status_of(const struct comparison *comparison,
         (comparison->changes == NULL && file->status.trust == TRUST_MAPPED))
         status.trust = TRUST_MAPPED;
     /* A file system that compresses allocates less than a version needs. */
-    uint64_t stored_bytes = file->blocks != NULL ? (uint64_t)file->blocks->len * ENTRY_BLOCK_BYTES : 0;
+    uint64_t stored_bytes =
+        file->blocks != NULL ? (uint64_t)file->blocks->len * ENTRY_BLOCK_BYTES : 0;
     status.size_bytes = MAX(found->size_bytes, MIN(stored_bytes, file->entry.size));
     return status;
 }
@@ -293,7 +294,8 @@ static bool is_at_or_below(const char *path, const char *top)
            (strncmp(path, top, length) == 0 && (path[length] == '\0' || path[length] == '/'));
 }
 
-/* Finds the entries of the index that the walk would have visited for this mark, if they existed. */
+/* Finds the entries of the index that the walk would have visited for this mark, if they existed.
+ */
 static bool take_removed(struct comparison *comparison, const char *path, unsigned marks,
                          GError **error)
 {
@@ -322,8 +324,9 @@ static bool compare_marked(struct comparison *comparison, GError **error)
     comparison->index->pass++;
     if (changes != NULL) {
         file_changes_clear(changes);
-        *changes = (struct file_changes){
-            .is_base = changes->is_base, .files = g_ptr_array_new_with_free_func(indexed_file_free)};
+        *changes =
+            (struct file_changes){.is_base = changes->is_base,
+                                  .files = g_ptr_array_new_with_free_func(indexed_file_free)};
         if (!changes->is_base) changes->totals = comparison->index->totals;
         file_spool_init(&changes->spool);
     }
@@ -356,17 +359,17 @@ static bool compare(struct file_index *index, int directory, const struct captur
     comparison.changes = changes;
     /* A check ends at the first difference, so the index bounds it. A version that exceeds a
      * lowered limit is still saved. */
-    comparison.walk = (struct file_walk){
-        .max_bytes = changes != NULL ? options->max_bytes : UINT64_MAX,
-        .marks = watch != NULL ? file_watch_take(watch, directory) : NULL,
-        .watch = watch,
-        .excluded = options->excluded,
-        .excluded_count = options->excluded_count,
-        .settling_ms = held != NULL && held->uses_aio ? AIO_SETTLING_MS : 0,
-        .is_frozen = changes != NULL,
-        .cancelled = options->cancelled,
-        .visit = compare_entry,
-        .data = &comparison};
+    comparison.walk =
+        (struct file_walk){.max_bytes = changes != NULL ? options->max_bytes : UINT64_MAX,
+                           .marks = watch != NULL ? file_watch_take(watch, directory) : NULL,
+                           .watch = watch,
+                           .excluded = options->excluded,
+                           .excluded_count = options->excluded_count,
+                           .settling_ms = held != NULL && held->uses_aio ? AIO_SETTLING_MS : 0,
+                           .is_frozen = changes != NULL,
+                           .cancelled = options->cancelled,
+                           .visit = compare_entry,
+                           .data = &comparison};
     bool is_complete = compare_marked(&comparison, error);
     if (comparison.needs_all) {
         file_watch_mark_all(watch);
@@ -403,7 +406,8 @@ bool file_changes_collect(struct file_index *index, int directory,
     *changes = (struct file_changes){.is_base = index->needs_base, .spool = {.file = -1}};
     if (!compare(index, directory, options, changes, error)) return false;
     g_ptr_array_sort(changes->files, compare_changes); /* the removals were found last */
-    return changes->files->len == 0 || entry_totals_check(&changes->totals, options->max_bytes, error);
+    return changes->files->len == 0 ||
+           entry_totals_check(&changes->totals, options->max_bytes, error);
 }
 
 void file_changes_clear(struct file_changes *changes)

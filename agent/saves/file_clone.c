@@ -42,7 +42,8 @@ void file_clone_free(struct file_clone *clone)
     g_free(clone);
 }
 
-/* Returns its plain extents, as struct fiemap_extent. After an error, the later ones are missing. */
+/* Returns its plain extents, as struct fiemap_extent. After an error, the later ones are missing.
+ */
 static GArray *list_extents(const struct file_clone *clone)
 {
     GArray *extents = g_array_new(false, false, sizeof(struct fiemap_extent));
@@ -70,7 +71,8 @@ void file_clone_compare(const struct file_clone *old, const struct file_clone *n
         const struct fiemap_extent *other = &g_array_index(news, struct fiemap_extent, j);
         uint64_t one_end = one->fe_logical + one->fe_length;
         uint64_t other_end = other->fe_logical + other->fe_length;
-        uint64_t start = (MAX(one->fe_logical, other->fe_logical) + ENTRY_BLOCK_BYTES - 1) & block_mask;
+        uint64_t start =
+            (MAX(one->fe_logical, other->fe_logical) + ENTRY_BLOCK_BYTES - 1) & block_mask;
         uint64_t end = MIN(one_end, other_end) & block_mask;
         if (start < end &&
             one->fe_physical - one->fe_logical == other->fe_physical - other->fe_logical) {

@@ -1,7 +1,7 @@
 /* file_clone.h — finds the changed parts of a large file without reading it, on file systems with
- * reflinks, such as XFS and btrfs. A clone shares its extents with the file, so a later write has to
- * go elsewhere, even one through a mapping. Two clones therefore have the same bytes wherever they
- * have the same extents. Blocks; any thread. */
+ * reflinks, such as XFS and btrfs. A clone shares its extents with the file, so a later write has
+ * to go elsewhere, even one through a mapping. Two clones therefore have the same bytes wherever
+ * they have the same extents. Blocks; any thread. */
 #ifndef BROOD_AGENT_SAVES_FILE_CLONE_H
 #define BROOD_AGENT_SAVES_FILE_CLONE_H
 

@@ -169,13 +169,12 @@ static void write_record(const struct file_index *index, const GPtrArray *change
     const uint64_t numbers[] = {FORMAT, index->content_id, index->needs_base, index->seed};
     EACH_IN (const uint64_t, number, numbers, G_N_ELEMENTS(numbers))
         byte_sink_number(&sink, 8, *number);
-    if (changes != NULL) {
+    if (changes != NULL)
         EACH_POINTER (const struct indexed_file, file, changes)
             write_file(&sink, file);
-    } else {
+    else
         EACH_TREE_VALUE (const struct indexed_file, file, index->files)
             write_file(&sink, file);
-    }
     entry_write(&sink, &(struct entry){.type = ENTRY_END});
     byte_sink_flush(&sink, NULL);
     uint8_t *frame = out->data + start;

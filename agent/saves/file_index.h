@@ -2,8 +2,8 @@
  * a hash of each block. With it, a save reads only the files that may have changed, and stores only
  * the blocks that have.
  *
- * Its file is a log: each record has the changes of one save, and the first has all entries. Nothing
- * is flushed, so after a crash the file may describe an older version, or be unusable.
+ * Its file is a log: each record has the changes of one save, and the first has all entries.
+ * Nothing is flushed, so after a crash the file may describe an older version, or be unusable.
  *
  * Any thread, but only one at a time for each index. */
 #ifndef BROOD_AGENT_SAVES_FILE_INDEX_H

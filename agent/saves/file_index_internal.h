@@ -30,7 +30,7 @@ struct file_status {
 struct indexed_file {
     struct entry entry;
     struct file_status status;
-    GArray *blocks;           /* struct block, in order and without holes; NULL unless it is a file */
+    GArray *blocks; /* struct block, in order and without holes; NULL unless it is a file */
     struct file_clone *clone; /* with exactly these blocks; may be NULL */
     GArray *runs;             /* only in a change: which blocks are new */
     unsigned pass;            /* the last comparison that has found it */

@@ -26,7 +26,7 @@ struct restoration {
     struct file_index *index;
     GPtrArray *files; /* struct indexed_file, as they were created */
     GArray *links;    /* struct run: where each is in options->chain */
-    uint8_t *chunk; /* ENTRY_CHUNK_BYTES */
+    uint8_t *chunk;   /* ENTRY_CHUNK_BYTES */
     uint64_t unchecked_bytes;
 };
 
@@ -164,7 +164,8 @@ static bool create_all(struct restoration *restoration, GError **error)
     if (!entry_stream_read_start(&restoration->source, error)) return false;
     struct entry entry = {0};
     bool ok = true;
-    while (ok && (ok = entry_read(&restoration->source, &entry, error)) && entry.type != ENTRY_END) {
+    while (ok && (ok = entry_read(&restoration->source, &entry, error)) &&
+           entry.type != ENTRY_END) {
         struct indexed_file *file = indexed_file_new(&entry);
         g_ptr_array_add(restoration->files, file);
         ok = create(restoration, file, error);
@@ -246,8 +247,8 @@ static ssize_t read_link(void *data, size_t position, void *bytes, size_t size, 
 {
     const struct restoration *restoration = data;
     const struct run *link = &g_array_index(restoration->links, struct run, position);
-    ssize_t count = pread(restoration->options->chain, bytes, (size_t)MIN(size, link->size - offset),
-                          (off_t)(link->offset + offset));
+    ssize_t count = pread(restoration->options->chain, bytes,
+                          (size_t)MIN(size, link->size - offset), (off_t)(link->offset + offset));
     if (count < 0) fail_errno(error, "read", "the download");
     return count;
 }

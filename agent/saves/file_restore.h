@@ -10,8 +10,8 @@
 
 /* Everything is borrowed for the duration of the call. */
 struct restore_options {
-    /* A file with the links of the version, newest first. Each follows its size in bytes, which is a
-     * little-endian number of 8 bytes. */
+    /* A file with the links of the version, newest first. Each follows its size in bytes, which is
+     * a little-endian number of 8 bytes. */
     int chain;
     uint64_t content_id; /* that they lead to, for the index */
     uint64_t max_bytes;  /* that the files may occupy */

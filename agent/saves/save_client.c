@@ -35,8 +35,8 @@ struct save_client {
     char *node;
     struct tls_watch *tls;
     GMutex mutex;
-    GSList *idle; /* CURL handles with their connections, the last used first */
-    char *leader; /* the server that last answered a save; may be NULL */
+    GSList *idle;    /* CURL handles with their connections, the last used first */
+    char *leader;    /* the server that last answered a save; may be NULL */
     GQueue waiting;  /* struct save that no request has taken yet */
     bool is_sending; /* a request with small saves is in progress */
 };
@@ -489,7 +489,8 @@ Brood__SaveResponse *save_client_upload(struct save_client *client,
                                         const struct capture_object *object, bool is_unassigned,
                                         GError **error)
 {
-    struct save save = {.request = request, .commit = BROOD__COMMIT_SAVE__INIT, .object = object->spool};
+    struct save save = {
+        .request = request, .commit = BROOD__COMMIT_SAVE__INIT, .object = object->spool};
     MESSAGE_SET(&save.commit, object_bytes, object->spool->size);
     MESSAGE_SET(&save.commit, parent_id, object->parent_id);
     MESSAGE_SET(&save.commit, bytes, object->bytes);

@@ -5,7 +5,8 @@
  * A save begins at the timer of saves.c. copy_operations.c takes it through its phases: it has the
  * child frozen (freeze.h), and runs the steps of copy_save.c in other threads. These read the
  * changes (file_capture.h), and upload them, together with those of other children, in the
- * request that commits the version (save_client.h). The leader receives it in agent_objects.c, and applies it in commands/files.c.
+ * request that commits the version (save_client.h). The leader receives it in agent_objects.c, and
+ * applies it in commands/files.c.
  */
 #ifndef BROOD_AGENT_SAVES_SAVES_H
 #define BROOD_AGENT_SAVES_SAVES_H

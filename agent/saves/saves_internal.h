@@ -12,7 +12,8 @@
 
 #define COPY_NOT_DUE UINT64_MAX
 
-/* Slow checks and large restores have threads of their own, so that small ones never wait for them. */
+/* Slow checks and large restores have threads of their own, so that small ones never wait for them.
+ */
 enum copy_lane { LANE_SMALL, LANE_LARGE, LANES };
 
 struct save_waiter {

@@ -33,7 +33,8 @@ bool object_ids_contain(const GArray *ids, uint64_t id)
 bool object_listing_has(const GArray *listing, const struct object_name *name)
 {
     const struct object_name bundle = object_bundle_name(name->id);
-    return object_ids_contain(listing, object_name_hash(name)) || object_ids_contain(listing, object_name_hash(&bundle));
+    return object_ids_contain(listing, object_name_hash(name)) ||
+           object_ids_contain(listing, object_name_hash(&bundle));
 }
 
 static void run_task(void *name, void *data)

@@ -1,5 +1,5 @@
-/* object_bundle.h — a file with the objects of saves that arrived together, so that one flush or one
- * request to a bucket stores them all.
+/* object_bundle.h — a file with the objects of saves that arrived together, so that one flush or
+ * one request to a bucket stores them all.
  *
  *     object | … | object | BundleIndex | the size of that (4)
  *

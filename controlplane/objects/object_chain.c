@@ -34,7 +34,8 @@ static void open_link(const struct object_name *name, void *data)
     GError *error = NULL, *none = NULL;
     if (opening->error != NULL) return; /* each further request might wait for its timeout */
     struct object *object = object_store_read(opening->store, name, &error);
-    opening->chain->objects[name - (const struct object_name *)(void *)opening->names->data] = object;
+    opening->chain->objects[name - (const struct object_name *)(void *)opening->names->data] =
+        object;
     if (object == NULL && !atomic_compare_exchange_strong(&opening->error, &none, error))
         g_error_free(error);
 }

@@ -1,6 +1,6 @@
-/* object_chain.h — the objects that lead to one content of a child's files, opened together, so that
- * a merge cannot take one away while they are read. The functions block; one thread at a time for
- * each chain. */
+/* object_chain.h — the objects that lead to one content of a child's files, opened together, so
+ * that a merge cannot take one away while they are read. The functions block; one thread at a time
+ * for each chain. */
 #ifndef BROOD_OBJECTS_OBJECT_CHAIN_H
 #define BROOD_OBJECTS_OBJECT_CHAIN_H
 

@@ -11,10 +11,10 @@
 #include "raft_fsm/store/era.h"
 
 #define DELAY_MS 5000 /* in which a reader can open the objects of the version that it has seen */
-#define DOOMED_MAX 100000     /* in each place; the next pass finds the others */
-#define PASS_DOOMED_MAX 10000 /* a pass pauses while so many are waiting */
-#define STEP_MS 1000          /* of deleting */
-#define ORPHANS_MS 60000      /* between two passes that failed uploads cause */
+#define DOOMED_MAX 100000                  /* in each place; the next pass finds the others */
+#define PASS_DOOMED_MAX 10000              /* a pass pauses while so many are waiting */
+#define STEP_MS 1000                       /* of deleting */
+#define ORPHANS_MS 60000                   /* between two passes that failed uploads cause */
 #define BUNDLE_MS (MERGE_DELAY_MS + 60000) /* by then, merges have released most of its objects */
 
 struct doomed {
@@ -34,7 +34,7 @@ struct place {
     GQueue doomed;       /* by due time */
     GHashTable *bundles; /* id → struct bundle */
     GQueue due_bundles;  /* those to examine */
-    GQueue pinned; /* struct doomed that were due, and wait for the end of a pin */
+    GQueue pinned;       /* struct doomed that were due, and wait for the end of a pin */
     bool is_in_pass;
     char *cursor;
 };
@@ -43,9 +43,9 @@ struct object_collection {
     struct object_store *store;
     const struct store_view *view; /* during a step */
     struct place places[OBJECT_PLACES];
-    bool used_disks;        /* at the last step */
-    uint64_t since_index;   /* likewise */
-    uint64_t orphans_ms;    /* failed uploads cause no pass before then */
+    bool used_disks;                  /* at the last step */
+    uint64_t since_index;             /* likewise */
+    uint64_t orphans_ms;              /* failed uploads cause no pass before then */
     uint64_t sweep_index, bundles_ms; /* when all bundles were last made due */
     bool has_undecided;     /* a pass has found such objects since since_index was last raised */
     bool should_advance;    /* since_index, because a pass has begun */
@@ -288,7 +288,8 @@ static struct object_file *open_bundle(const struct object_collection *collectio
     struct object_file *file =
         object_disk_read(collection->store->disk, &name, place == PLACE_DISK ? error : NULL);
     if (file != NULL || place == PLACE_DISK) return file;
-    return store_get_bundle(collection->store, collection->view, collection->view->bucket, id, error);
+    return store_get_bundle(collection->store, collection->view, collection->view->bucket, id,
+                            error);
 }
 
 /* A good copy is stored, wherever it is found. */
@@ -300,7 +301,8 @@ static bool unpack(const struct object_collection *collection, enum object_place
     if (object == NULL) return false;
     g_autoptr(object_file_scope) file = NULL;
     bool is_stored = false;
-    if (place == PLACE_BUCKET) is_stored = bucket_put(collection->view->bucket, name, object->file, NULL);
+    if (place == PLACE_BUCKET)
+        is_stored = bucket_put(collection->view->bucket, name, object->file, NULL);
     else if ((file = object_store_create_file(store, NULL)) != NULL)
         is_stored = object_file_copy(file, object->file, 0, object->file->size, NULL) &&
                     object_disk_keep(store->disk, file, name, NULL);
@@ -334,7 +336,8 @@ static bool examine_bundle(struct object_collection *collection, enum object_pla
         enum object_fate fate = fate_of(collection, name, place, bundle->is_committed);
         collection->has_undecided |= fate == FATE_UNDECIDED;
         if (fate == FATE_UNDECIDED || fate == FATE_PINNED) return fate == FATE_UNDECIDED;
-        if (fate == FATE_KEEP || (is_cached && !must_go && store_is_referenced(collection->store, name)))
+        if (fate == FATE_KEEP ||
+            (is_cached && !must_go && store_is_referenced(collection->store, name)))
             g_array_append_val(needed, *name);
         else must_go |= is_erased(collection, name);
     }
@@ -356,7 +359,8 @@ static void examine_bundles(struct object_collection *collection, enum object_pl
     while (place->due_bundles.length > 0 && !collection->has_failed && clock_boot_ms() < end_ms) {
         struct bundle *bundle = g_queue_pop_head(&place->due_bundles);
         bundle->is_due = false;
-        if (examine_bundle(collection, which, bundle)) g_hash_table_remove(place->bundles, &bundle->id);
+        if (examine_bundle(collection, which, bundle))
+            g_hash_table_remove(place->bundles, &bundle->id);
     }
 }
 
@@ -374,7 +378,8 @@ void object_collection_step(struct object_collection *collection, const struct s
     }
     collection->used_disks = view->uses_disks;
     EACH_ELEMENT (const struct object_name, name, released) {
-        if (view->uses_disks || (name->id & OBJECT_BUNDLED) != 0) doom(collection, PLACE_DISK, name);
+        if (view->uses_disks || (name->id & OBJECT_BUNDLED) != 0)
+            doom(collection, PLACE_DISK, name);
         if (tends_bucket) doom(collection, PLACE_BUCKET, name);
     }
     if (collection->should_advance) advance_since_index(collection);

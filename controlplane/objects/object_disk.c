@@ -44,7 +44,8 @@ struct object_file *object_file_new_in_memory(GError **error)
 
 bool object_file_append(struct object_file *file, const void *bytes, size_t size, GError **error)
 {
-    if (file->temporary_path != NULL && !disk_has_space(file->descriptor, size + file->reserve_bytes))
+    if (file->temporary_path != NULL &&
+        !disk_has_space(file->descriptor, size + file->reserve_bytes))
         return error_set(error, ERROR_NO_SPACE, "the server's disk is full");
     if (!new_file_write_all(file->descriptor, bytes, size))
         return error_set(error, error_code_from_errno(errno),

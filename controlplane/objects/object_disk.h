@@ -42,8 +42,8 @@ struct object_file *object_disk_create(struct object_disk *disk, uint64_t reserv
 /* Stores a temporary file durably under the name, in place of any other copy. It stays open. */
 bool object_disk_keep(struct object_disk *disk, struct object_file *file,
                       const struct object_name *name, GError **error);
-/* Opens an object, which stays readable if it is deleted. NULL with ERROR_NOT_FOUND or another. This
- * function and the next also look in the object's bundle. */
+/* Opens an object, which stays readable if it is deleted. NULL with ERROR_NOT_FOUND or another.
+ * This function and the next also look in the object's bundle. */
 struct object_file *object_disk_read(struct object_disk *disk, const struct object_name *name,
                                      GError **error);
 bool object_disk_has(struct object_disk *disk, const struct object_name *name);

@@ -68,15 +68,15 @@ static bool fill_upload(struct merge *merge, struct object_chain *chain,
                         struct object_upload *upload)
 {
     struct object_store *store = merge->merges->store;
-    const struct unpacker_options options = {
-        .program = store->options.unpacker,
-        .mode = merge->link.parent_id == 0 ? UNPACKER_REBASE : UNPACKER_MERGE,
-        .output = UNPACKER_CALLER,
-        .link_count = chain->count,
-        .read_link = object_chain_read,
-        .data = chain,
-        .max_bytes = LIMIT_FILES_BYTES,
-        .cancelled = &store->closed};
+    const struct unpacker_options options = {.program = store->options.unpacker,
+                                             .mode = merge->link.parent_id == 0 ? UNPACKER_REBASE
+                                                                                : UNPACKER_MERGE,
+                                             .output = UNPACKER_CALLER,
+                                             .link_count = chain->count,
+                                             .read_link = object_chain_read,
+                                             .data = chain,
+                                             .max_bytes = LIMIT_FILES_BYTES,
+                                             .cancelled = &store->closed};
     struct unpacker *unpacker = unpacker_start(&options, &merge->error);
     if (unpacker == NULL) return false;
     g_autofree uint8_t *buffer = g_malloc(OBJECT_RECORD_BYTES);
@@ -254,7 +254,8 @@ static void age_candidates(struct object_merges *merges, bool leads)
            candidate->due_ms <= clock_boot_ms()) {
         g_queue_unlink(&merges->by_age, &candidate->link);
         g_autoptr(saved_files_scope) files = leads ? files_of(merges, candidate) : NULL;
-        if (candidate->running == 0 && saved_files_plan_merge(files, 0, UINT64_MAX).content_id == 0) {
+        if (candidate->running == 0 &&
+            saved_files_plan_merge(files, 0, UINT64_MAX).content_id == 0) {
             g_hash_table_remove(merges->candidates, object_text_of(&candidate->name).text);
             continue;
         }

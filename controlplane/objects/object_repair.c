@@ -71,7 +71,8 @@ static bool uses_listing(const struct object_repair *repair)
 
 static bool is_listing(const struct object_repair *repair)
 {
-    return uses_listing(repair) && (repair->listing.names == NULL || repair->listing.cursor != NULL);
+    return uses_listing(repair) &&
+           (repair->listing.names == NULL || repair->listing.cursor != NULL);
 }
 
 /* After a failure, the walk is given up until the next pass. */

@@ -78,8 +78,9 @@ static bool open_bundles(struct review *review, const struct bucket *bucket, GAr
         g_array_remove_index_fast(names, i - 1);
         g_autoptr(GError) failure = NULL;
         g_autoptr(object_file_scope) file =
-            bucket != NULL ? store_get_bundle(review->store, &review->view, bucket, name.id, &failure)
-                           : object_disk_read(review->store->disk, &name, &failure);
+            bucket != NULL
+                ? store_get_bundle(review->store, &review->view, bucket, name.id, &failure)
+                : object_disk_read(review->store->disk, &name, &failure);
         if (file != NULL && object_bundle_list(file, names, &failure)) continue;
         if (!error_is(failure, ERROR_NOT_FOUND) && !error_is(failure, ERROR_DAMAGED))
             return error_set(error, ERROR_AGAIN, "%s", failure->message);
@@ -193,9 +194,11 @@ static bool list_options(const struct review *review, const struct group *group,
     EACH_IN (const struct object_name, name, group->names, group->count) {
         struct object *object = store_find(review->store, &review->view, name, false, error);
         if (*error != NULL) return false;
-        const Brood__ObjectHeader *header = object != NULL ? object_reader_header(object->reader) : NULL;
+        const Brood__ObjectHeader *header =
+            object != NULL ? object_reader_header(object->reader) : NULL;
         if (header != NULL && header->copy->n_links == 1 && is_of_own_history(review, header)) {
-            struct option option = {*header->copy->links[0], message_copy(&header->copy->base), false};
+            struct option option = {*header->copy->links[0], message_copy(&header->copy->base),
+                                    false};
             option.link.base.n_unknown_fields = 0;
             g_array_append_val(options, option);
         }
@@ -232,7 +235,8 @@ static GHashTable *choose_intact_links(const struct review *review, struct objec
     for (;;) {
         struct option *newest, *damaged = NULL;
         g_autoptr(GHashTable) chosen = choose_links(options, &newest);
-        EACH_IN_CHAIN (option, newest, chosen) {
+        EACH_IN_CHAIN(option, newest, chosen)
+        {
             if (option->is_verified) continue;
             name.id = option->link.object_id;
             struct object *object = store_find(review->store, &review->view, &name, true, error);
@@ -248,11 +252,13 @@ static GHashTable *choose_intact_links(const struct review *review, struct objec
 
 /* The claim of the version that `top` completes, with the links that the state lacks. They end at
  * `until`, whose claim is applied just before, unless that is NULL. */
-static Brood__FilesCopy *claim_new(struct option *top, const struct option *until, GHashTable *chosen)
+static Brood__FilesCopy *claim_new(struct option *top, const struct option *until,
+                                   GHashTable *chosen)
 {
     Brood__FilesCopy copy = *top->copy;
     g_autoptr(GPtrArray) links = g_ptr_array_new();
-    EACH_IN_CHAIN (option, top, chosen) {
+    EACH_IN_CHAIN(option, top, chosen)
+    {
         if (option == until) break;
         if (option->copy != NULL) g_ptr_array_insert(links, 0, &option->link);
     }

@@ -41,16 +41,16 @@ struct object_upload;
  * that the object completes, and copy->links has only the object's link. The new id is filled in.
  * NULL with an error.
  *
- * A link that has a content id is a merge. A save does not block, and fails while the child's files are being replaced. Any other version is
- * a replacement: it waits until the child's other uploads have ended, and is then given its number
- * and copy epoch. */
+ * A link that has a content id is a merge. A save does not block, and fails while the child's files
+ * are being replaced. Any other version is a replacement: it waits until the child's other uploads
+ * have ended, and is then given its number and copy epoch. */
 struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
                                          GError **error);
 /* The same for the content of the blob with this checksum. It needs no turn, and does not block. */
 struct object_upload *object_upload_open_blob(struct object_store *store, const char *sum,
                                               GError **error);
-/* Like object_upload_open, for the saves of different children, whose objects are then stored together. It fails
- * only if all of them are refused. */
+/* Like object_upload_open, for the saves of different children, whose objects are then stored
+ * together. It fails only if all of them are refused. */
 struct object_upload *object_upload_open_saves(struct object_store *store,
                                                Brood__FilesCopy *const *copies, size_t count,
                                                GError **error);

@@ -41,15 +41,15 @@ struct object_upload {
     enum upload_kind kind;
     struct object_name name; /* of its file: its only part, or the bundle */
     struct part *parts;
-    size_t count, position;   /* the part that is being written */
+    size_t count, position;    /* the part that is being written */
     Brood__BundleIndex *index; /* of the parts before it */
-    uint64_t part_start;      /* its offset in the file */
+    uint64_t part_start;       /* its offset in the file */
     struct era era;
-    bool is_replacing; /* it is in store->replaced */
-    GList link;        /* in store->uploads */
+    bool is_replacing;            /* it is in store->replaced */
+    GList link;                   /* in store->uploads */
     struct object_sealer *sealer; /* NULL while a refused part is being dropped */
-    GByteArray *sealed;       /* not written yet */
-    struct object_file *file; /* NULL until the first write */
+    GByteArray *sealed;           /* not written yet */
+    struct object_file *file;     /* NULL until the first write */
     enum {
         UPLOAD_RECEIVING,
         UPLOAD_STORING,    /* it may be stored in some place */
@@ -210,10 +210,10 @@ static bool store_on_disks(struct object_upload *upload, GError **error)
 
 /* ------------------------------------------------------------------ turns */
 
-/* A recovered cluster takes the object with the highest content id for a child's newest version, because no
- * object says whether it was committed. A replacement therefore has the child to itself, from
- * before it takes its id until its command has been applied. Of several saves, only the latest is
- * stored: one that its agent has given up may arrive late, and must not outrank its committed
+/* A recovered cluster takes the object with the highest content id for a child's newest version,
+ * because no object says whether it was committed. A replacement therefore has the child to itself,
+ * from before it takes its id until its command has been applied. Of several saves, only the latest
+ * is stored: one that its agent has given up may arrive late, and must not outrank its committed
  * retry. An earlier save is not awaited, because its connection may be dead. Merges and
  * blobs make no new version, and need no turn. */
 
@@ -472,7 +472,8 @@ static struct object_upload *open_parts(struct object_store *store, enum upload_
 struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
                                          GError **error)
 {
-    enum upload_kind kind = copy->version->origin == ORIGIN(SAVE) ? UPLOAD_SAVES : UPLOAD_REPLACEMENT;
+    enum upload_kind kind =
+        copy->version->origin == ORIGIN(SAVE) ? UPLOAD_SAVES : UPLOAD_REPLACEMENT;
     if (copy->links[0]->content_id != 0) kind = UPLOAD_MERGE;
     return open_parts(store, kind, &copy, 1, error);
 }

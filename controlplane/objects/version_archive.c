@@ -16,8 +16,8 @@ struct version_archive {
     struct unpacker_options options; /* `helper` closes these descriptors */
     GThread *helper;                 /* NULL: it has not been started, or has been joined */
     GError *error;                   /* with which it has ended */
-    uint64_t size_bytes; /* as it has reported */
-    int socket;          /* its output for a stored version, and its input for an upload */
+    uint64_t size_bytes;             /* as it has reported */
+    int socket; /* its output for a stored version, and its input for an upload */
 
     struct object_chain *chain; /* of a stored version */
 
@@ -164,7 +164,8 @@ bool version_archive_load(struct version_archive *archive, const char *child, ui
                           const Brood__FilesVersion *version, bool as_base, GError **error)
 {
     struct unpacker_options *options = &archive->options;
-    archive->chain = object_chain_open(archive->store, child, files_id, version->content_id, 0, error);
+    archive->chain =
+        object_chain_open(archive->store, child, files_id, version->content_id, 0, error);
     if (archive->chain == NULL) return false;
     options->mode = as_base ? UNPACKER_REBASE : UNPACKER_EXPORT;
     options->link_count = archive->chain->count;

@@ -1,5 +1,6 @@
 /* version_archive.h — the files of one version as a single tar.zst or base that brood-unpack has
- * written, either from stored objects or from an archive that a user sends. No plaintext reaches the disk.
+ * written, either from stored objects or from an archive that a user sends. No plaintext reaches
+ * the disk.
  *
  * The functions block; one thread at a time for each archive. Errors are for users. */
 #ifndef BROOD_OBJECTS_VERSION_ARCHIVE_H
@@ -22,8 +23,9 @@ void version_archive_free(struct version_archive *archive);
 bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
                           const Brood__FilesVersion *version, bool as_base, GError **error);
 
-/* Begins to make a base of any tar archive, whose files may occupy `max_bytes` in all. With this and the
- * next two functions, ERROR_INVALID and ERROR_TOO_LARGE mean that the archive is refused. */
+/* Begins to make a base of any tar archive, whose files may occupy `max_bytes` in all. With this
+ * and the next two functions, ERROR_INVALID and ERROR_TOO_LARGE mean that the archive is refused.
+ */
 bool version_archive_begin(struct version_archive *archive, uint64_t max_bytes, GError **error);
 bool version_archive_write(struct version_archive *archive, const void *bytes, size_t size,
                            GError **error);

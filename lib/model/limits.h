@@ -182,7 +182,9 @@
 #define LIMIT_FILES_BYTES (UINT64_C(16) << 30) /* as the maximum of saves.max_size_bytes */
 #define LIMIT_FILES_ENTRIES 200000
 #define LIMIT_FILES_LENGTH_BYTES (UINT64_C(1) << 43) /* of all files, with their holes */
-#define LIMIT_FILES_LINKS 512 /* of all versions of a child; further differences wait for a merge */
+#define LIMIT_FILES_LINKS                                                                          \
+    512 /* of all versions of a child; further differences wait for a merge                        \
+         */
 #define LIMIT_BUNDLE_SAVES 256
 #define LIMIT_BUNDLE_BYTES (1u << 20) /* of the objects of saves that are sent together */
 #define LIMIT_FILES_VERSIONS 32

@@ -498,7 +498,8 @@ struct saved_files *saved_files_add(const struct saved_files *files,
     for (size_t i = 0; i < link_count; i++) {
         if (links[i]->content_id == 0) return NULL;
         guint at = 0;
-        while (at < all->len && compare_links(&g_array_index(all, Brood__ChainLink, at), links[i]) < 0)
+        while (at < all->len &&
+               compare_links(&g_array_index(all, Brood__ChainLink, at), links[i]) < 0)
             at++;
         if (find_link(all, links[i]->content_id) != NULL) g_array_remove_index(all, at);
         g_array_insert_vals(all, at, links[i], 1);

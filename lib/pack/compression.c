@@ -22,7 +22,8 @@ struct compressor *compressor_new(int level, uint64_t expected_bytes,
     *compressor = (struct compressor){ZSTD_createCCtx(), write, data};
     g_assert(compressor->context != NULL);
     int window_log = WINDOW_LOG_MIN;
-    while (window_log < WINDOW_LOG_MAX && (expected_bytes == 0 || expected_bytes >> window_log != 0))
+    while (window_log < WINDOW_LOG_MAX &&
+           (expected_bytes == 0 || expected_bytes >> window_log != 0))
         window_log++;
     ZSTD_CCtx_setParameter(compressor->context, ZSTD_c_compressionLevel, level);
     ZSTD_CCtx_setParameter(compressor->context, ZSTD_c_windowLog, window_log);
@@ -74,9 +75,8 @@ struct decompressor {
     uint8_t buffer[UNPACKER_PIECE_BYTES];
 };
 
-struct decompressor *decompressor_new(ssize_t (*read)(void *data, void *bytes, size_t size,
-                                                      GError **error),
-                                      void *data)
+struct decompressor *
+decompressor_new(ssize_t (*read)(void *data, void *bytes, size_t size, GError **error), void *data)
 {
     struct decompressor *decompressor = g_new0(struct decompressor, 1);
     decompressor->context = ZSTD_createDCtx();

@@ -20,9 +20,8 @@ void compressor_free(struct compressor *compressor);
 struct decompressor;
 /* Reads one frame from `read`. Only brood-unpack may use it, since the frame can be hostile. It is
  * never freed. */
-struct decompressor *decompressor_new(ssize_t (*read)(void *data, void *bytes, size_t size,
-                                                      GError **error),
-                                      void *data);
+struct decompressor *
+decompressor_new(ssize_t (*read)(void *data, void *bytes, size_t size, GError **error), void *data);
 /* A `read` whose data is a decompressor. It returns 0 only after the right checksum. */
 ssize_t decompressor_read(void *decompressor, void *bytes, size_t size, GError **error);
 

@@ -18,10 +18,10 @@
 struct unpacker {
     pid_t pid; /* 0 once it has been reaped, and `status` and `report` are set */
     int status;
-    int channel;      /* the socket for UNPACKER_CALLER, or -1 */
-    int errors;       /* its standard error, which ends when it exits */
-    char report[256]; /* the size after a success, and otherwise the reason */
-    int requests;     /* the socket on which it asks for pieces, or -1 */
+    int channel;       /* the socket for UNPACKER_CALLER, or -1 */
+    int errors;        /* its standard error, which ends when it exits */
+    char report[256];  /* the size after a success, and otherwise the reason */
+    int requests;      /* the socket on which it asks for pieces, or -1 */
     uint64_t *offsets; /* of the next piece of each link */
     struct unpacker_options options;
 };
@@ -30,9 +30,11 @@ struct unpacker {
 
 const char *unpacker_mode_name(enum unpacker_mode mode)
 {
-    static const char *const names[] = {
-        [UNPACKER_IMPORT] = "import", [UNPACKER_EXPORT] = "export", [UNPACKER_READ] = "read",
-        [UNPACKER_REBASE] = "rebase", [UNPACKER_MERGE] = "merge"};
+    static const char *const names[] = {[UNPACKER_IMPORT] = "import",
+                                        [UNPACKER_EXPORT] = "export",
+                                        [UNPACKER_READ] = "read",
+                                        [UNPACKER_REBASE] = "rebase",
+                                        [UNPACKER_MERGE] = "merge"};
     return names[mode];
 }
 

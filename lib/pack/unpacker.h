@@ -13,8 +13,8 @@
 
 /* entry_stream.h has the terms. All modes but the first read a chain. */
 enum unpacker_mode {
-    /* A tar archive (plain, gzip, xz or zstd) → a base, in the archive's order. Owners, setuid bits,
-     * devices and sockets are dropped, and missing directories are added. */
+    /* A tar archive (plain, gzip, xz or zstd) → a base, in the archive's order. Owners, setuid
+     * bits, devices and sockets are dropped, and missing directories are added. */
     UNPACKER_IMPORT,
     UNPACKER_EXPORT, /* → a tar.zst */
     UNPACKER_READ,   /* → a stream that is not compressed */
@@ -38,7 +38,8 @@ struct unpacker_options {
     /* Files, pipes or sockets, in blocking mode and above 2. They remain the caller's, who may
      * close them after the start. Only UNPACKER_IMPORT has an `input`. */
     int input, output;
-    /* The chain, newest first. `read_link` is like pread, and is called from the functions below. */
+    /* The chain, newest first. `read_link` is like pread, and is called from the functions below.
+     */
     size_t link_count;
     ssize_t (*read_link)(void *data, size_t position, void *bytes, size_t size, uint64_t offset,
                          GError **error);

@@ -314,7 +314,8 @@ static void replace_versions(struct state *state, struct child_record *next,
     if (saved_files_has_versions(next->files))
         saved_files_set(&next->files, saved_files_retain_newest(next->files));
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    struct saved_files *files = add_version(state, next->files, command->files_id, version, &link, spec);
+    struct saved_files *files =
+        add_version(state, next->files, command->files_id, version, &link, spec);
     g_assert(files != NULL); /* a base needs no other link */
     files_record_change(state, next->name, next->files, files);
     saved_files_set(&next->files, files);
@@ -578,7 +579,7 @@ bool files_loss_is_news(const struct state *state, const Brood__MissingObjects *
     if (rest != NULL) return true;
     Brood__FilesVersion newest = saved_files_newest(owner.files);
     if (newest.number == 0 || newest.lost) return false;
-    g_autoptr(saved_files_scope) rest = saved_files_without(owner.files, lost->ids, lost->n_ids);
+    saved_files_set(&rest, saved_files_without(owner.files, lost->ids, lost->n_ids));
     return saved_files_newest(rest).number != newest.number;
 }
 

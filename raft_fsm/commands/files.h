@@ -11,8 +11,8 @@
 #define SAVE_RESULT(result) BROOD__SAVE_RESPONSE__RESULT__##result
 #define VERDICT(verdict) BROOD__FILES_COPY__VERDICT__##verdict
 
-/* Returns NULL if the save of `node` would be committed now, and otherwise the response that refuses
- * it, for message_free. */
+/* Returns NULL if the save of `node` would be committed now, and otherwise the response that
+ * refuses it, for message_free. */
 Brood__SaveResponse *files_check_save(const struct state *state, const char *node,
                                       const Brood__CommitSave *save);
 /* A response with the result DEFERRED, for message_free. */

@@ -18,10 +18,10 @@ struct apply_result {
     struct name_record *name; /* of something that brood does not run */
     /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
-    GPtrArray *states;         /* Report: Brood__StateResponse *; freed with the result */
-    bool awaits_surge;         /* Report: as in ReportResponse */
+    GPtrArray *states;           /* Report: Brood__StateResponse *; freed with the result */
+    bool awaits_surge;           /* Report: as in ReportResponse */
     Brood__SaveResponses *saves; /* Commit saves */
-    Brood__LeaseGrant *grant;  /* of a renewal, which the leader grants without a command */
+    Brood__LeaseGrant *grant;    /* of a renewal, which the leader grants without a command */
     /* Apply manifest, and dry runs that concern a rollout: Brood__PlanStep *; freed with the
      * result. */
     GPtrArray *plan;

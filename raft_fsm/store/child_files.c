@@ -304,7 +304,7 @@ void files_journal_restart(struct state *state)
 }
 
 void files_record_object(struct state *state, const char *name, uint64_t files_id,
-                          uint64_t object_id)
+                         uint64_t object_id)
 {
     struct files_journal *journal = state->files_journal;
     size_t size = strlen(name) + 1;

@@ -22,7 +22,7 @@ from tests.lib.programs import CLOSED, Program, connect, send_request
 
 MB = 1000 * 1000
 LEASE_MS = 15000  # the default
-SAVE_INTERVAL_S = 3  # a file that has changed within two seconds is read once more
+SAVE_INTERVAL_S = 3
 IDLE_S = 10  # a multiple of the default interval, and of the agent's sampling period
 HTTP = {"ports": {"http": 0}, "expose": "http", "isolation": False}  # only files are measured
 

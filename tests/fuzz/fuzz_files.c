@@ -12,12 +12,13 @@ static void expect_inside(const char *path)
     g_assert(strstr(enclosed, "//") == NULL && strstr(enclosed, "/../") == NULL);
 }
 
-static bool read_file(struct byte_source *source, struct entry_tree *tree, const struct entry *entry,
-                      GError **error)
+static bool read_file(struct byte_source *source, struct entry_tree *tree,
+                      const struct entry *entry, GError **error)
 {
     g_autoptr(GArray) runs = g_array_new(false, false, sizeof(struct run));
     if (!runs_read(source, entry, runs, NULL)) return false;
-    if (entry->type != ENTRY_REMOVED && !entry_tree_add(tree, entry, runs_content_bytes(runs), error))
+    if (entry->type != ENTRY_REMOVED &&
+        !entry_tree_add(tree, entry, runs_content_bytes(runs), error))
         return false;
     g_assert(tree->totals.size_bytes <= tree->max_bytes);
     if (entry->type == ENTRY_HARD_LINK) expect_inside(entry->target);
@@ -56,7 +57,8 @@ static void read_index(const uint8_t *data, size_t size)
 {
     struct file_index *index = file_index_new();
     /* The second time, the record changes the entries of the first. */
-    if (file_index_decode(index, data, size, NULL)) g_assert(file_index_decode(index, data, size, NULL));
+    if (file_index_decode(index, data, size, NULL))
+        g_assert(file_index_decode(index, data, size, NULL));
     g_assert(file_index_count(index) == (uint64_t)g_tree_nnodes(index->files));
     file_index_free(index);
 }
@@ -72,9 +74,7 @@ void fuzz_seed(GPtrArray *corpus)
 {
     static const struct entry entries[] = {
         {.type = ENTRY_DIRECTORY, .path = "d", .mode = 0755},
-        {.type = ENTRY_FILE,
-         .path = "d/..f",
-         .size = 2 * ENTRY_BLOCK_BYTES + 3},
+        {.type = ENTRY_FILE, .path = "d/..f", .size = 2 * ENTRY_BLOCK_BYTES + 3},
         {.type = ENTRY_HARD_LINK, .path = "h", .target = "d/..f"},
         {.type = ENTRY_SYMBOLIC_LINK, .path = "l", .target = "/etc"},
         {.type = ENTRY_FIFO, .path = "p"},

@@ -321,7 +321,7 @@ static void on_response(void *data, const struct response *response)
 /* Returns the leader's response to `save`. Returns NULL if the step must return now, either to wait
  * for that or with an error. */
 static const Brood__SaveResponse *exchange(struct copy_job *job, Brood__CommitSave save,
-                                          uint64_t object_id)
+                                           uint64_t object_id)
 {
     struct step_run *step = copies.current;
     if (step->stage == STEP_RESUMED) {

@@ -445,8 +445,7 @@ static void count_save(const struct state *state, const Brood__CommitSave *save)
     if (!state_find_files(state, save->name, save->files_id, &owner)) return;
     if (!saved_files_find(owner.files, save->after).lost) return;
     coverage_count(COVERED_LOST_VERSION_SAVED);
-    if (save->parent_id != 0)
-        world_fail("%s has saved a difference from a lost base", save->name);
+    if (save->parent_id != 0) world_fail("%s has saved a difference from a lost base", save->name);
 }
 
 void file_checks_applied(const struct state *state, const Brood__Command *command,
@@ -455,7 +454,8 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
     files.index = state_index(state);
     if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA)
         files.copy_lacks_store = state_object_settings(state) == NULL;
-    bool is_applied = result->fault.code == FAULT_NONE && result->changed && result->original_index == 0;
+    bool is_applied =
+        result->fault.code == FAULT_NONE && result->changed && result->original_index == 0;
     if (is_applied) follow_versions(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST && files.recoveries > 0 &&
         result->fault.code == FAULT_NONE)
@@ -510,8 +510,10 @@ static Brood__Command *replacement_new(const struct named_files *list)
 /* The object stays readable, as if it had been put back, so every other promise must still hold. */
 static Brood__Command *loss_new(const struct named_files *list)
 {
-    g_autoptr(GArray) chain = saved_files_chain(list->files, saved_files_newest(list->files).content_id);
-    uint64_t id = g_array_index(chain, Brood__ChainLink, random_below(RANDOM_FILES, chain->len)).object_id;
+    g_autoptr(GArray) chain =
+        saved_files_chain(list->files, saved_files_newest(list->files).content_id);
+    uint64_t id =
+        g_array_index(chain, Brood__ChainLink, random_below(RANDOM_FILES, chain->len)).object_id;
     Brood__MissingObjects *lost = message_new(&brood__missing_objects__descriptor);
     lost->name = g_strdup(list->name);
     lost->files_id = saved_files_id(list->files);

@@ -127,7 +127,8 @@ static size_t begin_saves(struct saves *saves, const GByteArray *bytes, GError *
     size_t size = end != NULL ? (size_t)(end + 1 - bytes->data) : bytes->len;
     saves->all = (void *)json_decode_tolerant(&brood__commit_saves__descriptor,
                                               size > 0 ? (char *)bytes->data : "", size, fault);
-    if (saves->all == NULL || !check_saves(saves->all, saves->body_bytes - size, fault)) return size;
+    if (saves->all == NULL || !check_saves(saves->all, saves->body_bytes - size, fault))
+        return size;
     g_autoptr(GPtrArray) copies = judge_saves(saves, shared_state_read(saves->plane->state));
     shared_state_done(saves->plane->state);
     if (copies->len > 0)
@@ -164,7 +165,8 @@ static void write_body(void *data, const GByteArray *bytes, bool is_last)
     size_t start = saves->all == NULL ? begin_saves(saves, bytes, &error) : 0;
     if (saves->upload != NULL && bytes->len > start)
         write_objects(saves, bytes->data + start, bytes->len - start, &error);
-    if (saves->upload != NULL && error == NULL && is_last) object_upload_finish(saves->upload, &error);
+    if (saves->upload != NULL && error == NULL && is_last)
+        object_upload_finish(saves->upload, &error);
     if (error == NULL) return;
     enum fault_code code = error_is(error, ERROR_TOO_LARGE) ? FAULT_TOO_LARGE : FAULT_UNAVAILABLE;
     fault_set(&saves->inbound.transfer.fault, code, "", "%s", error->message);

@@ -54,7 +54,7 @@ struct download {
     struct object_store *store;
     struct object_name name;
     enum form form;
-    struct object *object; /* without a reader in FORM_LOCAL */
+    struct object *object;      /* without a reader in FORM_LOCAL */
     struct object_chain *chain; /* instead of that */
 };
 
@@ -157,7 +157,8 @@ static void open_object(void *data)
         object_fault_set(&outbound->transfer.fault, error);
     } else if (download->form == FORM_CHAIN) {
         for (size_t i = 0; i < download->chain->count; i++)
-            outbound->size += LINK_SIZE_BYTES + object_reader_size(download->chain->objects[i]->reader);
+            outbound->size +=
+                LINK_SIZE_BYTES + object_reader_size(download->chain->objects[i]->reader);
         outbound->read = read_chain;
     } else if (download->form == FORM_BLOB) {
         outbound->size = object_reader_size(download->object->reader);
@@ -173,7 +174,7 @@ static void send_object(struct request *request, const struct object_name *name,
 {
     struct fault fault;
     bool is_blob = object_name_is_blob(name);
-    enum transfer_kind kind = is_blob && form == FORM_PLAIN ? BLOB_SEND : OBJECT_SEND;
+    enum transfer_kind kind = form == FORM_BLOB ? BLOB_SEND : OBJECT_SEND;
     struct download *download = transfer_begin(request, kind, sizeof *download, &fault);
     if (download == NULL) {
         response_fault(request, &fault);

@@ -304,7 +304,8 @@ Brood__Command *report_spent(const struct state *state, const char *name)
 Brood__Command *commit_save(const struct state *state, const char *name, uint64_t object_id)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_COMMIT_SAVES);
-    Brood__CommitSaves *saves = command->commit_saves = message_new(&brood__commit_saves__descriptor);
+    Brood__CommitSaves *saves = command->commit_saves =
+        message_new(&brood__commit_saves__descriptor);
     Brood__CommitSave *save = message_new(&brood__commit_save__descriptor);
     MESSAGE_APPEND(saves, saves, save);
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);

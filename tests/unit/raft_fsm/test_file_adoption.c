@@ -336,8 +336,8 @@ START_TEST(a_node_that_claims_a_process_reads_its_files_only_if_it_could_have_be
     live->files = files;
     DO(command);
     ck_assert_pstr_eq(state_child(state, KEY)->node, node);
-    ck_assert_int_eq(files_may_read(state, node, KEY, stored->files_id, stored->version->content_id),
-                     _i == 0);
+    ck_assert_int_eq(
+        files_may_read(state, node, KEY, stored->files_id, stored->version->content_id), _i == 0);
 }
 END_TEST
 

@@ -288,7 +288,8 @@ START_TEST(a_reinstalled_node_has_no_valid_copy)
     DO(register_node("n1", "other", "boot"));
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     wake_on("n1");
-    ck_assert_uint_gt(state_child(state, KEY)->copy_epoch, late->commit_saves->saves[0]->copy_epoch);
+    ck_assert_uint_gt(state_child(state, KEY)->copy_epoch,
+                      late->commit_saves->saves[0]->copy_epoch);
 }
 END_TEST
 

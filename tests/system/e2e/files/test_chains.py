@@ -101,7 +101,9 @@ def test_keys_share_bundles_and_a_purge_erases_only_its_own_objects(cluster, use
         only_on(cluster, "n1")
         append_together(cluster, 8)
         bundles = [content for name, content in stored().items() if name.startswith("bundle.")]
-        erased = next(name for name in KEYS if any(name[5:].encode() + b"." in each for each in bundles))
+        erased = next(
+            name for name in KEYS if any(name[5:].encode() + b"." in each for each in bundles)
+        )
         marker, others = erased[5:] + ".00", [name for name in KEYS if name != erased]
         brood(cluster, "rm", erased, "--purge")
 
@@ -178,7 +180,8 @@ def test_holes_and_excluded_paths_do_not_count(cluster):
     deploy(cluster, saves=saves | {"exclude": ["cache"]})
     wait_until(
         "a file that is no longer excluded is saved",
-        lambda: call(cluster, name, "true") == "" and files(cluster, name)["versions"][0]["number"] > 1,
+        lambda: call(cluster, name, "true") == ""
+        and files(cluster, name)["versions"][0]["number"] > 1,
     )
     wrong = {"count": "on_demand", "command": ["/bin/true"], "saves": {"exclude": ["/cache"]}}
     assert cluster.api("PUT", "/v1/services/other", wrong, 400)["field"] == "/saves/exclude/0"

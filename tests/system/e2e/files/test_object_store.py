@@ -271,7 +271,9 @@ def test_a_save_that_has_been_answered_does_not_hold_up_the_next(cluster):
         for _ in range(count):
             status = responses.readline()
             body = responses.read(int(http.client.parse_headers(responses)["Content-Length"]))
-            assert b" 200 " in status and json.loads(body)["responses"][0]["result"] == "committed", body
+            assert (
+                b" 200 " in status and json.loads(body)["responses"][0]["result"] == "committed"
+            ), body
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)

@@ -265,7 +265,8 @@ bool rig_filter(enum unpacker_mode mode, size_t count, const char *output, GErro
 void rig_merge(size_t count)
 {
     GError *error = NULL;
-    if (!rig_filter(count == rig.link_count ? UNPACKER_REBASE : UNPACKER_MERGE, count, "merged", &error))
+    if (!rig_filter(count == rig.link_count ? UNPACKER_REBASE : UNPACKER_MERGE, count, "merged",
+                    &error))
         ck_abort_msg("%s", error->message);
     rig.link_count -= count - 1;
     g_autofree char *path = link_path(rig.link_count - 1);

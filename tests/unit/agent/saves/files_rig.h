@@ -22,7 +22,7 @@ extern struct rig {
     uint64_t content_id;
     size_t link_count;
     uint64_t object_bytes, size_bytes;
-    unsigned examined; /* calls of statx */
+    unsigned examined;      /* calls of statx */
     int clock_step_seconds; /* added to the time of day that the code under test reads */
 } rig;
 

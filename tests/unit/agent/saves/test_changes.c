@@ -96,7 +96,8 @@ START_TEST(writes_without_events_are_noticed_in_the_files_that_are_held)
             page[0] = letter;
         } else if (_i == 1) {
             ck_assert_int_eq(syscall(SYS_io_submit, context, 1, &all), 1);
-            ck_assert_int_eq(syscall(SYS_io_getevents, context, 1, 1, &(struct io_event){0}, NULL), 1);
+            ck_assert_int_eq(syscall(SYS_io_getevents, context, 1, 1, &(struct io_event){0}, NULL),
+                             1);
         } else { /* the mapping does not last until the check */
             page = mmap(NULL, 4, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
             page[0] = letter;
@@ -194,7 +195,8 @@ static bool use_file_system(const char *type)
     if (program == NULL || access("/dev/loop-control", W_OK) != 0 || unshare(CLONE_NEWNS) != 0 ||
         mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
         return false;
-    shell("truncate -s 400M image && %s -q image >/dev/null && mkdir disk && mount -o loop image disk && "
+    shell("truncate -s 400M image && %s -q image >/dev/null && mkdir disk && mount -o loop image "
+          "disk && "
           "rmdir data && mkdir disk/data && ln -s disk/data data",
           program);
     rig.options.scratch = "disk";
@@ -219,7 +221,8 @@ START_TEST(with_reflinks_only_the_changed_parts_of_a_file_are_read)
         case 1: pages[offset]++; break;
         case 2: pages[4097]++; break; /* the same page again and again */
         case 3:
-            ck_assert_int_eq(fallocate(file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, 20000), 0);
+            ck_assert_int_eq(
+                fallocate(file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, 20000), 0);
             break;
         default: ck_assert_int_eq(ftruncate(file, (off_t)size + offset % 200000), 0);
         }

@@ -342,8 +342,7 @@ TCase *case_hostile(void)
     tcase_add_test(tests, mounts_are_left_out);
     tcase_add_test(tests, a_full_disk_fails_only_large_saves_and_restores);
     tcase_add_test(tests, every_step_can_be_cancelled);
-    tcase_add_loop_test(tests, a_bad_archive_is_not_imported, 0,
-                        G_N_ELEMENTS(bad_archives));
+    tcase_add_loop_test(tests, a_bad_archive_is_not_imported, 0, G_N_ELEMENTS(bad_archives));
     tcase_add_loop_test(tests, a_bad_stream_is_refused_as_a_difference_and_from_a_subverted_helper,
                         0, G_N_ELEMENTS(bad_streams));
     tcase_add_test(tests, a_damaged_difference_is_refused);

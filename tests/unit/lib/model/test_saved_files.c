@@ -9,8 +9,10 @@
 
 #define WHOLE_BYTES 10000000
 
-/* Adds a version whose link has `bytes`, and is a difference from the newest one if there is one. */
-static void add_link(struct saved_files **files, uint64_t number, uint64_t interval_ms, uint64_t bytes)
+/* Adds a version whose link has `bytes`, and is a difference from the newest one if there is one.
+ */
+static void add_link(struct saved_files **files, uint64_t number, uint64_t interval_ms,
+                     uint64_t bytes)
 {
     Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
     Brood__ChainLink own = BROOD__CHAIN_LINK__INIT, *link = &own;
