@@ -107,17 +107,18 @@ class FilesDriver(Driver):
         return self.get("cluster")["term"]
 
     def await_collection(self, target, term):
-        """A version has at most two objects, and a deleted key has nothing anywhere. An election
-        since `term` may have interrupted an upload, whose object is found only much later."""
+        """The links of each version are merged before there are 32, and a deleted key has nothing
+        anywhere. An election since `term` may have interrupted an upload, whose object is found
+        only much later."""
         exists = target in self.model.keys
-        most = 2 * len(self.versions(target)) if exists else 0
+        most = 31 * len(self.versions(target)) if exists else 0
         pattern = f"{file_name(str(target))}*"
 
         def is_collected():
             if self.term() != term:
                 return True
             for name in self.model.servers:
-                assert exists <= len(self.objects(name, target)) <= most, f"the objects on {name}"
+                assert len(self.objects(name, target)) <= most, f"the objects on {name}"
             for machine in (self.fleet[name] for name in self.model.nodes if not exists):
                 assert list(machine.home.glob(f"agent/*/{pattern}")) == []
             return True
