@@ -171,8 +171,8 @@ static void review(struct object_merges *merges, struct candidate *candidate)
     if (merge.link.content_id == 0 || merge.top == NULL) return;
     *merge.top = merge.link.content_id;
     candidate->running++;
-    job_pool_submit(merge.link.bytes < LARGE_BYTES ? merges->small : merges->large, run_merge, NULL,
-                    g_memdup2(&merge, sizeof merge));
+    struct job_pool *pool = merge.link.bytes < LARGE_BYTES ? merges->small : merges->large;
+    job_pool_submit(pool, run_merge, NULL, g_memdup2(&merge, sizeof merge));
 }
 
 static void enqueue(struct object_merges *merges, struct candidate *candidate)

@@ -10,7 +10,7 @@ mtype = {
      * `http/api/objects/agent_objects.c`. That also requires a valid copy, which only spares work
      * if saves take turns, and so has no variant. */
     IN_SEQUENCE_AT_START,
-    /* A child stores one upload at a time: `supersede_saves` in
+    /* A child stores one upload at a time: `take_turn` in
      * `controlplane/objects/object_upload.c`. Otherwise a save that its agent has given up could
      * arrive late, and take a higher id than the save that is acknowledged. */
     SAVES_TAKE_TURNS,

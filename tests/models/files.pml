@@ -225,7 +225,7 @@ proctype agent(byte me) {
     od
 }
 
-/* `apply_commit_save` in `raft_fsm/commands/files.c` */
+/* `commit_save` in `raft_fsm/commands/files.c` */
 inline commit() {
     index++;
     has_new_term = false;

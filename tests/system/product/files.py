@@ -1,5 +1,6 @@
 """Performs the operator's work on saved files, and looks at what the machines store of them."""
 
+import contextlib
 import json
 import subprocess
 
@@ -107,21 +108,25 @@ class FilesDriver(Driver):
         return self.get("cluster")["term"]
 
     def await_collection(self, target, term):
-        """The links of each version are merged before there are 32, and a deleted key has nothing
-        anywhere. An election since `term` may have interrupted an upload, whose object is found
-        only much later."""
-        exists = target in self.model.keys
-        most = 31 * len(self.versions(target)) if exists else 0
-        pattern = f"{file_name(str(target))}*"
+        """A deleted key has nothing anywhere, not even in a bundle. An election since `term` may
+        have interrupted an upload, whose object is found only much later."""
+        name = file_name(str(target))
+
+        def has_object(path):
+            with contextlib.suppress(FileNotFoundError):
+                return f"{name}.".encode() in path.read_bytes()
+            return False
 
         def is_collected():
             if self.term() != term:
                 return True
-            for name in self.model.servers:
-                assert len(self.objects(name, target)) <= most, f"the objects on {name}"
-            for machine in (self.fleet[name] for name in self.model.nodes if not exists):
-                assert list(machine.home.glob(f"agent/*/{pattern}")) == []
+            for server in self.model.servers:
+                assert not self.objects(server, target), f"the objects on {server}"
+                bundles = self.fleet[server].home.glob("server/objects/*/bundle.*")
+                assert not any(map(has_object, bundles)), f"the bundles on {server}"
+            for node in self.model.nodes:
+                assert list(self.fleet[node].home.glob(f"agent/*/{name}*")) == []
             return True
 
-        self.fleet.note(f"# until no machine has more of {target} than its versions need")
+        self.fleet.note(f"# until no machine has anything of {target}")
         self.wait(f"the objects of {target} are collected", is_collected)

@@ -1,5 +1,5 @@
-"""A save costs what has changed: chains, their merges, and the bundles in which the saves of several
-keys are stored."""
+"""A save costs what has changed: chains, their merges, and the bundles in which the saves of
+several keys are stored."""
 
 import concurrent.futures
 import contextlib

@@ -6,7 +6,7 @@ from tests.system.product.operations.dice import BYSTANDERS, Kind, meanwhile, op
 
 # These have saved all their notes when a step begins. One of each service is asleep.
 QUICKLY_SAVED = [Target(LEDGERS, "busy"), *(Target(name, "sleeper1") for name in SAVED)]
-SAVES = 30  # far more than the versions that are kept
+SAVES = 40  # enough for a merge
 
 
 def new_key(model, dice):
@@ -49,10 +49,9 @@ def download_and_upload(model, dice):
 
 @operation(Kind.ALONE)
 def write_much_and_delete(model, dice):
-    """The store does not grow with the number of saves, and a deleted key leaves nothing behind."""
+    """A deleted key leaves nothing behind, however long its chain was."""
     target, term = Target(LEDGERS, model.unique("sleeper")), (yield call("term"))
     model.keys.append(target)
     yield Step(call("write_notes", target, SAVES), None)
-    yield Step(call("await_collection", target, term), None)
     yield keys.delete(model, [target])
     yield Step(call("await_collection", target, term), None)
