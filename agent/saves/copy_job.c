@@ -44,6 +44,7 @@ void copy_memory_clear(struct copy_memory *memory)
     file_watch_free(memory->watch);
     g_clear_pointer(&memory->held.open, g_array_unref);
     g_clear_pointer(&memory->held.mapped, g_array_unref);
+    g_clear_pointer(&memory->held.guarded, g_array_unref);
     *memory = (struct copy_memory){.index = NULL};
 }
 
@@ -155,7 +156,7 @@ struct capture_options copy_job_options(const struct copy_job *job)
         .max_bytes = saves->max_size_bytes,
         .excluded = saves->exclude,
         .excluded_count = saves->n_exclude,
-        .is_thorough = job->is_final || memory->hides_files,
+        .is_thorough = job->is_final || memory->held.is_unknown,
         .is_forced = job->record->copy->unsaved,
         .watch = memory->watch,
         .held = memory->held.open != NULL ? &memory->held : NULL,

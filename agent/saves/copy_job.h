@@ -32,8 +32,7 @@ struct copy_memory {
     struct file_index *index; /* NULL: it has not been read yet */
     struct file_watch *watch; /* for that index; NULL until the first check */
     struct held_files held;   /* as of the last step; its arrays are NULL before the first */
-    bool hides_files;         /* its processes may hold any file */
-    uint64_t check_us;        /* that the last check took; 0: there was none */
+    uint64_t check_us;        /* of CPU time for a check that finds no change; 0: there was none */
 };
 void copy_memory_clear(struct copy_memory *memory);
 

@@ -458,7 +458,9 @@ static void admit_queued(struct saves *saves)
 
 static void end_check(struct copy *copy)
 {
-    copy->job->wanted_size = SAVE_SMALL; /* until the capture shows otherwise */
+    /* Until the capture shows otherwise. A final one reads everything. */
+    bool reads_much = copy->job->is_final && copy->lane == LANE_LARGE;
+    copy->job->wanted_size = reads_much ? SAVE_MEDIUM : SAVE_SMALL;
     if (copy->job->outcome == OUTCOME_CHANGED) queue_capture(copy);
     else end_save(copy);
 }

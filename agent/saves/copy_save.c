@@ -8,6 +8,7 @@
 #include "lib/base/message.h"
 #include "lib/model/saved_files.h"
 #include <fcntl.h>
+#include <time.h>
 #include <unistd.h>
 
 /* Saves matter most when the disk is full, so a record that cannot be written does not stop one.
@@ -51,14 +52,15 @@ static void list_held(struct copy_job *job)
     if (held->open == NULL) {
         held->open = g_array_new(FALSE, FALSE, sizeof(uint64_t));
         held->mapped = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+        held->guarded = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     }
     file_watch_mark_inodes(memory->watch, held->open);
-    if (memory->hides_files) file_watch_mark_all(memory->watch);
+    if (held->is_unknown) file_watch_mark_all(memory->watch);
     g_array_set_size(held->open, 0);
     g_array_set_size(held->mapped, 0);
-    held->uses_aio = false;
-    memory->hides_files =
-        job->processes != NULL && !child_processes_list_held(job->processes, held);
+    g_array_set_size(held->guarded, 0);
+    held->uses_aio = held->is_unknown = false;
+    if (job->processes != NULL) child_processes_list_held(job->processes, held);
 }
 
 static int open_directory(const struct copy_job *job, GError **error)
@@ -106,19 +108,28 @@ static void check(struct copy_job *job)
     else record_saved(job, NULL);
 }
 
+static uint64_t thread_cpu_us(void)
+{
+    struct timespec used;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (uint64_t)used.tv_sec * G_USEC_PER_SEC + (uint64_t)used.tv_nsec / 1000;
+}
+
 void copy_job_check(void *data)
 {
     struct copy_job *job = data;
-    int64_t began_us = g_get_monotonic_time();
+    uint64_t began_us = thread_cpu_us();
     job->outcome = OUTCOME_FAILED;
     check(job);
-    job->memory.check_us = (uint64_t)(g_get_monotonic_time() - began_us) + 1;
+    /* One that has found a change has stopped early. */
+    uint64_t least_us = job->outcome == OUTCOME_DONE ? 1 : MAX(job->memory.check_us, 1);
+    job->memory.check_us = MAX(thread_cpu_us() - began_us, least_us);
 }
 
-static bool take_slot(void *data, uint64_t bytes)
+static bool take_slot(void *data, uint64_t changed_bytes, uint64_t read_bytes)
 {
     struct copy_job *job = data;
-    job->wanted_size = MAX(job->slot, save_size_of(bytes));
+    job->wanted_size = MAX(job->slot, save_size_of(changed_bytes, read_bytes));
     return job->wanted_size == job->slot ||
            save_slots_exchange(&job->node->slots, &job->slot, job->wanted_size);
 }

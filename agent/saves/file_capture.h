@@ -22,9 +22,11 @@
  * (uint64_t), in any order. Devices are not compared, because /proc and stat disagree about them on
  * btrfs and overlayfs. */
 struct held_files {
-    GArray *open;   /* or mapped; a write changes their times */
-    GArray *mapped; /* shared and writable; a write need not change anything else */
-    bool uses_aio;  /* a write may arrive after it has changed the times */
+    GArray *open;    /* or mapped; a write changes their times */
+    GArray *mapped;  /* shared and writable; a write need not change anything else */
+    GArray *guarded; /* mapped shared, and not writable at the moment */
+    bool uses_aio;   /* a write may arrive after it has changed the times */
+    bool is_unknown; /* a process hides its files, so any may be mapped */
 };
 
 /* Everything is borrowed for the duration of a call. */
@@ -40,8 +42,9 @@ struct capture_options {
     const struct held_files *held; /* as of just before the call; NULL: no process has any */
     const char *scratch;           /* a directory for unnamed files; small captures use memory */
     const atomic_bool *cancelled;  /* may be NULL */
-    /* May be NULL. Asked whenever a capture grows. It fails with ERROR_AGAIN if that is refused. */
-    bool (*may_grow)(void *data, uint64_t bytes);
+    /* May be NULL. Asked whenever a capture has found or read more bytes. It fails with ERROR_AGAIN
+     * if that is refused. */
+    bool (*may_grow)(void *data, uint64_t changed_bytes, uint64_t read_bytes);
     void *data;
 };
 

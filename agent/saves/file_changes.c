@@ -5,6 +5,7 @@
 #include "lib/base/error.h"
 #include "lib/base/files/autoclose.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <unistd.h>
 
 #define CHUNK_BLOCKS (ENTRY_CHUNK_BYTES / ENTRY_BLOCK_BYTES)
@@ -16,8 +17,9 @@ struct comparison {
     int directory;
     const struct capture_options *options;
     struct file_walk walk;
-    GHashTable *mapped; /* set of pointers into options->held->mapped */
-    uint8_t *chunk;     /* ENTRY_CHUNK_BYTES, allocated by the first read */
+    GHashTable *mapped, *guarded; /* sets of pointers into those of options->held */
+    uint64_t read_bytes;
+    uint8_t *chunk; /* ENTRY_CHUNK_BYTES, allocated by the first read */
     /* NULL in a check, which ends at the first difference, without an error. */
     struct file_changes *changes;
     bool is_measured; /* a capture has made sure that the directory is within its limits */
@@ -62,7 +64,9 @@ static struct file_status status_of(const struct comparison *comparison,
                                  .inode = found->inode,
                                  .ctime_ns = found->ctime_ns,
                                  .is_linked = found->is_linked};
+    const struct held_files *held = comparison->options->held;
     if (g_hash_table_contains(comparison->mapped, &found->inode) ||
+        (held != NULL && held->is_unknown && comparison->options->watch != NULL) ||
         (comparison->changes == NULL && file->status.trust == TRUST_MAPPED))
         status.trust = TRUST_MAPPED;
     /* A file system that compresses allocates less than a version needs. */
@@ -74,19 +78,20 @@ static struct file_status status_of(const struct comparison *comparison,
 
 /* ---------------------------------------------------------------- growing a capture */
 
-/* Before a large copy is made, a quick walk finds out whether it would exceed a limit. */
+/* Before a large copy is made, a quick walk finds out whether the marked files alone would
+ * exceed a limit. */
 static bool grow(struct comparison *comparison, uint64_t bytes, GError **error)
 {
     const struct capture_options *options = comparison->options;
     struct file_changes *changes = comparison->changes;
     changes->bytes += bytes;
-    if (options->may_grow != NULL && !options->may_grow(options->data, changes->bytes))
+    if (options->may_grow != NULL &&
+        !options->may_grow(options->data, changes->bytes, comparison->read_bytes))
         return error_set(error, ERROR_AGAIN, "too many large saves are in progress");
     const struct entry_totals spooled = {.size_bytes = changes->spool.size};
     if (!entry_totals_check(&spooled, options->max_bytes, error)) return false;
     if (comparison->is_measured || changes->bytes <= SPOOL_MEMORY_BYTES) return true;
     struct file_walk walk = comparison->walk;
-    walk.marks = NULL;
     walk.watch = NULL;
     walk.visit = NULL;
     comparison->is_measured = true;
@@ -175,6 +180,8 @@ static bool take_chunk(const struct reading *reading, uint64_t first, uint64_t e
     if (comparison->chunk == NULL) comparison->chunk = g_malloc(ENTRY_CHUNK_BYTES);
     uint8_t *chunk = comparison->chunk;
     if (!found_read(reading->found, reading->descriptor, start, chunk, size, error)) return false;
+    comparison->read_bytes += size;
+    if (comparison->changes != NULL && !grow(comparison, 0, error)) return false;
     guint position = indexed_file_find(reading->old, first);
     for (uint64_t number = first; number < end; number++) {
         size_t from = (size_t)(offset_of(reading, number) - start);
@@ -214,6 +221,12 @@ static bool take_content(struct reading reading, GError **error)
     if (file->entry.size == 0) return true;
     autoclose int opened = reading.descriptor = found_open(reading.found, error);
     if (opened < 0) return false;
+    /* The program may make the mapping writable now and then. A write then changes the times only
+     * if its page is clean. */
+    if (g_hash_table_contains(reading.comparison->guarded, &reading.found->inode))
+        sync_file_range(opened, 0, 0,
+                        SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE |
+                            SYNC_FILE_RANGE_WAIT_AFTER);
     if (options->watch != NULL && !options->is_thorough &&
         reading.found->size_bytes >= CLONE_BYTES_MIN)
         file->clone = file_clone_new(opened, file->entry.size, options->scratch);
@@ -257,6 +270,11 @@ static bool compare_entry(const struct found *found, void *data, GError **error)
     bool is_base = comparison->changes != NULL && comparison->changes->is_base;
     struct indexed_file *old =
         is_base ? NULL : g_tree_lookup(comparison->index->files, found->entry.path);
+    if (found->marks == MARK_OPENED && old != NULL && old->status.inode == found->inode &&
+        old->status.ctime_ns == found->ctime_ns) {
+        old->pass = comparison->index->pass;
+        return true;
+    }
     /* A name is created or given to another file only with an event. */
     bool is_unexpected =
         (found->marks & MARK_TREE) == 0 && (old == NULL || old->entry.type != found->entry.type);
@@ -309,6 +327,8 @@ static bool take_removed(struct comparison *comparison, const char *path, unsign
         if (old->pass == index->pass) continue;
         if (!may_examine(comparison, old->status.is_linked)) return false;
         old->pass = index->pass;
+        if (comparison->walk.watch != NULL)
+            file_watch_remove(comparison->walk.watch, old->entry.path, old->status.inode);
         const struct entry removed = {.type = ENTRY_REMOVED, .path = old->entry.path};
         if (!add_change(comparison, old, indexed_file_new(&removed), error)) return false;
     }
@@ -347,7 +367,10 @@ static bool compare(struct file_index *index, int directory, const struct captur
     const struct held_files *held = options->held;
     struct file_watch *watch = options->watch;
     g_autoptr(GHashTable) mapped = g_hash_table_new(g_int64_hash, g_int64_equal);
+    g_autoptr(GHashTable) guarded = g_hash_table_new(g_int64_hash, g_int64_equal);
     if (held != NULL) {
+        EACH_ELEMENT (uint64_t, inode, held->guarded)
+            g_hash_table_add(guarded, inode);
         EACH_ELEMENT (uint64_t, inode, held->mapped)
             g_hash_table_add(mapped, inode);
         if (watch != NULL) file_watch_mark_inodes(watch, held->open);
@@ -356,6 +379,7 @@ static bool compare(struct file_index *index, int directory, const struct captur
         file_watch_mark_all(watch);
     struct comparison comparison = {
         .index = index, .directory = directory, .options = options, .mapped = mapped};
+    comparison.guarded = guarded;
     comparison.changes = changes;
     /* A check ends at the first difference, so the index bounds it. A version that exceeds a
      * lowered limit is still saved. */
@@ -376,6 +400,9 @@ static bool compare(struct file_index *index, int directory, const struct captur
         is_complete = compare_marked(&comparison, error);
     }
     g_free(comparison.chunk);
+    /* The program may have renamed a new file before the walk came to it. */
+    if (is_complete && changes == NULL && watch != NULL)
+        is_complete = !file_watch_has_new_names(watch);
     bool is_equal = is_complete && (changes == NULL || changes->files->len == 0);
     if (watch != NULL && is_equal && (changes == NULL || !changes->is_base))
         file_watch_settle(watch);

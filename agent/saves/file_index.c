@@ -57,17 +57,12 @@ void indexed_file_inherit(struct indexed_file *file, const struct indexed_file *
 
 /* ---------------------------------------------------------------- the index */
 
-static int compare_paths(const void *one, const void *other, G_GNUC_UNUSED void *data)
-{
-    return entry_path_compare(one, other);
-}
-
 struct file_index *file_index_new(void)
 {
     struct file_index *index = g_new0(struct file_index, 1);
     index->seed = (uint64_t)g_random_int() << 32 | g_random_int();
     index->needs_base = true;
-    index->files = g_tree_new_full(compare_paths, NULL, NULL, indexed_file_free);
+    index->files = g_tree_new_full(entry_path_order, NULL, NULL, indexed_file_free);
     return index;
 }
 

@@ -12,7 +12,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#define FILE_EVENTS (IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE | IN_DONT_FOLLOW)
+#define FILE_EVENTS (IN_OPEN | IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE | IN_DONT_FOLLOW)
 #define NAME_EVENTS (IN_CREATE | IN_DELETE | IN_MOVE)
 #define MARKS_MAX 8192 /* of one watch; a walk is not much slower than examining so many */
 /* The kernel merges repeated events meanwhile. Its queue has room for 16,384 by default. */
@@ -49,12 +49,13 @@ struct file_watch {
         WATCH_CROWDED,   /* the node had too few watches left */
         WATCH_ABANDONED, /* for good */
     } state;
-    uint64_t wanted_count; /* with WATCH_CROWDED: the room at which it tries again */
-    GHashTable *inodes;    /* inode number → struct watched, which the watcher owns */
-    unsigned overflows;    /* of the watcher, when the marks were last taken */
-    GTree *marks;          /* since then */
-    GTree *taken;          /* only the comparison's thread uses it */
-    bool has_writes, took_writes;
+    uint64_t wanted_count;      /* with WATCH_CROWDED: the room at which it tries again */
+    GHashTable *inodes;         /* inode number → struct watched, which the watcher owns */
+    unsigned overflows;         /* of the watcher, when the marks were last taken */
+    GTree *marks;               /* since then */
+    GTree *taken;               /* only the comparison's thread uses it */
+    bool has_writes, has_names; /* among `marks` */
+    bool took_writes;
 };
 
 bool file_system_is_local(int file)
@@ -67,11 +68,6 @@ bool file_system_is_local(int file)
 }
 
 /* ---------------------------------------------------------------- marks */
-
-static int compare_paths(const void *one, const void *other, G_GNUC_UNUSED void *data)
-{
-    return entry_path_compare(one, other);
-}
 
 static void add_mark(GTree *marks, const char *path, unsigned flags)
 {
@@ -116,6 +112,9 @@ static void follow_event(struct file_watcher *watcher, const struct inotify_even
     if ((event->mask & NAME_EVENTS) != 0) {
         g_autofree char *path = g_build_filename(watched->path, event->name, NULL);
         add_mark(watch->marks, path, MARK_ENTRY | MARK_TREE);
+        watch->has_names = true;
+    } else if ((event->mask & IN_OPEN) != 0) {
+        add_mark(watch->marks, watched->path, MARK_OPENED);
     } else if (event->len == 0) { /* an entry with a name has a watch of its own */
         bool is_write = (event->mask & IN_MODIFY) != 0;
         add_mark(watch->marks, watched->path, is_write ? MARK_ENTRY | MARK_WRITTEN : MARK_ENTRY);
@@ -222,8 +221,8 @@ struct file_watch *file_watch_new(struct file_watcher *watcher, bool is_preferre
     *watch = (struct file_watch){.watcher = watcher,
                                  .inodes_max = watcher->inodes_max / (is_preferred ? 1 : 2),
                                  .inodes = g_hash_table_new(g_int64_hash, g_int64_equal),
-                                 .marks = g_tree_new_full(compare_paths, NULL, g_free, NULL),
-                                 .taken = g_tree_new_full(compare_paths, NULL, g_free, NULL)};
+                                 .marks = g_tree_new_full(entry_path_order, NULL, g_free, NULL),
+                                 .taken = g_tree_new_full(entry_path_order, NULL, g_free, NULL)};
     file_watch_mark_all(watch);
     return watch;
 }
@@ -305,11 +304,27 @@ bool file_watch_add(struct file_watch *watch, int parent, const char *name, cons
     return false;
 }
 
+void file_watch_remove(struct file_watch *watch, const char *path, uint64_t inode)
+{
+    LOCK_SCOPE(&watch->watcher->mutex);
+    struct watched *watched = g_hash_table_lookup(watch->inodes, &inode);
+    if (watched == NULL || !g_str_equal(watched->path, path)) return;
+    release(watched);
+    eventfd_write(watch->watcher->wake, 1);
+}
+
 bool file_watch_has_writes(struct file_watch *watch)
 {
     LOCK_SCOPE(&watch->watcher->mutex);
     drain(watch->watcher);
     return watch->has_writes || watch->took_writes;
+}
+
+bool file_watch_has_new_names(struct file_watch *watch)
+{
+    LOCK_SCOPE(&watch->watcher->mutex);
+    drain(watch->watcher);
+    return watch->has_names;
 }
 
 void file_watch_mark_all(struct file_watch *watch)
@@ -340,7 +355,7 @@ static void take_marks(struct file_watch *watch)
     g_tree_foreach(watch->marks, take_mark, watch->taken);
     g_tree_remove_all(watch->marks);
     watch->took_writes |= watch->has_writes;
-    watch->has_writes = false;
+    watch->has_writes = watch->has_names = false;
     if (watch->state != WATCH_ACTIVE || watch->overflows != watcher->overflows)
         file_watch_mark_all(watch);
     watch->overflows = watcher->overflows;

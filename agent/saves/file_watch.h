@@ -16,6 +16,9 @@ enum file_mark {
     MARK_ENTRY = 1,   /* its status may have changed */
     MARK_WRITTEN = 2, /* so has its content, whatever its times say */
     MARK_TREE = 4,    /* so may everything below it */
+    /* It was opened. Whoever has done that may be closing it while the held files are listed, and
+     * the event for that comes only afterwards. */
+    MARK_OPENED = 8,
 };
 
 /* The node's inotify instance. Its thread starts with the first watch. */
@@ -36,19 +39,23 @@ void file_watch_free(struct file_watch *watch);
 
 /* Whether a file is known to have been written since file_watch_settle. */
 bool file_watch_has_writes(struct file_watch *watch);
+/* Whether a name has appeared or gone since file_watch_take. */
+bool file_watch_has_new_names(struct file_watch *watch);
 /* Marks the whole directory. */
 void file_watch_mark_all(struct file_watch *watch);
 /* Marks the files with these inode numbers (uint64_t), whose writes may cause no event. */
 void file_watch_mark_inodes(struct file_watch *watch, const GArray *inodes);
 /* Begins a comparison of the open `directory`. Returns all marks since the last one that was
  * settled, as path → flags in the order of entry_path_compare. They are borrowed until the next
- * call for this watch, other than file_watch_add. */
+ * call for this watch, other than one of the next two. */
 GTree *file_watch_take(struct file_watch *watch, int directory);
 /* Watches the entry `name` of the open directory `parent`, which has this path and inode. Call it
  * for each entry that the comparison examines. Returns true if the watch is new: the entry's status
  * must then be read again. */
 bool file_watch_add(struct file_watch *watch, int parent, const char *name, const char *path,
                     uint64_t inode, bool is_directory);
+/* Ends the watch of an entry that is gone, unless its inode has been found under another path. */
+void file_watch_remove(struct file_watch *watch, const char *path, uint64_t inode);
 /* Gives up for this directory, because it has something that cannot be watched. */
 void file_watch_abandon(struct file_watch *watch);
 /* The index now has whatever the last comparison has found. */

@@ -211,13 +211,12 @@ static GArray *find_pids(const struct process_owner *owner)
 
 struct held_search {
     struct held_files *held;
-    bool has_read;  /* the files of the current process */
-    bool is_hidden; /* those of any process */
+    bool has_read; /* the files of the current process */
 };
 
 static void note_failure(struct held_search *search)
 {
-    if (errno != ENOENT && errno != ESRCH) search->is_hidden = true;
+    if (errno != ENOENT && errno != ESRCH) search->held->is_unknown = true;
 }
 
 static void read_mappings(pid_t thread, struct held_search *search)
@@ -235,7 +234,8 @@ static void read_mappings(pid_t thread, struct held_search *search)
         if (!line_field(line, INODE_FIELD, digits, sizeof digits)) continue;
         uint64_t inode = g_ascii_strtoull(digits, NULL, 10);
         g_array_append_val(search->held->open, inode);
-        if (strchr(mode, 'w') != NULL) g_array_append_val(search->held->mapped, inode);
+        g_array_append_val(strchr(mode, 'w') != NULL ? search->held->mapped : search->held->guarded,
+                           inode);
         if (strstr(line, " /[aio]") != NULL) search->held->uses_aio = true;
     }
     lines_close(&lines);
@@ -265,7 +265,7 @@ static void read_held(pid_t thread, void *data)
     else note_failure(search);
 }
 
-bool child_processes_list_held(const struct child_processes *processes, struct held_files *held)
+void child_processes_list_held(const struct child_processes *processes, struct held_files *held)
 {
     g_autoptr(GArray) pids = find_pids(&processes->owner);
     struct held_search search = {.held = held};
@@ -274,5 +274,4 @@ bool child_processes_list_held(const struct child_processes *processes, struct h
         read_held(*pid, &search);
         if (!search.has_read) proc_each_thread(*pid, read_held, &search);
     }
-    return !search.is_hidden;
 }

@@ -40,8 +40,7 @@ struct child_processes *child_processes_new(const struct warden_facts *warden,
                                             const struct manager *manager, const char *name);
 /* Any thread. Accepts NULL. */
 void child_processes_free(struct child_processes *processes);
-/* Adds the files that the processes have open or mapped to `held`. Returns false if a process hides
- * them, so that any file may be. Any thread; blocks. */
-bool child_processes_list_held(const struct child_processes *processes, struct held_files *held);
+/* Adds the files that the processes have open or mapped to `held`. Any thread; blocks. */
+void child_processes_list_held(const struct child_processes *processes, struct held_files *held);
 
 #endif

@@ -9,7 +9,9 @@
 
 /* Of the changes, not of the directory. Small saves are sent together. */
 enum save_size { SAVE_NONE, SAVE_SMALL, SAVE_MEDIUM, SAVE_LARGE, SAVE_SIZES };
-enum save_size save_size_of(uint64_t bytes);
+/* A capture that has to read much is not small either, because few children can be frozen at once.
+ */
+enum save_size save_size_of(uint64_t changed_bytes, uint64_t read_bytes);
 
 /* Zero it. */
 struct save_slots {

@@ -61,6 +61,11 @@ int entry_path_compare(const char *first, const char *second)
     return rank_of(first[same]) - rank_of(second[same]);
 }
 
+int entry_path_order(const void *first, const void *second, G_GNUC_UNUSED void *unused)
+{
+    return entry_path_compare(first, second);
+}
+
 struct printable printable(const char *bytes)
 {
     struct printable result;

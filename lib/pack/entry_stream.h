@@ -52,6 +52,8 @@ uint64_t entry_blocks(const struct entry *entry);
 uint64_t entry_time(int64_t seconds, int64_t nanoseconds);
 /* Orders paths as a walk does that sorts each directory by strcmp. */
 int entry_path_compare(const char *first, const char *second);
+/* The same for a GTree. */
+int entry_path_order(const void *first, const void *second, void *unused);
 /* Validates one entry by itself; see entry_rules.h for the rest. */
 bool entry_check(const struct entry *entry, GError **error);
 

@@ -28,6 +28,7 @@ int __wrap_statx(int directory, const char *name, int flags, unsigned mask, stru
 int __wrap_statx(int directory, const char *name, int flags, unsigned mask, struct statx *status)
 {
     rig.examined++;
+    if (rig.on_examining != NULL) rig.on_examining(name);
     return __real_statx(directory, name, flags, mask, status);
 }
 
@@ -45,8 +46,9 @@ static void setup(void)
         .index = file_index_new(),
         .options = {.max_bytes = 1 << 30, .scratch = ".", .held = &rig.held},
         .watcher = file_watcher_new(100000),
-        .held = {g_array_new(false, false, sizeof(uint64_t)),
-                 g_array_new(false, false, sizeof(uint64_t)), false},
+        .held = {.open = g_array_new(false, false, sizeof(uint64_t)),
+                 .mapped = g_array_new(false, false, sizeof(uint64_t)),
+                 .guarded = g_array_new(false, false, sizeof(uint64_t))},
         .unpacker = UNPACKER_PATH,
     };
     rig_watch_anew();
@@ -66,6 +68,7 @@ static void teardown(void)
     file_watcher_free(rig.watcher);
     g_array_unref(rig.held.open);
     g_array_unref(rig.held.mapped);
+    g_array_unref(rig.held.guarded);
     g_free(rig.folder);
 }
 

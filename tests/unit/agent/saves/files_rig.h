@@ -22,7 +22,8 @@ extern struct rig {
     uint64_t content_id;
     size_t link_count;
     uint64_t object_bytes, size_bytes;
-    unsigned examined;      /* calls of statx */
+    unsigned examined;                      /* calls of statx */
+    void (*on_examining)(const char *name); /* called before each; may be NULL */
     int clock_step_seconds; /* added to the time of day that the code under test reads */
 } rig;
 

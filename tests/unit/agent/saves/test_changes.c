@@ -35,9 +35,10 @@ static void hold(int file, bool is_mapped)
 START_TEST(neither_a_check_nor_a_small_save_walks_the_directory)
 {
     if (!save_many_files()) return;
-    shell("cat data/d/* data/e/file >/dev/null");
+    shell("cat data/d/1 data/e/file >/dev/null");
     ck_assert(!rig_differs());
-    ck_assert_uint_le(rig.examined, 1);
+    ck_assert_uint_lt(rig.examined, 10);
+    rig.examined = 0;
     shell("cd data && echo new >d/7 && echo new >d/new && rm d/8 && mv e f");
     ck_assert(rig_save());
     ck_assert_uint_lt(rig.examined, 30);
@@ -110,12 +111,67 @@ START_TEST(writes_without_events_are_noticed_in_the_files_that_are_held)
 }
 END_TEST
 
+/* As if its process had been exiting while the held files were listed. */
+START_TEST(a_mapped_write_is_noticed_before_the_event_of_its_close)
+{
+    save_many_files();
+    int file = open("data/e/file", O_RDWR | O_CLOEXEC);
+    char *page = mmap(NULL, 4, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+    page[0] = 'n';
+    ck_assert(rig_differs());
+}
+END_TEST
+
+START_TEST(a_write_to_a_mapping_that_is_writable_only_meanwhile_is_noticed)
+{
+    save_many_files();
+    int file = open("data/e/file", O_RDWR | O_CLOEXEC);
+    char *page = mmap(NULL, 4, PROT_READ, MAP_SHARED, file, 0);
+    hold(file, false);
+    g_array_append_vals(rig.held.guarded, rig.held.open->data, 1);
+    for (char letter = 'a'; letter < 'f'; letter++) {
+        ck_assert_int_eq(mprotect(page, 4, PROT_READ | PROT_WRITE), 0);
+        page[0] = letter;
+        ck_assert_int_eq(mprotect(page, 4, PROT_READ), 0);
+        rig_age_files();
+        ck_assert(rig_save());
+        expect_all_saved();
+    }
+}
+END_TEST
+
+static void rename_job(const char *name)
+{
+    if (g_str_equal(name, "job.tmp")) rename("data/job.tmp", "data/job");
+}
+
+START_TEST(a_new_file_that_is_renamed_during_the_check_is_noticed)
+{
+    save_many_files();
+    shell("echo new >data/job.tmp");
+    rig.on_examining = rename_job;
+    ck_assert(rig_differs());
+    ck_assert(rig_save());
+    expect_restorable();
+}
+END_TEST
+
+START_TEST(a_file_that_has_left_the_directory_is_no_longer_watched)
+{
+    save_many_files();
+    shell("mv data/e/file outside");
+    ck_assert(rig_save());
+    shell("echo new >outside");
+    ck_assert(!file_watch_has_writes(rig.options.watch));
+}
+END_TEST
+
 /* This process is stopped while the kernel's queue overflows. */
 START_TEST(lost_events_cause_a_walk)
 {
     if (!save_many_files()) return;
     shell("limit=$(cat /proc/sys/fs/inotify/max_queued_events) && kill -STOP %d && "
-          "{ for i in $(seq $((limit / 500 + 1))); do touch -a data/d/*; done; "
+          "{ for i in $(seq $((limit / 500 + 1))); do touch -ca data/d/*; done; "
           "echo new >data/e/file; kill -CONT %d; }",
           getpid(), getpid());
     ck_assert(rig_save());
@@ -246,6 +302,10 @@ TCase *case_changes(void)
     tcase_add_loop_test(tests, a_write_through_another_name_is_noticed, 0, 3);
     tcase_add_test(tests, a_write_to_a_file_that_was_created_without_a_name_is_noticed);
     tcase_add_loop_test(tests, writes_without_events_are_noticed_in_the_files_that_are_held, 0, 3);
+    tcase_add_test(tests, a_mapped_write_is_noticed_before_the_event_of_its_close);
+    tcase_add_test(tests, a_write_to_a_mapping_that_is_writable_only_meanwhile_is_noticed);
+    tcase_add_test(tests, a_new_file_that_is_renamed_during_the_check_is_noticed);
+    tcase_add_test(tests, a_file_that_has_left_the_directory_is_no_longer_watched);
     tcase_add_test(tests, lost_events_cause_a_walk);
     tcase_add_test(tests, without_enough_watches_a_directory_is_walked_until_there_are);
     tcase_add_test(tests, excluded_paths_are_neither_saved_nor_counted);
