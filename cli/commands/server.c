@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/resource.h>
 
 static struct config config = CONFIG_DEFAULTS;
 static char *address_interface;
@@ -98,6 +99,9 @@ static int run_server(const struct invocation *call)
     signal(SIGPIPE, SIG_IGN); /* before any thread: libcurl restores the handler that it finds */
     signal(SIGHUP, SIG_IGN);  /* until the server installs its reload handler */
     signal(SIGXFSZ, SIG_IGN); /* exceeding the file size limit must only fail the write */
+    struct rlimit files;      /* a restore opens every link of a chain at once */
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0)
+        setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
 
     /* This comes first, because it is the state of the installed server.conf. */
     if (config.tls_dir != NULL && secrets_key_file == NULL)

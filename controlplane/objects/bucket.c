@@ -185,17 +185,22 @@ bool bucket_delete(const struct bucket *bucket, const struct object_name *name, 
     return delete_key(bucket, object_text_of(name).text, error);
 }
 
-/* The cursor is the rest of a listing that is already complete, so deletions cannot disturb it. */
+/* The cursor is the rest of a listing that is already complete, so deletions cannot disturb it.
+ * Pages are cut from its end, so that nothing is copied. */
 bool bucket_list(const struct bucket *bucket, char **cursor, GArray *names, GError **error)
 {
-    g_autofree char *lines = *cursor != NULL ? *cursor : list_all(bucket, error);
-    if (lines == NULL) return false;
-    g_auto(GStrv) keys = g_strsplit(lines, "\n", PAGE_KEYS + 1);
-    *cursor = g_strv_length(keys) > PAGE_KEYS ? g_steal_pointer(&keys[PAGE_KEYS]) : NULL;
-    for (char **key = keys; *key != NULL; key++) {
+    if (*cursor == NULL) *cursor = list_all(bucket, error);
+    if (*cursor == NULL) return false;
+    char *end = strchr(*cursor, '\0');
+    for (unsigned count = 0; count < PAGE_KEYS && end > *cursor; count++) {
+        end[-1] = '\0';
+        char *previous = memrchr(*cursor, '\n', (size_t)(end - 1 - *cursor));
+        end = previous != NULL ? previous + 1 : *cursor;
         struct object_name name;
-        if (object_name_parse(*key, &name)) g_array_append_val(names, name);
+        if (object_name_parse(end, &name)) g_array_append_val(names, name);
+        *end = '\0';
     }
+    if (end == *cursor) g_clear_pointer(cursor, g_free);
     return true;
 }
 

@@ -11,6 +11,9 @@
 #include "raft_fsm/store/era.h"
 
 #define DELAY_MS 5000 /* in which a reader can open the objects of the version that it has seen */
+/* Small S3 servers acknowledge an object that the kernel has yet to write back. What it replaces
+ * must outlast that, because a loss of power may keep the deletion. */
+#define BUCKET_DELAY_MS 45000
 #define DOOMED_MAX 100000                  /* in each place; the next pass finds the others */
 #define PASS_DOOMED_MAX 10000              /* a pass pauses while so many are waiting */
 #define STEP_MS 1000                       /* of deleting */
@@ -26,7 +29,8 @@ struct doomed {
 struct bundle {
     uint64_t id;
     uint64_t unpack_ms; /* from then on, the others do not keep it */
-    bool is_committed;  /* an object of it has been released, so none will be committed later */
+    uint64_t delete_ms; /* not 0: nothing needs it any more, and it is doomed until then */
+    bool is_committed;  /* an object of it has been committed, so none will be committed later */
     bool is_due;        /* it is in `due_bundles` */
 };
 
@@ -43,7 +47,7 @@ struct object_collection {
     struct object_store *store;
     const struct store_view *view; /* during a step */
     struct place places[OBJECT_PLACES];
-    bool used_disks;                  /* at the last step */
+    bool used_disks, tended_bucket;   /* at the last step */
     uint64_t since_index;             /* likewise */
     uint64_t orphans_ms;              /* failed uploads cause no pass before then */
     uint64_t sweep_index, bundles_ms; /* when all bundles were last made due */
@@ -121,13 +125,16 @@ static enum object_fate fate_of(const struct object_collection *collection,
 
 /* ------------------------------------------------------------------ finding */
 
-static void doom(struct object_collection *collection, enum object_place place,
-                 const struct object_name *name)
+/* Returns when it is due. */
+static uint64_t doom(struct object_collection *collection, enum object_place place,
+                     const struct object_name *name)
 {
     GQueue *queue = &collection->places[place].doomed;
+    uint64_t delay_ms = collection->view->bucket != NULL ? BUCKET_DELAY_MS : DELAY_MS;
     const struct doomed doomed = {*name, clock_boot_ms() +
-                                             MIN(DELAY_MS, collection->store->options.pass_ms)};
+                                             MIN(delay_ms, collection->store->options.pass_ms)};
     if (queue->length < DOOMED_MAX) g_queue_push_tail(queue, g_memdup2(&doomed, sizeof doomed));
+    return doomed.due_ms;
 }
 
 static void make_due(struct place *place, struct bundle *bundle)
@@ -300,10 +307,12 @@ static bool unpack(const struct object_collection *collection, enum object_place
     struct object *object = store_find(store, collection->view, name, true, NULL);
     if (object == NULL) return false;
     g_autoptr(object_file_scope) file = NULL;
+    /* It frees space, so it may take what saves must leave. */
+    uint64_t reserve_bytes = collection->view->status.disk.reserve_bytes;
     bool is_stored = false;
     if (place == PLACE_BUCKET)
         is_stored = bucket_put(collection->view->bucket, name, object->file, NULL);
-    else if ((file = object_store_create_file(store, NULL)) != NULL)
+    else if ((file = object_disk_create(store->disk, reserve_bytes, NULL)) != NULL)
         is_stored = object_file_copy(file, object->file, 0, object->file->size, NULL) &&
                     object_disk_keep(store->disk, file, name, NULL);
     object_close(object);
@@ -321,8 +330,12 @@ static bool is_erased(const struct object_collection *collection, const struct o
 
 /* Returns whether the bundle can be forgotten. */
 static bool examine_bundle(struct object_collection *collection, enum object_place place,
-                           const struct bundle *bundle)
+                           struct bundle *bundle)
 {
+    if (bundle->delete_ms != 0) return clock_boot_ms() >= bundle->delete_ms;
+    const struct object_name own = object_bundle_name(bundle->id);
+    enum object_fate own_fate = fate_of(collection, &own, place, true);
+    if (own_fate != FATE_DELETE) return own_fate == FATE_KEEP;
     g_autoptr(GError) error = NULL;
     g_autoptr(GArray) names = object_batch_new(), needed = object_batch_new();
     g_autoptr(object_file_scope) file = open_bundle(collection, place, bundle->id, &error);
@@ -332,6 +345,9 @@ static bool examine_bundle(struct object_collection *collection, enum object_pla
     /* On the disk of a leader that uses a bucket, it only saves downloads. */
     bool is_cached = place == PLACE_DISK && !collection->view->uses_disks;
     bool must_go = clock_boot_ms() >= bundle->unpack_ms;
+    EACH_ELEMENT (const struct object_name, name, names)
+        if (!bundle->is_committed)
+            bundle->is_committed = store_is_referenced(collection->store, name);
     EACH_ELEMENT (const struct object_name, name, names) {
         enum object_fate fate = fate_of(collection, name, place, bundle->is_committed);
         collection->has_undecided |= fate == FATE_UNDECIDED;
@@ -341,15 +357,13 @@ static bool examine_bundle(struct object_collection *collection, enum object_pla
             g_array_append_val(needed, *name);
         else must_go |= is_erased(collection, name);
     }
-    if (needed->len == names->len) return !is_cached;
     if (needed->len > 0 && !must_go) return false;
     EACH_ELEMENT (const struct object_name, name, needed)
         if (fate_of(collection, name, place, true) == FATE_KEEP && !unpack(collection, place, name))
             return false;
-    const struct object_name name = object_bundle_name(bundle->id);
-    if (place == PLACE_BUCKET) delete_from_bucket(&name, collection);
-    object_disk_delete(collection->store->disk, &name); /* reading it may have put it there */
-    return !collection->has_failed;
+    object_disk_delete(collection->store->disk, &own); /* reading it may have put it there */
+    if (place == PLACE_BUCKET) bundle->delete_ms = doom(collection, place, &own);
+    return place == PLACE_DISK;
 }
 
 static void examine_bundles(struct object_collection *collection, enum object_place which)
@@ -372,6 +386,10 @@ void object_collection_step(struct object_collection *collection, const struct s
     follow_orphans(collection);
     follow_erasures(collection);
     if (!tends_bucket) place_clear(&collection->places[PLACE_BUCKET]);
+    /* The previous leader has taken with it what it was about to delete. */
+    if (tends_bucket && !collection->tended_bucket)
+        collection->places[PLACE_BUCKET].is_in_pass = true;
+    collection->tended_bucket = tends_bucket;
     if (collection->used_disks && !view->uses_disks) {
         place_clear(&collection->places[PLACE_DISK]);
         collection->places[PLACE_DISK].is_in_pass = true;

@@ -9,7 +9,8 @@
 
 #include "controlplane/objects/object_store_internal.h"
 
-enum object_place { PLACE_DISK, PLACE_BUCKET, OBJECT_PLACES };
+/* The bucket comes first, so that its bundles are examined while the disk still has them. */
+enum object_place { PLACE_BUCKET, PLACE_DISK, OBJECT_PLACES };
 
 enum object_fate {
     FATE_KEEP,

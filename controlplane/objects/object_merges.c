@@ -6,6 +6,7 @@
 #include "lib/base/threads/background.h"
 #include "lib/base/threads/job_pool.h"
 #include "lib/pack/unpacker.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 
@@ -13,6 +14,7 @@
 #define PAGE_NAMES 256
 #define PAGES_PER_ROUND 64
 #define RETRY_MS 30000
+#define LARGE_RETRY_MS (60 * 60 * 1000)
 #define LARGE_BYTES (UINT64_C(8) << 20) /* such merges have threads of their own */
 #define SMALL_THREADS 4
 #define LARGE_THREADS 2
@@ -25,9 +27,12 @@ struct candidate {
     uint64_t due_ms;         /* when the links that it has by then count as old */
     uint64_t old_id;
     unsigned running;
-    /* The content that each merge in progress leads to, or 0. A merge that has failed stays until
-     * `retry_ms`, so that the later links are merged without it. */
-    uint64_t tops[MERGES_PER_CHILD], failed_id, retry_ms;
+    uint64_t tops[MERGES_PER_CHILD]; /* the content that each merge in progress leads to, or 0 */
+    /* After a failure, other links must still be merged, or the chain would soon be full. Those up
+     * to `failed_id` are left alone until `retry_ms`. A large merge may never fit into the store,
+     * so it bounds the size instead. */
+    uint64_t failed_id, retry_ms;
+    uint64_t failed_bytes, large_retry_ms;
 };
 
 struct object_merges {
@@ -38,9 +43,10 @@ struct object_merges {
     /* The rest belongs to the periodic task. */
     GHashTable *candidates; /* the text of its name → struct candidate */
     GQueue by_age;
-    uint64_t term;   /* in which this server has last led, or 0 */
-    uint64_t index;  /* of the state whose changes have been followed */
-    bool is_walking; /* over all lists, because changes were missed */
+    uint64_t term;       /* in which this server has last led, or 0 */
+    uint64_t index;      /* of the state whose changes have been followed */
+    uint64_t room_bytes; /* on the disk, beyond what backups may take */
+    bool is_walking;     /* over all lists, because changes were missed */
     char *cursor;
 };
 
@@ -48,6 +54,7 @@ struct merge {
     struct object_merges *merges;
     struct candidate *candidate; /* its name is constant, and it outlives the merge */
     uint64_t *top;
+    uint64_t planned_bytes;
     Brood__ChainLink link;
     GError *error;
 };
@@ -161,15 +168,19 @@ static void review(struct object_merges *merges, struct candidate *candidate)
     if (candidate->running == MERGES_PER_CHILD) return;
     if (clock_boot_ms() >= candidate->retry_ms) candidate->failed_id = 0;
     struct merge merge = {.merges = merges, .candidate = candidate};
-    uint64_t floor_id = candidate->failed_id;
+    struct merge_bounds bounds = {candidate->failed_id, candidate->old_id, merges->room_bytes};
+    if (clock_boot_ms() < candidate->large_retry_ms)
+        bounds.max_bytes = MIN(bounds.max_bytes, candidate->failed_bytes / 2);
+    bounds.max_bytes = MAX(bounds.max_bytes, LARGE_BYTES);
     EACH_IN (uint64_t, top, candidate->tops, MERGES_PER_CHILD) {
-        floor_id = MAX(floor_id, *top);
+        bounds.floor_id = MAX(bounds.floor_id, *top);
         if (*top == 0) merge.top = top;
     }
     g_autoptr(saved_files_scope) files = files_of(merges, candidate);
-    merge.link = saved_files_plan_merge(files, floor_id, candidate->old_id);
+    merge.link = saved_files_plan_merge(files, bounds);
     if (merge.link.content_id == 0 || merge.top == NULL) return;
     *merge.top = merge.link.content_id;
+    merge.planned_bytes = saved_files_merged_bytes(&merge.link);
     candidate->running++;
     struct job_pool *pool = merge.link.bytes < LARGE_BYTES ? merges->small : merges->large;
     job_pool_submit(pool, run_merge, NULL, g_memdup2(&merge, sizeof merge));
@@ -209,7 +220,7 @@ static void follow_changes(struct object_merges *merges, GHashTable *due)
         return;
     }
     EACH_POINTER (const struct object_change, change, changes)
-        if (change->is_referenced)
+        if (change->is_referenced && change->files_id != BLOB_FILES_ID)
             g_hash_table_add(due, add_candidate(merges, change->name, change->files_id));
 }
 
@@ -222,9 +233,26 @@ static void continue_walk(struct object_merges *merges, GHashTable *due)
         shared_state_done(shared);
         merges->is_walking = merges->cursor != NULL;
         EACH_POINTER (const struct named_files, named, page)
-            if (saved_files_plan_merge(named->files, 0, UINT64_MAX).content_id != 0)
+            if (saved_files_plan_merge(named->files, MERGE_UNBOUNDED).content_id != 0)
                 g_hash_table_add(due,
                                  add_candidate(merges, named->name, saved_files_id(named->files)));
+    }
+}
+
+static void record_failure(const struct object_merges *merges, const struct merge *merge)
+{
+    struct candidate *candidate = merge->candidate;
+    uint64_t now_ms = clock_boot_ms(), pass_ms = merges->store->options.pass_ms;
+    bool is_stale = error_is(merge->error, ERROR_STALE);
+    if (!is_stale)
+        g_warning("cannot merge saves name=%s error=%s", candidate->name.child,
+                  merge->error->message);
+    if (!is_stale && merge->planned_bytes > LARGE_BYTES) {
+        candidate->failed_bytes = merge->planned_bytes;
+        candidate->large_retry_ms = now_ms + MIN(LARGE_RETRY_MS, pass_ms);
+    } else {
+        candidate->failed_id = MAX(candidate->failed_id, merge->link.content_id);
+        candidate->retry_ms = now_ms + MIN(RETRY_MS, pass_ms);
     }
 }
 
@@ -234,13 +262,7 @@ static void take_finished(struct object_merges *merges, GHashTable *due)
         struct candidate *candidate = merge->candidate;
         *merge->top = 0;
         candidate->running--;
-        if (merge->error != NULL && !error_is(merge->error, ERROR_STALE))
-            g_warning("cannot merge saves name=%s error=%s", candidate->name.child,
-                      merge->error->message);
-        if (merge->error != NULL) {
-            candidate->failed_id = MAX(candidate->failed_id, merge->link.content_id);
-            candidate->retry_ms = clock_boot_ms() + MIN(RETRY_MS, merges->store->options.pass_ms);
-        }
+        if (merge->error != NULL) record_failure(merges, merge);
         g_hash_table_add(due, candidate);
         merge_free(merge);
     }
@@ -255,7 +277,7 @@ static void age_candidates(struct object_merges *merges, bool leads)
         g_queue_unlink(&merges->by_age, &candidate->link);
         g_autoptr(saved_files_scope) files = leads ? files_of(merges, candidate) : NULL;
         if (candidate->running == 0 &&
-            saved_files_plan_merge(files, 0, UINT64_MAX).content_id == 0) {
+            saved_files_plan_merge(files, MERGE_UNBOUNDED).content_id == 0) {
             g_hash_table_remove(merges->candidates, object_text_of(&candidate->name).text);
             continue;
         }
@@ -274,6 +296,8 @@ static void run(void *data)
     shared_state_done(merges->store->plane->state);
     bool leads = status.leads && server_status_is_current(&status) && is_reviewed;
     g_autoptr(GHashTable) due = g_hash_table_new(NULL, NULL);
+    uint64_t reserve_bytes = disk_reserve_for_backups(status.disk.reserve_bytes);
+    merges->room_bytes = status.disk.free_bytes - MIN(status.disk.free_bytes, reserve_bytes);
     take_finished(merges, due);
     if (leads && merges->term != status.term) {
         merges->is_walking = true;

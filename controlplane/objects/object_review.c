@@ -162,6 +162,9 @@ struct option {
     Brood__ChainLink link;
     Brood__FilesCopy *copy; /* its header; NULL if the state has the link */
     bool is_verified;
+    /* It may be a rehearsal's, so it proves no version. A version of this cluster can still need
+     * it, if it was written between a recovery and its end. */
+    bool is_doubtful;
 };
 
 static void option_clear(void *data)
@@ -169,14 +172,15 @@ static void option_clear(void *data)
     message_free(((struct option *)data)->copy);
 }
 
-/* By content. Of those with the same, the one that the state has comes first, and then the latest.
- */
+/* By content. Of those with the same, the one that the state has comes first, and then the latest
+ * that is not doubtful. */
 static int compare_options(const void *a, const void *b)
 {
     const struct option *one = a, *other = b;
     if (one->link.content_id != other->link.content_id)
         return compare_unsigned(one->link.content_id, other->link.content_id);
     return (one->copy != NULL) - (other->copy != NULL)
+               ?: one->is_doubtful - other->is_doubtful
                ?: compare_unsigned(other->link.object_id, one->link.object_id);
 }
 
@@ -188,7 +192,7 @@ static bool list_options(const struct review *review, const struct group *group,
         const struct object_name name =
             object_name_of(group->names->child, group->names->files_id, link->object_id);
         if (!is_missing(review, &name, error))
-            g_array_append_vals(options, &(struct option){*link, NULL, true}, 1);
+            g_array_append_vals(options, &(struct option){*link, .is_verified = true}, 1);
         if (*error != NULL) return false;
     }
     EACH_IN (const struct object_name, name, group->names, group->count) {
@@ -196,9 +200,9 @@ static bool list_options(const struct review *review, const struct group *group,
         if (*error != NULL) return false;
         const Brood__ObjectHeader *header =
             object != NULL ? object_reader_header(object->reader) : NULL;
-        if (header != NULL && header->copy->n_links == 1 && is_of_own_history(review, header)) {
+        if (header != NULL && header->copy->n_links == 1) {
             struct option option = {*header->copy->links[0], message_copy(&header->copy->base),
-                                    false};
+                                    .is_doubtful = !is_of_own_history(review, header)};
             option.link.base.n_unknown_fields = 0;
             g_array_append_val(options, option);
         }
@@ -209,7 +213,7 @@ static bool list_options(const struct review *review, const struct group *group,
 }
 
 /* Returns content id → the struct option to use, for each content that has a complete chain. Sets
- * `*newest` to the last of them, or to NULL. */
+ * `*newest` to the last of them that is not doubtful, or to NULL. */
 static GHashTable *choose_links(const GArray *options, struct option **newest)
 {
     GHashTable *chosen = g_hash_table_new(g_int64_hash, g_int64_equal);
@@ -218,14 +222,16 @@ static GHashTable *choose_links(const GArray *options, struct option **newest)
         if (g_hash_table_contains(chosen, &option->link.content_id)) continue;
         if (option->link.parent_id != 0 && !g_hash_table_contains(chosen, &option->link.parent_id))
             continue;
-        g_hash_table_insert(chosen, &option->link.content_id, *newest = option);
+        g_hash_table_insert(chosen, &option->link.content_id, option);
+        if (!option->is_doubtful) *newest = option;
     }
     return chosen;
 }
 
-#define EACH_IN_CHAIN(item, top, chosen)                                                           \
-    for (struct option *item = (top); item != NULL;                                                \
-         item = g_hash_table_lookup(chosen, &item->link.parent_id))
+static struct option *parent_of(const struct option *option, GHashTable *chosen)
+{
+    return g_hash_table_lookup(chosen, &option->link.parent_id);
+}
 
 /* A bucket may acknowledge an object before it is durable, so the newest version is read in full.
  * Returns the same as choose_links, or NULL with an error. */
@@ -235,8 +241,7 @@ static GHashTable *choose_intact_links(const struct review *review, struct objec
     for (;;) {
         struct option *newest, *damaged = NULL;
         g_autoptr(GHashTable) chosen = choose_links(options, &newest);
-        EACH_IN_CHAIN(option, newest, chosen)
-        {
+        for (struct option *option = newest; option != NULL; option = parent_of(option, chosen)) {
             if (option->is_verified) continue;
             name.id = option->link.object_id;
             struct object *object = store_find(review->store, &review->view, &name, true, error);
@@ -250,45 +255,52 @@ static GHashTable *choose_intact_links(const struct review *review, struct objec
     }
 }
 
-/* The claim of the version that `top` completes, with the links that the state lacks. They end at
- * `until`, whose claim is applied just before, unless that is NULL. */
-static Brood__FilesCopy *claim_new(struct option *top, const struct option *until,
-                                   GHashTable *chosen)
+/* Claims `version`, which `top` completes, with the links that the state lacks, if there are any.
+ * They end at `until`, whose claim is applied just before, unless that is NULL. */
+static void add_claim(struct group *group, Brood__FilesVersion *version, struct option *top,
+                      const struct option *until, GHashTable *chosen)
 {
-    Brood__FilesCopy copy = *top->copy;
+    Brood__FilesCopy copy;
     g_autoptr(GPtrArray) links = g_ptr_array_new();
-    EACH_IN_CHAIN(option, top, chosen)
-    {
-        if (option == until) break;
-        if (option->copy != NULL) g_ptr_array_insert(links, 0, &option->link);
+    for (struct option *option = top; option != NULL && option != until;
+         option = parent_of(option, chosen)) {
+        if (option->copy == NULL) continue;
+        if (links->len == 0) copy = *option->copy;
+        g_ptr_array_insert(links, 0, &option->link);
     }
+    if (links->len == 0) return;
+    copy.version = version;
     MESSAGE_BORROW_ARRAY(&copy, links, links);
-    return message_copy(&copy.base);
+    g_ptr_array_add(group->copies, message_copy(&copy.base));
 }
 
 static void add_claims(struct group *group, const struct saved_files *known, const GArray *options,
                        GHashTable *chosen)
 {
-    g_autoptr(GPtrArray) tops = g_ptr_array_new(); /* newest first */
+    g_autoptr(GPtrArray) tops = g_ptr_array_new(); /* of the new versions, newest first */
     uint64_t known_number = saved_files_newest(known).number, newer_number = UINT64_MAX;
     for (guint i = options->len; i > 0; i--) {
         struct option *option = &g_array_index(options, struct option, i - 1);
-        if (option->copy == NULL || g_hash_table_lookup(chosen, &option->link.content_id) != option)
+        if (option->copy == NULL || option->is_doubtful ||
+            g_hash_table_lookup(chosen, &option->link.content_id) != option)
             continue;
-        const Brood__FilesVersion *version = option->copy->version;
         /* An upload that was never committed has the number of the next one. */
-        if (version->number >= newer_number) continue;
-        if (version->number <= known_number &&
-            saved_files_find(known, version->number).content_id != version->content_id)
-            continue;
-        newer_number = version->number;
+        uint64_t number = option->copy->version->number;
+        if (number >= newer_number || number <= known_number) continue;
+        newer_number = number;
         g_ptr_array_add(tops, option);
     }
     /* The newest claim does not depend on whether the others are believed. */
     for (guint i = 0; i < tops->len; i++) {
+        struct option *top = tops->pdata[i];
         const struct option *until = i > 0 && i + 1 < tops->len ? tops->pdata[i + 1] : NULL;
-        g_ptr_array_add(group->copies, claim_new(tops->pdata[i], until, chosen));
+        add_claim(group, top->copy->version, top, until, chosen);
     }
+    /* The links of a known version may have been merged since the backup. */
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    size_t count = saved_files_list(known, versions);
+    EACH_IN (Brood__FilesVersion, version, versions, count)
+        add_claim(group, version, g_hash_table_lookup(chosen, &version->content_id), NULL, chosen);
 }
 
 static void examine_group(const struct object_name *first, void *data)

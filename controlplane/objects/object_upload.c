@@ -522,7 +522,7 @@ static bool flush(struct object_upload *upload, GError **error)
         return error_set(error, ERROR_TOO_LARGE, "the files are too large to be stored");
     GError *failure = NULL;
     if (!object_file_append(upload->file, upload->sealed->data, upload->sealed->len, &failure)) {
-        if (error_is(failure, ERROR_NO_SPACE))
+        if (error_is(failure, ERROR_NO_SPACE) && upload->kind != UPLOAD_MERGE)
             server_status_set_refused_save(upload->store->plane->status, size);
         g_propagate_error(error, failure);
         return false;
@@ -570,11 +570,12 @@ void object_upload_end_turn(struct object_upload *upload)
     g_cond_broadcast(&store->turn_ended);
 }
 
-static bool is_committed(const struct object_upload *upload)
+static size_t count_committed(const struct object_upload *upload)
 {
+    size_t count = 0;
     EACH_IN (const struct part, part, upload->parts, upload->count)
-        if (store_is_referenced(upload->store, &part->name)) return true;
-    return false;
+        count += store_is_referenced(upload->store, &part->name);
+    return count;
 }
 
 void object_upload_close(struct object_upload *upload)
@@ -583,9 +584,10 @@ void object_upload_close(struct object_upload *upload)
     struct object_store *store = upload->store;
     object_upload_end_turn(upload);
     if (upload->phase == UPLOAD_STORING && !store->closed) {
-        if (!is_committed(upload)) store->has_orphans = true;
+        size_t committed = count_committed(upload);
+        if (committed < upload->index->n_names) store->has_orphans = true;
         /* The merges would otherwise download the bundle once for each of its objects. */
-        else if (upload->view->bucket != NULL && upload->count > 1)
+        if (committed > 0 && upload->view->bucket != NULL && upload->count > 1)
             object_disk_keep(store->disk, upload->file, &upload->name, NULL);
     }
     EACH_IN (struct part, part, upload->parts, upload->count) {

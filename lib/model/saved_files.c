@@ -381,7 +381,12 @@ bool saved_files_has_content(const struct saved_files *files, uint64_t content_i
 
 /* ------------------------------------------------------------------ merges */
 
-static Brood__ChainLink plan_base(const struct saved_files *files)
+uint64_t saved_files_merged_bytes(const Brood__ChainLink *plan)
+{
+    return MIN(plan->bytes, plan->whole_bytes);
+}
+
+static Brood__ChainLink plan_base(const struct saved_files *files, uint64_t max_bytes)
 {
     g_autoptr(GArray) chain = saved_files_chain(files, saved_files_newest(files).content_id);
     if (chain->len < 2) return (Brood__ChainLink)BROOD__CHAIN_LINK__INIT;
@@ -389,7 +394,8 @@ static Brood__ChainLink plan_base(const struct saved_files *files)
     base.parent_id = base.bytes = 0;
     EACH_ELEMENT (const Brood__ChainLink, link, chain)
         base.bytes += link->bytes;
-    if (base.bytes <= base.whole_bytes + base.whole_bytes / 2 + WASTE_SLACK_BYTES)
+    if (base.bytes <= base.whole_bytes + base.whole_bytes / 2 + WASTE_SLACK_BYTES ||
+        saved_files_merged_bytes(&base) > max_bytes)
         base.content_id = 0;
     return base;
 }
@@ -397,14 +403,14 @@ static Brood__ChainLink plan_base(const struct saved_files *files)
 struct planning {
     const GArray *links;
     const unsigned *users;
-    uint64_t floor_id, old_id;
+    struct merge_bounds bounds;
 };
 
 /* The parent of `link`, if nothing else needs it; or NULL. */
 static const Brood__ChainLink *sole_parent(const struct planning *planning,
                                            const Brood__ChainLink *link)
 {
-    if (link->parent_id <= planning->floor_id) return NULL;
+    if (link->parent_id <= planning->bounds.floor_id) return NULL;
     const Brood__ChainLink *parent = find_link(planning->links, link->parent_id);
     return planning->users[position_of(planning->links, parent)] == 1 ? parent : NULL;
 }
@@ -420,12 +426,14 @@ static Brood__ChainLink plan_run(const struct planning *planning, const Brood__C
     size_t count = 1;
     for (const Brood__ChainLink *later = top, *link; (link = sole_parent(planning, later)) != NULL;
          later = link) {
+        if (MIN(later_bytes + link->bytes, top->whole_bytes) > planning->bounds.max_bytes) break;
         is_passed[position_of(planning->links, link)] = true;
         count++;
         if (is_crowded || link->bytes <= later_bytes + TIER_SLACK_BYTES) {
             merged.parent_id = link->parent_id;
             merged.bytes = later_bytes + link->bytes;
-            is_due = is_crowded || count >= MERGE_LINKS || later->content_id <= planning->old_id;
+            is_due =
+                is_crowded || count >= MERGE_LINKS || later->content_id <= planning->bounds.old_id;
         }
         later_bytes += link->bytes;
     }
@@ -433,16 +441,15 @@ static Brood__ChainLink plan_run(const struct planning *planning, const Brood__C
     return merged;
 }
 
-Brood__ChainLink saved_files_plan_merge(const struct saved_files *files, uint64_t floor_id,
-                                        uint64_t old_id)
+Brood__ChainLink saved_files_plan_merge(const struct saved_files *files, struct merge_bounds bounds)
 {
-    Brood__ChainLink plan = plan_base(floor_id == 0 ? files : NULL);
+    Brood__ChainLink plan = plan_base(bounds.floor_id == 0 ? files : NULL, bounds.max_bytes);
     Brood__FilesVersion versions[SAVED_FILES_MAX];
     size_t count = saved_files_list(files, versions);
     g_autoptr(GArray) links = saved_files_links(files);
     g_autofree unsigned *users = count_users(links, versions, count);
     g_autofree bool *is_passed = g_new0(bool, links->len + 1);
-    const struct planning planning = {links, users, floor_id, old_id};
+    const struct planning planning = {links, users, bounds};
     EACH_ELEMENT (const Brood__ChainLink, link, links)
         if (plan.content_id == 0 && !is_passed[position_of(links, link)])
             plan = plan_run(&planning, link, is_passed);

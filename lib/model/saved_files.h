@@ -66,11 +66,19 @@ GArray *saved_files_chain(const struct saved_files *files, uint64_t content_id);
 bool saved_files_has_object(const struct saved_files *files, uint64_t object_id);
 bool saved_files_has_content(const struct saved_files *files, uint64_t content_id);
 
-/* The link that a merge should make next, or one whose `content_id` is 0. Its `bytes` is an upper
- * bound. Links up to the content `floor_id` are left alone, and those up to `old_id` do not wait
- * for more. Either may be 0. Cost: O(links · log links). */
-Brood__ChainLink saved_files_plan_merge(const struct saved_files *files, uint64_t floor_id,
-                                        uint64_t old_id);
+struct merge_bounds {
+    uint64_t floor_id;  /* links up to this content are left alone */
+    uint64_t old_id;    /* those up to this one do not wait for more */
+    uint64_t max_bytes; /* of the new link, as `saved_files_merged_bytes` estimates them */
+};
+/* Whatever would be merged in the end. */
+#define MERGE_UNBOUNDED ((struct merge_bounds){0, UINT64_MAX, UINT64_MAX})
+/* The link that a merge should make next, or one whose `content_id` is 0. Its `bytes` are those of
+ * the links that it replaces. Cost: O(links · log links). */
+Brood__ChainLink saved_files_plan_merge(const struct saved_files *files,
+                                        struct merge_bounds bounds);
+/* The most that such a link is expected to have once it has been made. */
+uint64_t saved_files_merged_bytes(const Brood__ChainLink *plan);
 
 /* The remaining functions return a new list. `files` must not be NULL. */
 

@@ -531,7 +531,7 @@ static Brood__Command *loss_new(const struct named_files *list)
 /* As the leader would. The command may be applied after later saves, or other merges. */
 static void merge_links(const struct named_files *list)
 {
-    Brood__ChainLink link = saved_files_plan_merge(list->files, 0, UINT64_MAX);
+    Brood__ChainLink link = saved_files_plan_merge(list->files, MERGE_UNBOUNDED);
     if (link.content_id == 0) return;
     link.object_id = objects_put(object_of(link.content_id)->contents);
     Brood__Command *command = message_new(&brood__command__descriptor);

@@ -257,7 +257,8 @@ START_TEST(a_full_chain_defers_differences_until_it_is_merged)
                                                                       : SAVE_RESULT(DEFERRED));
     }
     const Brood__FilesVersion before = newest(KEY);
-    Brood__ChainLink plan = saved_files_plan_merge(state_child(state, KEY)->files, 0, 0);
+    Brood__ChainLink plan = saved_files_plan_merge(state_child(state, KEY)->files,
+                                                   (struct merge_bounds){0, 0, UINT64_MAX});
     DO(merge_of(plan));
     ck_assert(newest(KEY).number == before.number && newest(KEY).content_id == before.content_id);
     ck_assert(saved_files_has_object(state_child(state, KEY)->files, last_object));

@@ -117,7 +117,7 @@ def test_keys_share_bundles_and_a_purge_erases_only_its_own_objects(cluster, use
                 return is_erased()
             return False
 
-        wait_until("no bundle has the key's objects", settled, 60 * cluster.slow)
+        wait_until("no bundle has the key's objects", settled, 120 * cluster.slow)
         for name in others:
             stop(cluster, name)
         only_on(cluster, "n2")

@@ -31,7 +31,9 @@ static void add_link(struct saved_files **files, uint64_t number, uint64_t inter
 static uint64_t merge_all(struct saved_files **files, uint64_t old_id)
 {
     for (uint64_t written = 0;;) {
-        Brood__ChainLink plan = saved_files_plan_merge(*files, 0, old_id), *link = &plan;
+        Brood__ChainLink plan = saved_files_plan_merge(
+                             *files, (struct merge_bounds){0, old_id, UINT64_MAX}),
+                         *link = &plan;
         if (plan.content_id == 0) return written;
         plan.object_id = plan.content_id + 2;
         plan.bytes = MIN(plan.bytes, WHOLE_BYTES);
@@ -119,7 +121,7 @@ START_TEST(damaged_bytes_are_refused_or_yield_a_usable_list)
             saved_files_from_bytes((ProtobufCBinaryData){good.len, bytes});
         if (read == NULL) continue;
         add_link(&read, saved_files_newest(read).number + 1, INTERVAL_MS, 1);
-        saved_files_plan_merge(read, 0, UINT64_MAX);
+        saved_files_plan_merge(read, MERGE_UNBOUNDED);
     }
 }
 END_TEST
@@ -164,18 +166,41 @@ START_TEST(a_merge_leaves_alone_what_another_is_reading)
     g_autoptr(saved_files_scope) files = saved_files_new(7);
     for (uint64_t number = 1; number <= 300; number++)
         add_link(&files, number, 1, 100000);
-    Brood__ChainLink base = saved_files_plan_merge(files, 0, 0), *link = &base;
+    Brood__ChainLink base = saved_files_plan_merge(files, (struct merge_bounds){0, 0, UINT64_MAX}),
+                     *link = &base;
     ck_assert(base.content_id == saved_files_newest(files).content_id && base.parent_id == 0);
-    ck_assert_uint_eq(saved_files_plan_merge(files, base.content_id, UINT64_MAX).content_id, 0);
+    ck_assert_uint_eq(saved_files_plan_merge(
+                          files, (struct merge_bounds){base.content_id, UINT64_MAX, UINT64_MAX})
+                          .content_id,
+                      0);
     for (uint64_t number = 301; number <= 400; number++)
         add_link(&files, number, 1, 100000);
-    Brood__ChainLink later = saved_files_plan_merge(files, base.content_id, 0), *other = &later;
+    Brood__ChainLink later = saved_files_plan_merge(
+                         files, (struct merge_bounds){base.content_id, 0, UINT64_MAX}),
+                     *other = &later;
     ck_assert(later.content_id != 0 && later.parent_id >= base.content_id);
     saved_files_set(&files, saved_files_add(files, NULL, &other, 1, 0));
     saved_files_set(&files, saved_files_add(files, NULL, &link, 1, 0));
     g_autoptr(GArray) chain = saved_files_chain(files, saved_files_newest(files).content_id);
     ck_assert_uint_eq(g_array_index(chain, Brood__ChainLink, chain->len - 1).content_id,
                       base.content_id);
+}
+END_TEST
+
+START_TEST(a_chain_stays_short_while_no_base_can_be_stored)
+{
+    const struct merge_bounds bounds = {.max_bytes = WHOLE_BYTES / 2};
+    g_autoptr(saved_files_scope) files = saved_files_new(7);
+    for (uint64_t number = 1; number <= 5000; number++) {
+        add_link(&files, number, 1, 20000);
+        ck_assert_uint_eq(saved_files_newest(files).number, number);
+        for (Brood__ChainLink plan, *link = &plan;
+             (plan = saved_files_plan_merge(files, bounds)).content_id != 0;) {
+            ck_assert_uint_le(saved_files_merged_bytes(&plan), bounds.max_bytes);
+            saved_files_set(&files, saved_files_add(files, NULL, &link, 1, 0));
+        }
+    }
+    ck_assert_uint_eq(saved_files_plan_merge(files, MERGE_UNBOUNDED).parent_id, 0);
 }
 END_TEST
 
@@ -206,6 +231,7 @@ Suite *saved_files_suite(void)
     tcase_add_test(tests, a_day_of_saves_leaves_recent_and_old_versions_in_little_space);
     tcase_add_loop_test(tests, chains_stay_short_and_merges_cost_a_few_times_the_saves, 0, 3);
     tcase_add_test(tests, a_merge_leaves_alone_what_another_is_reading);
+    tcase_add_test(tests, a_chain_stays_short_while_no_base_can_be_stored);
     tcase_add_test(tests, only_retained_versions_are_kept_for_ever);
     suite_add_tcase(suite, tests);
     return suite;
