@@ -7,8 +7,10 @@
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/kcmp.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #define ATTEMPTS_MAX 5 /* of a freeze that is interrupted before it is complete */
@@ -211,7 +213,7 @@ static GArray *find_pids(const struct process_owner *owner)
 
 struct held_search {
     struct held_files *held;
-    bool has_read; /* the files of the current process */
+    pid_t read_thread; /* of the current process, whose files have been read; or 0 */
 };
 
 static void note_failure(struct held_search *search)
@@ -229,7 +231,7 @@ static void read_mappings(pid_t thread, struct held_search *search)
     char line[128], mode[8], digits[24];
     while (lines_next(&lines, line, sizeof line)) {
         enum { MODE_FIELD = 1, INODE_FIELD = 4 };
-        search->has_read = true;
+        search->read_thread = thread;
         if (!line_field(line, MODE_FIELD, mode, sizeof mode) || strchr(mode, 's') == NULL) continue;
         if (!line_field(line, INODE_FIELD, digits, sizeof digits)) continue;
         uint64_t inode = g_ascii_strtoull(digits, NULL, 10);
@@ -253,13 +255,14 @@ static bool read_descriptor(int directory, const char *name, void *data)
     return true;
 }
 
-/* All threads have the same files, but one that has exited shows none. */
+/* All threads have the same mappings, but one that has exited shows none. A thread may have
+ * descriptors of its own. */
 static void read_held(pid_t thread, void *data)
 {
     struct held_search *search = data;
-    if (search->has_read) return;
-    read_mappings(thread, search);
-    if (!search->has_read) return;
+    if (search->read_thread == 0) read_mappings(thread, search);
+    else if (syscall(SYS_kcmp, search->read_thread, thread, KCMP_FILES, 0, 0) == 0) return;
+    if (search->read_thread == 0) return;
     autoclose int descriptors = proc_open(thread, "fd", O_RDONLY | O_DIRECTORY);
     if (descriptors >= 0) kernel_tree_each_link(descriptors, read_descriptor, search);
     else note_failure(search);
@@ -270,8 +273,7 @@ void child_processes_list_held(const struct child_processes *processes, struct h
     g_autoptr(GArray) pids = find_pids(&processes->owner);
     struct held_search search = {.held = held};
     EACH_ELEMENT (const pid_t, pid, pids) {
-        search.has_read = false;
-        read_held(*pid, &search);
-        if (!search.has_read) proc_each_thread(*pid, read_held, &search);
+        search.read_thread = 0;
+        if (!proc_each_thread(*pid, read_held, &search)) note_failure(&search);
     }
 }

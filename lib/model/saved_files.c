@@ -545,15 +545,6 @@ struct saved_files *saved_files_retain_newest(const struct saved_files *files)
     return repack(files, versions, count);
 }
 
-struct saved_files *saved_files_lose_newest(const struct saved_files *files)
-{
-    Brood__FilesVersion versions[SAVED_FILES_MAX];
-    size_t count = saved_files_list(files, versions);
-    g_assert(count > 0);
-    versions[0].lost = true;
-    return repack(files, versions, count);
-}
-
 struct saved_files *saved_files_without_oldest(const struct saved_files *files)
 {
     Brood__FilesVersion versions[SAVED_FILES_MAX];
@@ -575,6 +566,18 @@ static bool needs_any(const struct saved_files *files, const Brood__FilesVersion
         for (size_t i = 0; i < count; i++)
             if (ids[i] == link->object_id) return true;
     return false;
+}
+
+struct saved_files *saved_files_lose(const struct saved_files *files, const uint64_t *ids,
+                                     size_t id_count)
+{
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    size_t count = saved_files_list(files, versions);
+    bool has_changed = false;
+    EACH_IN (Brood__FilesVersion, version, versions, count)
+        if (!version->lost && needs_any(files, version, ids, id_count))
+            version->lost = has_changed = true;
+    return has_changed ? repack(files, versions, count) : NULL;
 }
 
 struct saved_files *saved_files_without(const struct saved_files *files, const uint64_t *ids,

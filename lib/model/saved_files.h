@@ -97,8 +97,9 @@ struct saved_files *saved_files_repeat(const struct saved_files *files,
 /* Marks the newest version, which must exist, as retained. Beyond LIMIT_FILES_RETAINED, the oldest
  * such version becomes an ordinary one. */
 struct saved_files *saved_files_retain_newest(const struct saved_files *files);
-/* Marks the newest version, which must exist, as lost. */
-struct saved_files *saved_files_lose_newest(const struct saved_files *files);
+/* Marks the versions that need one of these objects as lost. Returns NULL if all of them are. */
+struct saved_files *saved_files_lose(const struct saved_files *files, const uint64_t *ids,
+                                     size_t id_count);
 /* Drops the oldest version that is not retained, nor in the chain of the newest, where it takes no
  * space of its own. Returns NULL if there is none, or if the newest one is lost, because the others
  * are then all that is left. */

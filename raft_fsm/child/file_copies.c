@@ -458,7 +458,8 @@ void owner_record_save(struct state *state, const struct files_owner *owner,
     key_table_put(owner->table, next);
 }
 
-void owner_record_loss(struct state *state, const struct files_owner *owner)
+void owner_record_loss(struct state *state, const struct files_owner *owner,
+                       struct saved_files *files)
 {
     bool has_copy = files_copy_is_valid(state, owner, owner->copy.node, owner->copy.epoch);
     bool binds = has_copy && owner->copy.state == FILE_COPY(VALID);
@@ -466,7 +467,7 @@ void owner_record_loss(struct state *state, const struct files_owner *owner)
     else files_request_sweep(state);
     if (owner->child != NULL) {
         struct child_record *next = child_copy(owner->child);
-        saved_files_set(&next->files, saved_files_lose_newest(next->files));
+        saved_files_set(&next->files, files);
         bool is_restoring =
             child_former_copy_on(next) != NULL || next->failure == FAILURE(DATA_MISSING);
         if (binds && next->spec->saved && !is_restoring) bind_to_sole_copy(state, next);
@@ -476,7 +477,7 @@ void owner_record_loss(struct state *state, const struct files_owner *owner)
         return;
     }
     struct key_record *next = key_copy(owner->key);
-    saved_files_set(&next->files, saved_files_lose_newest(next->files));
+    saved_files_set(&next->files, files);
     if (binds) {
         key_change_copy(next, COPY_VERSION_LOST, 0, ERROR_LOST);
         data_locate_unsaved(&next->data, state_node(state, next->node), next->copy_epoch);

@@ -50,8 +50,10 @@ void owner_record_unsaved(struct state *state, const struct files_owner *owner, 
  * newest version has all of the unsaved files. */
 void owner_record_save(struct state *state, const struct files_owner *owner,
                        struct saved_files *files, bool covers_copy);
-/* Marks the newest version as lost, and binds the owner to the valid copy until that is saved. */
-void owner_record_loss(struct state *state, const struct files_owner *owner);
+/* Takes `files`, whose newest version has just been marked as lost, and binds the owner to the
+ * valid copy until that is saved. */
+void owner_record_loss(struct state *state, const struct files_owner *owner,
+                       struct saved_files *files);
 
 /* An agent's text, cut to a length that the state can hold for every key. For g_free. */
 char *copy_bound_text(const char *text);

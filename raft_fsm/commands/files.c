@@ -576,11 +576,8 @@ bool files_loss_is_news(const struct state *state, const Brood__MissingObjects *
     struct files_owner owner;
     if (!state_find_files(state, lost->name, lost->files_id, &owner)) return false;
     g_autoptr(saved_files_scope) rest = without_abandoned(state, &owner, lost);
-    if (rest != NULL) return true;
-    Brood__FilesVersion newest = saved_files_newest(owner.files);
-    if (newest.number == 0 || newest.lost) return false;
-    saved_files_set(&rest, saved_files_without(owner.files, lost->ids, lost->n_ids));
-    return saved_files_newest(rest).number != newest.number;
+    if (rest == NULL) rest = saved_files_lose(owner.files, lost->ids, lost->n_ids);
+    return rest != NULL;
 }
 
 /* The newest version stays in the list, because its object may be put back, and because the child
@@ -591,8 +588,10 @@ static bool record_loss(struct state *state, const Brood__MissingObjects *lost)
     struct files_owner owner;
     state_find_files(state, lost->name, lost->files_id, &owner);
     struct saved_files *rest = without_abandoned(state, &owner, lost);
-    if (rest != NULL) owner_record_save(state, &owner, rest, false);
-    else owner_record_loss(state, &owner);
+    if (rest == NULL) rest = saved_files_lose(owner.files, lost->ids, lost->n_ids);
+    if (saved_files_newest(rest).lost && !saved_files_newest(owner.files).lost)
+        owner_record_loss(state, &owner, rest);
+    else owner_record_save(state, &owner, rest, false);
     return true;
 }
 

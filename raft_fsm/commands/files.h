@@ -28,7 +28,7 @@ bool files_copy_has_news(const struct state *state, const char *node, const Broo
  * Returns false with a fault if the agent must repeat the sweep later. */
 bool files_review_sweep(const struct state *state, const char *node, const Brood__Sweep *sweep,
                         Brood__ReviewFiles **review, struct fault *fault);
-/* Whether ReviewFiles with `lost` would change the state, by marking a newest version as lost. */
+/* Whether ReviewFiles with `lost` would change the state, by marking a version as lost. */
 bool files_loss_is_news(const struct state *state, const Brood__MissingObjects *lost);
 
 #endif

@@ -120,7 +120,11 @@ bool tar_reader_next(struct tar_reader *reader, struct entry *entry, GArray *run
         entry_clear(entry);
         if (reader->skipped_count > LIMIT_FILES_ENTRIES) return entry_fail_count(error);
         int result = archive_read_next_header(reader->archive, &header);
-        if (result == ARCHIVE_EOF) return true;
+        /* libarchive also accepts an archive that ends between two entries, without its marker. */
+        if (result == ARCHIVE_EOF)
+            return archive_filter_bytes(reader->archive, 0) >
+                       archive_read_header_position(reader->archive) ||
+                   error_set(error, ERROR_INVALID, "cannot read the archive: its end is missing");
         /* There is a warning for each name that is not ASCII, which is then left as it is. */
         if (result != ARCHIVE_OK && result != ARCHIVE_WARN)
             return fail_reading(reader->archive, error);

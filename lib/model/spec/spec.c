@@ -653,9 +653,10 @@ static bool check_excluded(const Brood__Saves *saves, const struct json_path *at
                                     "a pattern must be a path within BROOD_DATA_DIR, such as "
                                     "'cache' or 'logs/*.log', without '.', '..' or a final '/'");
         if (strstr(enclosed + (g_str_has_prefix(enclosed, "/**/") ? 3 : 0), "**") != NULL ||
-            strchr(enclosed, '$') != NULL)
+            strpbrk(enclosed, "${") != NULL || enclosed[1] == '!')
             return json_path_refuse(&item, fault,
-                                    "a pattern cannot have variables, and '**/' only at its start");
+                                    "a pattern cannot have variables, braces or a leading '!', and "
+                                    "'**/' only at its start");
     }
     return true;
 }

@@ -52,6 +52,15 @@ def store(cluster, uses_bucket):
         yield lambda: {name: s3.curl("GET", f"/{key}").stdout for name, key in s3.objects().items()}
 
 
+@contextlib.contextmanager
+def running_agent(cluster, name):
+    agent = cluster.new_agent(name).start()
+    try:
+        yield
+    finally:
+        agent.stop()
+
+
 def append_together(cluster, count):
     def append(name):
         for number in range(count):
@@ -157,12 +166,20 @@ def test_a_recovery_finds_the_chains_in_the_backup_and_the_bucket(cluster, uses_
         for node in ("n1", "n2"):
             cluster.programs[f"agent-{node}"].stop()
         replace_server(cluster, backup)
-        agent = cluster.new_agent("n3").start()
-        try:
-            finish_recovery(cluster, "n1", "n2")
+        with running_agent(cluster, "n3"):
+            if uses_bucket:  # a node of the backup returns, so this is no rehearsal
+                cluster.programs["agent-n2"].start()
+                wait_until("n2 has returned", lambda: cluster.node("n2")["state"] == "ready")
+            finish_recovery(cluster, *(["n1"] if uses_bucket else ["n1", "n2"]))
             expect_notes(cluster, KEYS, *((10, 70) if uses_bucket else (10,)))
-        finally:
-            agent.stop()
+            append_together(cluster, 40)
+        if not uses_bucket:
+            return
+        cluster.programs["agent-n2"].stop()
+        replace_server(cluster, backup)  # the chains now have links from both clusters
+        with running_agent(cluster, "n4"):
+            finish_recovery(cluster, "n1", "n2")
+            expect_notes(cluster, KEYS, 10, 70, 40)
 
 
 def test_holes_and_excluded_paths_do_not_count(cluster):

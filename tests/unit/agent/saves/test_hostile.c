@@ -178,6 +178,7 @@ static const struct {
     {"echo text >base", ERROR_INVALID, "cannot read the archive"},
     {": >base", ERROR_INVALID, "cannot read the archive"},
     {"tar -cf base f && truncate -s 3000 base", ERROR_INVALID, "cannot read the archive"},
+    {"echo >a && tar -cf base a f && truncate -s 1024 base", ERROR_INVALID, "its end is missing"},
     {"tar --zstd -cf base f && truncate -s 3000 base", ERROR_INVALID, "cannot read the archive"},
     {"tar -Pcf base --transform s,f,../outside/f, f", ERROR_INVALID, "not inside"},
     {"tar -Pcf base --transform s,f,$PWD/outside/f, f", ERROR_INVALID, "not inside"},
