@@ -182,6 +182,9 @@ START_TEST(a_lost_version_needs_a_new_base_and_protects_stale_copies)
     if (_i == 1) complete(KEY);
     lose_object(stale->files_id, older);
     ck_assert(!newest(KEY).lost);
+    struct files_owner owner;
+    ck_assert(state_find_files(state, KEY, stale->files_id, &owner));
+    ck_assert(saved_files_find(owner.files, newest(KEY).number - 1).lost);
     ck_assert_int_eq(verdict_on("n1", stale), VERDICT(STALE));
 
     lose_object(stale->files_id, object);

@@ -182,6 +182,42 @@ def test_a_recovery_finds_the_chains_in_the_backup_and_the_bucket(cluster, uses_
             expect_notes(cluster, KEYS, 10, 70, 40)
 
 
+# Writes each message into the file `mapped`, in a way that causes no event.
+QUIET_WRITER = """
+import concurrent.futures, ctypes, json, mmap, os, sys
+CLONE_FILES, libc = 0x400, ctypes.CDLL(None)
+os.chdir(os.environ["BROOD_DATA_DIR"])
+
+def prepare():
+    global descriptor, kept
+    assert sys.argv[1] != "own descriptors" or libc.unshare(CLONE_FILES) == 0
+    descriptor = os.open("mapped", os.O_RDWR | os.O_CREAT)
+    os.ftruncate(descriptor, 1)
+    kept = mmap.mmap(descriptor, 1) if sys.argv[1] == "guarded mapping" else None
+
+def write(text):
+    address = ctypes.byref(ctypes.c_char.from_buffer(kept)) if kept else None
+    assert not kept or libc.mprotect(address, 1, mmap.PROT_READ | mmap.PROT_WRITE) == 0
+    (kept or mmap.mmap(descriptor, 1))[0] = ord(text)
+    assert not kept or libc.mprotect(address, 1, mmap.PROT_READ) == 0
+
+thread = concurrent.futures.ThreadPoolExecutor(1, initializer=prepare)
+for line in filter(str.strip, open(3)):
+    message = json.loads(line)
+    if message["type"] == "message":
+        thread.submit(write, message["body"]).result()
+        os.write(3, json.dumps({"type": "reply", "id": message["id"], "body": 0}).encode() + b"\\n")
+"""
+
+
+@pytest.mark.parametrize("way", ["guarded mapping", "own descriptors"])
+def test_a_write_without_an_event_is_saved_before_its_response(cluster, way):
+    deploy(cluster, saves=DURABLE, command=["/usr/bin/python3", "-Sc", QUIET_WRITER, way])
+    for text in "abcdefgh":
+        call(cluster, KEYS[0], text)
+        assert download(cluster, KEYS[0]) == {"mapped": text.encode()}
+
+
 def test_holes_and_excluded_paths_do_not_count(cluster):
     name, saves = KEYS[0], DURABLE | {"max_size_bytes": 1 << 20, "exclude": ["cache", "**/*.tmp"]}
     deploy(cluster, saves=saves)
