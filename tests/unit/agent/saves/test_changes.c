@@ -171,7 +171,7 @@ START_TEST(lost_events_cause_a_walk)
 {
     if (!save_many_files()) return;
     shell("limit=$(cat /proc/sys/fs/inotify/max_queued_events) && kill -STOP %d && "
-          "{ for i in $(seq $((limit / 500 + 1))); do touch -ca data/d/*; done; "
+          "{ for i in $(seq $((limit / 500 + 1))); do chmod u+r data/d/*; done; "
           "echo new >data/e/file; kill -CONT %d; }",
           getpid(), getpid());
     ck_assert(rig_save());
