@@ -137,17 +137,6 @@ def one_upload_locks_a_visitor_out(setting, load):
     return load.action == "upload" and setting.max_size and setting.durable_responses
 
 
-@known_fault(
-    {REFUSAL},
-    r"site/user\d+ gets 502",
-    Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),
-    Load("map"),
-)
-def sparse_file_is_never_saved(setting, load):
-    """Holes count towards saves.max_size."""
-    return load.action == "map" and setting.max_size and setting.durable_responses
-
-
 @known_fault({ISOLATION}, "(neighbour|resident).* gets (422|50)", Setting(SITE), Load("fill_disk"))
 def tenant_fills_the_disk_between_measurements(setting, load):
     """Without quotas, one key can take the space of all others."""

@@ -37,6 +37,10 @@ EXAMPLES = {
     "crowd_of_slow_sites": (Setting(SITE, max_running=3, start_s=0.5), Load("visit", keys=12)),
     "messages_to_sleepers": (Setting(ROOM, max_running=3), Load("slow", "message", keys=2)),
     "greedy_site": (Setting(SITE, memory=64 * MIB, pids=24), Load("allocate"), Load("fork")),
+    "sparse_file": (
+        Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),
+        Load("map"),
+    ),
     "commands_for_sites": (Setting(SITE), *Command.all(SITE)),
     "commands_for_rooms": (Setting(ROOM), *Command.all(ROOM)),
 }

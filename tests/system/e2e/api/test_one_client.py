@@ -57,8 +57,7 @@ class Client:
             [({}, "committed")] * 4
             + [({"copy_epoch": 1}, "fenced"), ({"after": 9999}, "out_of_sequence")]
         )
-        response = self.saver.save(b"files", server=1, **changes)
-        assert response.status == 200 and response.json["result"] == result, response
+        assert self.saver.result(b"files", server=1, **changes) == result
         self.saver.query["after"] += result == "committed"
 
 

@@ -159,6 +159,8 @@ def example(route, operation, names):
         .get("example")
     )
     own = {
+        "POST /v1/agents/n1/saves": b'{"saves": [{"name": "web", "files_id": 1, "copy_epoch": 1, '
+        b'"after": 0}]}\n',
         "PUT /v1/children/web": dict(SPEC, application="shop"),
         "POST /v1/children/web/runs": dict(SPEC, application="shop", restart="temporary"),
         "PUT /v1/services/api": dict(SPEC, application="shop", count=1),
