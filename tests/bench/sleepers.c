@@ -29,6 +29,8 @@ static const struct kind kinds[] = {
     {"sleeper_with_full_history", true, 12}, /* more than are kept by default */
 };
 
+static const struct kind ring_filler = {"", true, 48};
+
 static struct state *state;
 static uint64_t now_ms = UINT64_C(1800000000000);
 
@@ -93,7 +95,7 @@ START_TEST(measure)
         if (number == BATCHES * BATCH) before = heap_bytes();
         /* The first keys also fill the ring of changed objects, whose size is constant. */
         bool fills_ring = kinds[_i].saves > 0 && number < BATCHES * BATCH;
-        add_child(number, &kinds[fills_ring ? G_N_ELEMENTS(kinds) - 1 : (size_t)_i]);
+        add_child(number, fills_ring ? &ring_filler : &kinds[_i]);
     }
     printf("heap_per_%s %.0f bytes\n", kinds[_i].name, (heap_bytes() - before) / (BATCHES * BATCH));
     state_free(state);
