@@ -45,7 +45,7 @@ struct object_merges {
     GQueue by_age;
     uint64_t term;       /* in which this server has last led, or 0 */
     uint64_t index;      /* of the state whose changes have been followed */
-    uint64_t room_bytes; /* on the disk, beyond what backups may take */
+    uint64_t room_bytes; /* for objects on this disk */
     bool is_walking;     /* over all lists, because changes were missed */
     char *cursor;
 };
@@ -296,7 +296,7 @@ static void run(void *data)
     shared_state_done(merges->store->plane->state);
     bool leads = status.leads && server_status_is_current(&status) && is_reviewed;
     g_autoptr(GHashTable) due = g_hash_table_new(NULL, NULL);
-    uint64_t reserve_bytes = disk_reserve_for_backups(status.disk.reserve_bytes);
+    uint64_t reserve_bytes = disk_reserve_for_files(status.disk.reserve_bytes);
     merges->room_bytes = status.disk.free_bytes - MIN(status.disk.free_bytes, reserve_bytes);
     take_finished(merges, due);
     if (leads && merges->term != status.term) {
