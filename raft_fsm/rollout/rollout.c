@@ -526,6 +526,12 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
     record_outcome(state, rollout, end);
     worker_steps_stop_waiting(state, rollout);
     EACH_IN (struct step, step, rollout->steps, rollout->step_count) {
+        /* The child may be restarting still, and its surge replica be all that serves. That then
+         * stays for as long as it would after a restart of this child alone. */
+        if (step->surge == SURGE_SERVING && step->action == STEP_ACTION(RESTART)) {
+            step->surge = SURGE_NONE;
+            surge_touch(state, step->name);
+        }
         remove_surge_replica(state, step);
         /* The node reports the fetch again, and prefetch_apply_status decides who may stop the
          * child. */

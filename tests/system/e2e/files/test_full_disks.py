@@ -61,7 +61,7 @@ def test_backups_give_way_first_then_versions_then_saves_and_the_log_last(cluste
         )
 
     wait_until("only the newest version is left", squeeze, 90 * cluster.slow)
-    disk.fill(leave=30 * MIB)
+    disk.fill(leave=20 * MIB)  # the blocks of the last object may be freed after its name has gone
     assert len(backups()) == 1 and "versions" in gave_way(cluster)
     assert saver.save(b"refused").status == 503
     cluster.put({"name": "other", "command": ["/bin/true"]}, wait=None)
