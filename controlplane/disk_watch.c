@@ -27,7 +27,6 @@ struct disk_watch {
     /* These belong to the thread of the pool while it is measuring. */
     struct disk_state state;
     Brood__Machine__Condition machine; /* from the last measurement of its resources */
-    bool is_full_for_files;
     unsigned polls;
     bool is_slow;
 };
@@ -71,7 +70,7 @@ static Brood__Machine__Condition find_condition(const struct disk_watch *watch)
 {
     if (has_unwritable_directory(watch->data_dir)) return MACHINE(READ_ONLY);
     if (watch->machine != MACHINE(NONE)) return watch->machine;
-    bool refuses_only_files = watch->is_full_for_files && watch->state.level == DISK_ENOUGH;
+    bool refuses_only_files = watch->state.is_full_for_files && watch->state.level == DISK_ENOUGH;
     return refuses_only_files ? MACHINE(LOW_SPACE) : MACHINE(NONE);
 }
 
@@ -86,8 +85,8 @@ static void measure_space(struct disk_watch *watch)
         disk_reserve_bytes(watch->reserve, (uint64_t)disk.f_blocks * disk.f_frsize,
                            raft_directory_snapshot_bytes(watch->data_dir));
     state->level = disk_level_next(before, state->reserve_bytes, state->free_bytes);
-    watch->is_full_for_files =
-        disk_is_full_for_files(watch->is_full_for_files, state->reserve_bytes, state->free_bytes);
+    state->is_full_for_files =
+        disk_is_full_for_files(state->is_full_for_files, state->reserve_bytes, state->free_bytes);
     log_level(state, before);
 }
 

@@ -11,13 +11,14 @@
 struct disk_state {
     enum disk_level level;
     uint64_t free_bytes, reserve_bytes;
-    uint64_t refused_bytes; /* of a recent save that still would not fit; see server_status.h */
-    Brood__Machine__Condition condition; /* LOW_SPACE: only saved files are refused */
+    bool is_full_for_files;
+    struct refused_object refused; /* only while it still would not fit; see server_status.h */
+    Brood__Machine__Condition condition; /* LOW_SPACE: only objects are refused */
     int probe_ms; /* how long a flush took in this measurement; -1: none was tried */
     char replaced_file[REPLACED_PATH_SIZE]; /* that this server still runs, or "" */
 };
 
-/* Whether saves are refused for lack of space, or are about to be. */
+/* Whether saves or pushes are refused for lack of space, or are about to be. */
 static inline bool disk_state_is_full(const struct disk_state *disk)
 {
     return disk->level != DISK_ENOUGH || disk->condition == MACHINE(LOW_SPACE);

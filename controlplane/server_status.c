@@ -10,7 +10,7 @@ struct status_board {
     pthread_mutex_t mutex;
     struct server_status status;
     uint64_t contact_at_ms, held_until_ms; /* of clock_boot_ms; 0: never */
-    struct refused_save refused_save;
+    struct refused_object refused;
     struct server_peer peers[16];
     size_t peer_count;
 };
@@ -57,7 +57,9 @@ void server_status_describe_disk(const struct disk_state *disk, char *text, size
 
 bool server_status_lacks_space(const struct server_status *status)
 {
-    return disk_state_is_full(&status->disk) && !status->backups.is_giving_way;
+    const struct disk_state *disk = &status->disk;
+    bool refuses_save = disk->refused.bytes > 0 && disk->refused.purpose == FOR_SAVE;
+    return (disk->is_full_for_files || refuses_save) && !status->backups.is_giving_way;
 }
 
 /* ---- posting */
@@ -161,19 +163,21 @@ void server_status_set_disk(struct status_board *board, const struct disk_state 
 {
     pthread_mutex_lock(&board->mutex);
     board->status.disk = *disk;
-    if (disk_would_refuse_again(board->refused_save, disk->reserve_bytes, disk->free_bytes,
+    if (disk_would_refuse_again(board->refused, disk->reserve_bytes, disk->free_bytes,
                                 clock_boot_ms())) {
-        board->status.disk.refused_bytes = board->refused_save.bytes;
+        board->status.disk.refused = board->refused;
         if (disk->condition == MACHINE(NONE) && disk->level == DISK_ENOUGH)
             board->status.disk.condition = MACHINE(LOW_SPACE);
     }
     pthread_mutex_unlock(&board->mutex);
 }
 
-void server_status_set_refused_save(struct status_board *board, uint64_t bytes)
+void server_status_set_refused(struct status_board *board, enum object_purpose purpose,
+                               uint64_t bytes)
 {
+    if (purpose == FOR_MERGE) return;
     pthread_mutex_lock(&board->mutex);
-    board->refused_save = (struct refused_save){bytes, clock_boot_ms()};
+    board->refused = (struct refused_object){purpose, bytes, clock_boot_ms()};
     pthread_mutex_unlock(&board->mutex);
 }
 

@@ -93,9 +93,11 @@ void server_status_publish(struct status_board *board, const struct raft_node *n
 /* Marks this server as failed; it then accepts no requests. */
 void server_status_fail(struct status_board *board, const char *why);
 void server_status_set_disk(struct status_board *board, const struct disk_state *disk);
-/* A save of at least `bytes` did not fit. The disk has the condition LOW_SPACE from its next
- * measurement on, for as long as disk_would_refuse_again says so. */
-void server_status_set_refused_save(struct status_board *board, uint64_t bytes);
+/* An object of about `bytes` did not fit. Unless it was a merge, which can wait, the disk has the
+ * condition LOW_SPACE from its next measurement on, for as long as disk_would_refuse_again says so.
+ */
+void server_status_set_refused(struct status_board *board, enum object_purpose purpose,
+                               uint64_t bytes);
 void server_status_set_bucket_failing(struct status_board *board, bool is_failing);
 void server_status_set_backups(struct status_board *board, const struct backup_status *backups);
 /* `now_ms`: of clock_boot_ms. */

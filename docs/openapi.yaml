@@ -3081,9 +3081,10 @@ paths:
       operationId: putObject
       tags: ["blobs"]
       summary: "Store an encrypted object on this server"
-      description: "Sent by the leader during a save or a push."
+      description: "Sent by the leader during a save, a push or a merge."
       parameters:
         - {"name": "object", "in": "path", "required": true, "schema": {"type": "string"}, "example": "notes.0000000011.0000000001200000"}
+        - {"name": "merge", "in": "query", "description": "The object replaces others. It may use more of a nearly full disk, but nothing gives way to it", "allowEmptyValue": true, "schema": {"type": "boolean"}}
       requestBody:
         required: true
         content:
@@ -5691,7 +5692,7 @@ components:
         access_key_id: {"type": "string", "maxLength": 1024, "nullable": true}
         secret_access_key: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Responses never contain it."}
         migrating: {"type": "boolean", "nullable": true, "readOnly": true, "description": "Versions are still being moved here from the previous store."}
-        abandon_data: {"type": "boolean", "nullable": true, "description": "Only in a request. Gives up the bucket that is being left, and the versions that exist only there."}
+        abandon_data: {"type": "boolean", "nullable": true, "description": "Only in a request. Gives up the bucket that is being left, and the versions and blobs that exist only there."}
     FilesVersion:
       type: "object"
       nullable: true
@@ -7226,7 +7227,7 @@ components:
         access_key_id: {"type": "string", "maxLength": 1024, "nullable": true}
         secret_access_key: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Responses never contain it."}
         migrating: {"type": "boolean", "nullable": true, "readOnly": true, "description": "Versions are still being moved here from the previous store."}
-        abandon_data: {"type": "boolean", "nullable": true, "description": "Only in a request. Gives up the bucket that is being left, and the versions that exist only there."}
+        abandon_data: {"type": "boolean", "nullable": true, "description": "Only in a request. Gives up the bucket that is being left, and the versions and blobs that exist only there."}
     StoredFilesVersion:
       type: "object"
       description: "One saved state of a child's BROOD_DATA_DIR."

@@ -233,7 +233,7 @@ static const struct route rows[] = {
     ROUTE_AT(HERE, GET, "/v1/objects/{object}", BACKUP, ALL, objects_get, .servers_too = true,
              .parameters = {"local"}),
     ROUTE_AT(HERE, PUT, "/v1/objects/{object}", SERVER, NONE, response_no_content,
-             .receive = objects_receive),
+             .receive = objects_receive, .parameters = {"merge"}),
 
     ROUTE(POST, "/v1/rebalance", OPERATE, ALL, nodes_rebalance, WAITS(REBALANCED)),
 

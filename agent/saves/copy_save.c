@@ -21,8 +21,8 @@ static void store_record(struct copy_job *job, bool is_durable)
                   error->message);
 }
 
-/* An index of an earlier version will do, because a difference can have any parent that the servers
- * still have. */
+/* An index of an earlier version will do, because a difference can have any parent in the chain of
+ * the newest. */
 static void load_memory(struct copy_job *job)
 {
     struct copy_memory *memory = &job->memory;
@@ -121,9 +121,9 @@ void copy_job_check(void *data)
     uint64_t began_us = thread_cpu_us();
     job->outcome = OUTCOME_FAILED;
     check(job);
-    /* One that has found a change has stopped early. */
-    uint64_t least_us = job->outcome == OUTCOME_DONE ? 1 : MAX(job->memory.check_us, 1);
-    job->memory.check_us = MAX(thread_cpu_us() - began_us, least_us);
+    /* One that has found a change has stopped early, and says little about the next. */
+    uint64_t least_us = job->outcome == OUTCOME_DONE ? 0 : job->memory.check_us / 2;
+    job->memory.check_us = MAX(thread_cpu_us() - began_us, least_us) + 1;
 }
 
 static bool take_slot(void *data, uint64_t changed_bytes, uint64_t read_bytes)
@@ -152,6 +152,14 @@ void copy_job_capture(void *data)
     else file_index_drop_clones(job->memory.index);
 }
 
+/* The index of a child that has stopped is read anew for each attempt, so its file must agree. */
+static void require_base(const struct copy_job *job)
+{
+    g_autofree char *path = copy_job_index_path(job);
+    file_index_require_base(job->memory.index);
+    if (!file_index_store(job->memory.index, path, false, NULL)) unlink(path);
+}
+
 static void follow_response(struct copy_job *job, const Brood__SaveResponse *response)
 {
     const Brood__FilesVersion *version = response->version;
@@ -163,7 +171,7 @@ static void follow_response(struct copy_job *job, const Brood__SaveResponse *res
         break;
     case BROOD__SAVE_RESPONSE__RESULT__FENCED: job->outcome = OUTCOME_FENCED; break;
     case BROOD__SAVE_RESPONSE__RESULT__NEEDS_BASE:
-        file_index_require_base(job->memory.index);
+        require_base(job);
         copy_record_doubt(job->record, version);
         error_set(&job->error, ERROR_AGAIN, "the store needs all of its files again");
         break;

@@ -88,8 +88,11 @@ static void follow_verdict(struct saves *saves, const struct swept *swept,
     }
     if (copy->phase == COPY_IDLE && response->saves != NULL)
         copy_record_follow_spec(copy->record, response->saves);
-    /* Even a stale copy may be all that is left of a lost version, so it must not be evicted. */
-    if (response->version != NULL && response->version->lost) copy_uncache(copy);
+    /* A copy must not be evicted while another node restores the files, or if it may be all that is
+     * left of a lost version. */
+    bool is_lost = response->version != NULL && response->version->lost;
+    if (is_lost || response->verdict == BROOD__FILES_COPY__VERDICT__KEEP) copy_uncache(copy);
+    else copy_cache(copy);
     enum copy_action action = copy_follow_verdict(copy->record, response);
     if (action == COPY_KEEP && copy->record->copy->set_aside) reveal_aside(saves, copy);
     if (action == COPY_KEEP || (action == COPY_SAVE && !copy->is_fenced)) return;

@@ -49,6 +49,14 @@ bool copy_is_in_use(const struct copy *copy)
            copy_is_trusted(copy->record, copy->saves->node->boot_id);
 }
 
+void copy_cache(struct copy *copy)
+{
+    bool is_saved = copy->record != NULL && copy->record->state == COPY_STATE(SAVED);
+    if (!is_saved || copy->cache_link.data != NULL) return;
+    copy->cache_link.data = copy;
+    g_queue_push_tail_link(&copy->saves->cached, &copy->cache_link);
+}
+
 void copy_uncache(struct copy *copy)
 {
     if (copy->cache_link.data == NULL) return;
@@ -64,9 +72,7 @@ void copy_set_record(struct copy *copy, Brood__CopyRecord *record)
     copy->record = record;
     if (copy_is_in_use(copy)) saves->in_use++;
     copy_uncache(copy);
-    if (record == NULL || record->state != COPY_STATE(SAVED)) return;
-    copy->cache_link.data = copy;
-    g_queue_push_tail_link(&saves->cached, &copy->cache_link);
+    copy_cache(copy);
 }
 
 bool copy_is_over(const struct copy *copy)

@@ -26,7 +26,7 @@ struct held_files {
     GArray *mapped;  /* shared and writable; a write need not change anything else */
     GArray *guarded; /* mapped shared, and not writable at the moment */
     bool uses_aio;   /* a write may arrive after it has changed the times */
-    bool is_unknown; /* a process hides its files, so any may be mapped */
+    bool is_unknown; /* they are hidden or too many, so any file may be mapped */
 };
 
 /* Everything is borrowed for the duration of a call. */

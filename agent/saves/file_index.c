@@ -87,6 +87,7 @@ uint64_t file_index_count(const struct file_index *index)
 void file_index_require_base(struct file_index *index)
 {
     index->needs_base = true;
+    g_clear_pointer(&index->unstored, g_byte_array_unref);
 }
 
 void file_index_drop_clones(struct file_index *index)

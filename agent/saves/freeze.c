@@ -13,7 +13,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define ATTEMPTS_MAX 5 /* of a freeze that is interrupted before it is complete */
+#define ATTEMPTS_MAX 5  /* of a freeze that is interrupted before it is complete */
+#define HELD_MAX 200000 /* mappings and descriptors in one listing */
 
 enum freeze_step { STEP_WAITING, STEP_FREEZING, STEP_FROZEN, STEP_THAWING };
 
@@ -214,7 +215,16 @@ static GArray *find_pids(const struct process_owner *owner)
 struct held_search {
     struct held_files *held;
     pid_t read_thread; /* of the current process, whose files have been read; or 0 */
+    unsigned count;    /* of the mappings and descriptors so far */
 };
+
+/* Processes can share a large table of descriptors at no cost to themselves. Returns whether the
+ * search continues. */
+static bool count_held(struct held_search *search)
+{
+    if (++search->count > HELD_MAX) search->held->is_unknown = true;
+    return !search->held->is_unknown;
+}
 
 static void note_failure(struct held_search *search)
 {
@@ -229,7 +239,7 @@ static void read_mappings(pid_t thread, struct held_search *search)
         return;
     }
     char line[128], mode[8], digits[24];
-    while (lines_next(&lines, line, sizeof line)) {
+    while (count_held(search) && lines_next(&lines, line, sizeof line)) {
         enum { MODE_FIELD = 1, INODE_FIELD = 4 };
         search->read_thread = thread;
         if (!line_field(line, MODE_FIELD, mode, sizeof mode) || strchr(mode, 's') == NULL) continue;
@@ -249,10 +259,10 @@ static bool read_descriptor(int directory, const char *name, void *data)
     struct held_search *search = data;
     struct statx status;
     if (statx(directory, name, AT_STATX_DONT_SYNC, STATX_TYPE | STATX_INO, &status) != 0)
-        return true;
+        return count_held(search);
     uint64_t inode = status.stx_ino;
     if (S_ISREG(status.stx_mode)) g_array_append_val(search->held->open, inode);
-    return true;
+    return count_held(search);
 }
 
 /* All threads have the same mappings, but one that has exited shows none. A thread may have
@@ -260,6 +270,7 @@ static bool read_descriptor(int directory, const char *name, void *data)
 static void read_held(pid_t thread, void *data)
 {
     struct held_search *search = data;
+    if (search->held->is_unknown) return;
     if (search->read_thread == 0) read_mappings(thread, search);
     else if (syscall(SYS_kcmp, search->read_thread, thread, KCMP_FILES, 0, 0) == 0) return;
     if (search->read_thread == 0) return;

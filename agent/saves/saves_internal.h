@@ -130,7 +130,9 @@ void copy_remove(struct copy *copy);
 void copy_free(void *copy);
 /* Takes ownership of `record`, which may be NULL. */
 void copy_set_record(struct copy *copy, Brood__CopyRecord *record);
-/* Takes it out of saves->cached, until its record is set again. */
+/* Puts it into saves->cached if it is saved. copy_set_record does that too. */
+void copy_cache(struct copy *copy);
+/* Takes it out again. */
 void copy_uncache(struct copy *copy);
 void copy_set_due(struct copy *copy, uint64_t due_ms);
 /* Makes an idle copy due now. One that is not idle is reviewed when its operation ends. */

@@ -126,7 +126,7 @@ static const struct cli_option set_options[] = {
     {"files-secret-file", 0, OPTION_PATH(&store.secret_file, "FILE"),
      "File with that key's secret, or - for standard input (default: $AWS_SECRET_ACCESS_KEY)"},
     {"abandon-data", 0, OPTION_FLAG(&store.abandons_data),
-     "Give up the previous bucket, and the versions that exist only there"},
+     "Give up the previous bucket, and the saved and pushed files that exist only there"},
     {0},
 };
 

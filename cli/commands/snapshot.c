@@ -264,12 +264,11 @@ static bool run_renewals(void *data, GError **error G_GNUC_UNUSED)
     return true;
 }
 
-static void begin_renewals(struct pin *pin, uint64_t index)
+static void begin_renewals(struct pin *pin)
 {
-    pin->index = index;
     uv_timer_init(api_loop(pin->api), &pin->timer);
     pin->timer.data = pin;
-    uv_timer_start(&pin->timer, renew_pin, 0, PIN_RENEWAL_MS);
+    uv_timer_start(&pin->timer, renew_pin, PIN_RENEWAL_MS, PIN_RENEWAL_MS);
 }
 
 /* Waits for the last one, which would otherwise create the pin again after its end. */
@@ -318,9 +317,8 @@ static bool check_and_keep(struct writing *writing, struct pin *pin, const char 
     g_autoptr(backup_objects_scope) blobs = backup_objects_open(path, &contents);
     struct backup_source source = {
         .read = download_object, .may_continue = run_renewals, .data = pin};
-    begin_renewals(pin, description->index);
+    pin->index = description->index;
     bool is_complete = backup_objects_write(blobs, &source, &writing->error);
-    end_renewals(pin);
     if (!is_complete && !accept_missing_blob(&writing->error)) return false;
     if (!new_file_keep(g_steal_pointer(&writing->file), &writing->error)) return false;
     backup_objects_trim(blobs);
@@ -347,10 +345,12 @@ static int run_snapshot_save(const struct invocation *call)
     g_autofree char *target = g_strdup_printf("/v1/cluster/snapshot?holder=%u%s", pin.holder,
                                               options.plain_secrets ? "&plain_secrets" : "");
     struct api_request request = {.method = "GET", .path = target};
+    begin_renewals(&pin);
     api_stream(call->api, &request, on_bytes, &writing, &response);
     if (response.exit_code != EXIT_DONE) exit_code = api_fail(&response);
     else if (writing.error != NULL || !check_and_keep(&writing, &pin, path))
         exit_code = command_fail(EXIT_FAILED, "cannot save '%s': %s", path, writing.error->message);
+    end_renewals(&pin);
     if (is_pinned) set_pin(&pin, 0);
     new_file_drop(writing.file);
     g_clear_error(&writing.error);

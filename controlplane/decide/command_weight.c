@@ -31,6 +31,7 @@ size_t command_own_weight(const Brood__Command *command)
     case KIND(EXPIRE_NAMES): return MAX(1, command->expire_names->n_items);
     case KIND(REVIEW_FILES):
         return MAX(1, command->review_files->n_copies + command->review_files->n_missing);
+    case KIND(COMMIT_SAVES): return MAX(1, command->commit_saves->n_saves);
     case KIND(DROP_VERSIONS): return MAX(1, command->drop_versions->n_files);
     case KIND(ADVANCE_KEYS): return KEY_TIMERS_BATCH;
     default: return 1;

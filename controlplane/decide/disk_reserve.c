@@ -21,26 +21,31 @@ enum disk_level disk_level_next(enum disk_level level, uint64_t reserve_bytes, u
     return DISK_ENOUGH;
 }
 
-uint64_t disk_reserve_for_files(uint64_t reserve_bytes)
+uint64_t disk_reserve_for_object(uint64_t reserve_bytes, enum object_purpose purpose)
 {
-    return 2 * reserve_bytes;
+    static const unsigned quarters[] = {[FOR_PUSH] = 9, [FOR_SAVE] = 8, [FOR_MERGE] = 6};
+    return reserve_bytes / 4 * quarters[purpose];
 }
 
 uint64_t disk_reserve_for_backups(uint64_t reserve_bytes)
 {
-    return disk_reserve_for_files(reserve_bytes) + reserve_bytes / 2;
+    return reserve_bytes / 4 * 10;
 }
 
-/* The margin is needed because saves stop just before they reach their limit. */
+/* The margin is needed because writes stop just before they reach their limit. */
+static uint64_t full_below_bytes(uint64_t reserve_bytes, enum object_purpose purpose)
+{
+    return disk_reserve_for_object(reserve_bytes, purpose) + reserve_bytes / 8;
+}
+
 bool disk_is_full_for_files(bool was, uint64_t reserve_bytes, uint64_t free_bytes)
 {
-    return is_below(was, disk_reserve_for_files(reserve_bytes) + reserve_bytes / 8, free_bytes);
+    return is_below(was, full_below_bytes(reserve_bytes, FOR_SAVE), free_bytes);
 }
 
-bool disk_would_refuse_again(struct refused_save save, uint64_t reserve_bytes, uint64_t free_bytes,
-                             uint64_t now_ms)
+bool disk_would_refuse_again(struct refused_object object, uint64_t reserve_bytes,
+                             uint64_t free_bytes, uint64_t now_ms)
 {
-    if (save.bytes == 0 || now_ms >= save.at_ms + REFUSED_SAVE_MS) return false;
-    return free_bytes < save.bytes ||
-           disk_is_full_for_files(false, reserve_bytes, free_bytes - save.bytes);
+    if (object.bytes == 0 || now_ms >= object.at_ms + REFUSED_OBJECT_MS) return false;
+    return free_bytes < object.bytes + full_below_bytes(reserve_bytes, object.purpose);
 }

@@ -29,23 +29,30 @@ enum disk_level {
 uint64_t disk_reserve_bytes(int64_t configured, uint64_t total_bytes, uint64_t snapshot_bytes);
 /* With hysteresis: leaving a level takes a sixteenth more than its threshold. */
 enum disk_level disk_level_next(enum disk_level level, uint64_t reserve_bytes, uint64_t free_bytes);
-/* Saved files must leave this much free. If they could fill the disk down to the reserve, the next
- * entry of the log would make the leader refuse writes. */
-uint64_t disk_reserve_for_files(uint64_t reserve_bytes);
+/* What a new object is for. Only a save makes old versions give way. */
+enum object_purpose {
+    FOR_SAVE,
+    FOR_PUSH,
+    FOR_MERGE, /* it frees space in the end, so it may take some of what saves must leave */
+};
+/* Such an object must leave this much free. If objects could fill the disk down to the reserve, the
+ * next entry of the log would make the leader refuse writes. */
+uint64_t disk_reserve_for_object(uint64_t reserve_bytes, enum object_purpose purpose);
 /* Backups on the same disk must leave this much free, so that they give way before saves do. */
 uint64_t disk_reserve_for_backups(uint64_t reserve_bytes);
 /* Whether there is hardly any room for saved files, with hysteresis if that `was` so before. */
 bool disk_is_full_for_files(bool was, uint64_t reserve_bytes, uint64_t free_bytes);
 
-/* A save that did not fit, although the disk may have room for smaller ones. */
-struct refused_save {
-    uint64_t bytes; /* its size at least; 0: none has been refused */
+/* A save or a push that did not fit, although the disk may have room for smaller ones. */
+struct refused_object {
+    enum object_purpose purpose;
+    uint64_t bytes; /* its size, as far as that is known; 0: none has been refused */
     uint64_t at_ms;
 };
 /* A key that is too large for every server moves the leadership once around in this time. */
-#define REFUSED_SAVE_MS 3600000
-/* Whether the save was refused within REFUSED_SAVE_MS, and would be refused again. */
-bool disk_would_refuse_again(struct refused_save save, uint64_t reserve_bytes, uint64_t free_bytes,
-                             uint64_t now_ms);
+#define REFUSED_OBJECT_MS 3600000
+/* Whether it was refused within REFUSED_OBJECT_MS, and would be refused again. */
+bool disk_would_refuse_again(struct refused_object object, uint64_t reserve_bytes,
+                             uint64_t free_bytes, uint64_t now_ms);
 
 #endif

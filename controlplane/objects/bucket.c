@@ -1,13 +1,11 @@
 #include "controlplane/objects/bucket.h"
 #include "controlplane/object_secrets.h"
 #include "controlplane/objects/bucket_xml.h"
+#include "controlplane/objects/object_batch.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
-#include "lib/base/files/memory_file.h"
 #include "lib/base/random.h"
-#include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 #define PAGE_KEYS 1000
 #define ATTEMPTS 3 /* S3 expects its clients to repeat a request after a status of 500 or 503 */
@@ -180,9 +178,14 @@ bool bucket_get(const struct bucket *bucket, const struct object_name *name, uin
     return text != NULL;
 }
 
-bool bucket_delete(const struct bucket *bucket, const struct object_name *name, GError **error)
+static void delete_object(const struct object_name *name, void *bucket, GError **error)
 {
-    return delete_key(bucket, object_text_of(name).text, error);
+    delete_key(bucket, object_text_of(name).text, error);
+}
+
+bool bucket_delete(const struct bucket *bucket, const GArray *names, GError **error)
+{
+    return object_batch_run(names, delete_object, (void *)bucket, error);
 }
 
 /* The cursor is the rest of a listing that is already complete, so deletions cannot disturb it.
@@ -209,14 +212,9 @@ bool bucket_list(const struct bucket *bucket, char **cursor, GArray *names, GErr
 /* Writes an object whose content is its key. */
 static bool put_probe(const struct bucket *bucket, const char *key, GError **error)
 {
-    const struct object_file file = {.descriptor = memory_file_open("probe", key, strlen(key)),
-                                     .size = strlen(key)};
-    if (file.descriptor < 0)
-        return error_set(error, ERROR_FAILED, "cannot create a file in memory: %s",
-                         g_strerror(errno));
-    bool is_stored = put_key(bucket, key, &file, error);
-    close(file.descriptor);
-    return is_stored;
+    g_autoptr(object_file_scope) file = object_file_new_in_memory(error);
+    return file != NULL && object_file_append(file, key, strlen(key), error) &&
+           put_key(bucket, key, file, error);
 }
 
 /* The anchor is never deleted. Some servers remove an empty prefix in the background, and can lose

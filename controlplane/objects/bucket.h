@@ -24,8 +24,8 @@ bool bucket_put(const struct bucket *bucket, const struct object_name *name,
  * ERROR_NOT_FOUND only if the bucket exists and lacks the object. */
 bool bucket_get(const struct bucket *bucket, const struct object_name *name, uint64_t first_bytes,
                 struct object_file *into, GError **error);
-/* Also succeeds if the object does not exist. */
-bool bucket_delete(const struct bucket *bucket, const struct object_name *name, GError **error);
+/* `names` has struct object_name. Also succeeds for objects that do not exist. */
+bool bucket_delete(const struct bucket *bucket, const GArray *names, GError **error);
 /* As object_disk_list, but the first call fetches all pages, so the caller may delete objects
  * between calls. Keys that are not names of objects are left out. */
 bool bucket_list(const struct bucket *bucket, char **cursor, GArray *names, GError **error);

@@ -1,5 +1,6 @@
 #include "controlplane/objects/object_batch.h"
 #include "lib/base/compare.h"
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #define THREADS 8
@@ -7,6 +8,7 @@
 struct batch {
     object_task *task;
     void *data;
+    GError *_Atomic error; /* the first */
 };
 
 GArray *object_batch_new(void)
@@ -39,16 +41,22 @@ bool object_listing_has(const GArray *listing, const struct object_name *name)
 
 static void run_task(void *name, void *data)
 {
-    const struct batch *batch = data;
-    batch->task(name, batch->data);
+    struct batch *batch = data;
+    GError *error = NULL, *none = NULL;
+    if (batch->error == NULL) batch->task(name, batch->data, &error);
+    if (error != NULL && !atomic_compare_exchange_strong(&batch->error, &none, error))
+        g_error_free(error);
 }
 
-void object_batch_run(const GArray *names, object_task *task, void *data)
+bool object_batch_run(const GArray *names, object_task *task, void *data, GError **error)
 {
-    if (names->len == 0) return;
-    struct batch batch = {task, data};
+    if (names->len == 0) return true;
+    struct batch batch = {task, data, NULL};
     GThreadPool *pool = g_thread_pool_new(run_task, &batch, THREADS, FALSE, NULL);
     for (guint i = 0; i < names->len; i++)
         g_thread_pool_push(pool, &g_array_index(names, struct object_name, i), NULL);
     g_thread_pool_free(pool, FALSE, TRUE);
+    if (batch.error == NULL) return true;
+    g_propagate_error(error, batch.error);
+    return false;
 }

@@ -5,6 +5,7 @@
 
 #include "controlplane/objects/object_name.h"
 #include <glib.h>
+#include <stdbool.h>
 
 #define OBJECT_BATCH_NAMES 64 /* a size that keeps the caller responsive */
 
@@ -20,8 +21,9 @@ void object_listing_add(GArray *listing, const struct object_name *name);
 /* Whether it has the object, or its bundle. */
 bool object_listing_has(const GArray *listing, const struct object_name *name);
 
-typedef void object_task(const struct object_name *name, void *data);
-/* Calls `task` for each name in other threads, and returns when all calls have. */
-void object_batch_run(const GArray *names, object_task *task, void *data);
+typedef void object_task(const struct object_name *name, void *data, GError **error);
+/* Calls `task` for each name in other threads, and returns when all calls have. After an error, the
+ * rest is skipped, because each further request might wait for its timeout. */
+bool object_batch_run(const GArray *names, object_task *task, void *data, GError **error);
 
 #endif

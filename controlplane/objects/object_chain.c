@@ -10,7 +10,6 @@ struct opening {
     struct object_store *store;
     const GArray *names;
     struct object_chain *chain;
-    GError *_Atomic error; /* the first */
 };
 
 /* Returns false if the state has no such links. */
@@ -28,16 +27,11 @@ static bool list_links(const struct state *state, struct object_name top, uint64
     return false;
 }
 
-static void open_link(const struct object_name *name, void *data)
+static void open_link(const struct object_name *name, void *data, GError **error)
 {
-    struct opening *opening = data;
-    GError *error = NULL, *none = NULL;
-    if (opening->error != NULL) return; /* each further request might wait for its timeout */
-    struct object *object = object_store_read(opening->store, name, &error);
-    opening->chain->objects[name - (const struct object_name *)(void *)opening->names->data] =
-        object;
-    if (object == NULL && !atomic_compare_exchange_strong(&opening->error, &none, error))
-        g_error_free(error);
+    const struct opening *opening = data;
+    ptrdiff_t position = name - (const struct object_name *)(void *)opening->names->data;
+    opening->chain->objects[position] = object_store_read(opening->store, name, error);
 }
 
 struct object_chain *object_chain_open(struct object_store *store, const char *child,
@@ -53,11 +47,10 @@ struct object_chain *object_chain_open(struct object_store *store, const char *c
             error_set(error, ERROR_STALE, "it is no longer kept");
             return NULL;
         }
-        struct opening opening = {store, names, g_new(struct object_chain, 1), NULL};
+        struct opening opening = {store, names, g_new(struct object_chain, 1)};
         *opening.chain = (struct object_chain){names->len, g_new0(struct object *, names->len)};
-        object_batch_run(names, open_link, &opening);
-        g_autoptr(GError) failure = opening.error;
-        if (failure == NULL) return opening.chain;
+        g_autoptr(GError) failure = NULL;
+        if (object_batch_run(names, open_link, &opening, &failure)) return opening.chain;
         object_chain_close(opening.chain);
         if (error_is(failure, ERROR_STALE)) continue;
         g_propagate_error(error, g_steal_pointer(&failure));

@@ -51,9 +51,9 @@ struct object_collection {
     uint64_t since_index;             /* likewise */
     uint64_t orphans_ms;              /* failed uploads cause no pass before then */
     uint64_t sweep_index, bundles_ms; /* when all bundles were last made due */
-    bool has_undecided;     /* a pass has found such objects since since_index was last raised */
-    bool should_advance;    /* since_index, because a pass has begun */
-    atomic_bool has_failed; /* to delete from the bucket, in this step */
+    bool has_undecided;  /* a pass has found such objects since since_index was last raised */
+    bool should_advance; /* since_index, because a pass has begun */
+    bool has_failed;     /* to delete from the bucket, in this step */
 };
 
 enum object_fate object_fate_of(const struct state *state, const struct object_name *name,
@@ -239,15 +239,6 @@ static void reconsider_pinned(struct object_collection *collection)
             g_queue_push_head(&place->doomed, g_queue_pop_tail(&place->pinned));
 }
 
-static void delete_from_bucket(const struct object_name *name, void *data)
-{
-    struct object_collection *collection = data;
-    if (collection->has_failed) return; /* each further request might wait for its timeout */
-    if (bucket_delete(collection->view->bucket, name, NULL)) return;
-    collection->has_failed = true;
-    collection->store->suspects_bucket = true;
-}
-
 /* The fate is decided again, because the disks may have been selected again meanwhile. */
 static GArray *take_due(struct object_collection *collection, enum object_place place)
 {
@@ -277,12 +268,13 @@ static void delete_due(struct object_collection *collection, enum object_place p
         g_autoptr(GArray) names = take_due(collection, place);
         if (names->len == 0) return;
         if (place == PLACE_BUCKET) {
-            object_batch_run(names, delete_from_bucket, collection);
+            collection->has_failed = !bucket_delete(collection->view->bucket, names, NULL);
             continue;
         }
         EACH_ELEMENT (const struct object_name, name, names)
             object_disk_delete(store->disk, name);
     }
+    if (collection->has_failed) store->suspects_bucket = true;
 }
 
 /* ------------------------------------------------------------------ bundles */
@@ -299,13 +291,29 @@ static struct object_file *open_bundle(const struct object_collection *collectio
                             error);
 }
 
-/* A good copy is stored, wherever it is found. */
+/* Without its index, only the state tells which objects of a bundle are needed. */
+static void list_referenced(const struct object_collection *collection, uint64_t id, GArray *names)
+{
+    struct shared_state *shared = collection->store->plane->state;
+    g_autofree char *cursor = NULL;
+    do {
+        g_autoptr(GArray) page = object_batch_new();
+        object_references_list(shared_state_read(shared), &cursor, page);
+        shared_state_done(shared);
+        EACH_ELEMENT (const struct object_name, name, page)
+            if (name->id == id) g_array_append_val(names, *name);
+    } while (cursor != NULL);
+}
+
+/* A good copy is stored, wherever it is found. If there is none, that is a failure unless the
+ * bundle `has_erased` files, which a damaged object must not preserve. */
 static bool unpack(const struct object_collection *collection, enum object_place place,
-                   const struct object_name *name)
+                   const struct object_name *name, bool has_erased)
 {
     struct object_store *store = collection->store;
-    struct object *object = store_find(store, collection->view, name, true, NULL);
-    if (object == NULL) return false;
+    g_autoptr(GError) error = NULL;
+    struct object *object = store_find(store, collection->view, name, true, &error);
+    if (object == NULL) return error == NULL && has_erased;
     g_autoptr(object_file_scope) file = NULL;
     /* It frees space, so it may take what saves must leave. */
     uint64_t reserve_bytes = collection->view->status.disk.reserve_bytes;
@@ -328,7 +336,27 @@ static bool is_erased(const struct object_collection *collection, const struct o
     return !exists;
 }
 
-/* Returns whether the bundle can be forgotten. */
+/* Stores the `needed` objects singly, and deletes the bundle. Returns whether it can be forgotten.
+ */
+static bool dissolve_bundle(struct object_collection *collection, enum object_place place,
+                            struct bundle *bundle, const GArray *needed, bool has_erased)
+{
+    const struct object_name own = object_bundle_name(bundle->id);
+    g_autoptr(GError) error = NULL;
+    /* A move copies the objects of the disks' bundles singly, and those must not be overwritten. */
+    if (place == PLACE_BUCKET && needed->len > 0 &&
+        !bucket_get(collection->view->bucket, &own, 1, NULL, &error))
+        return error_is(error, ERROR_NOT_FOUND);
+    EACH_ELEMENT (const struct object_name, name, needed)
+        if (fate_of(collection, name, place, true) == FATE_KEEP &&
+            !unpack(collection, place, name, has_erased))
+            return false;
+    object_disk_delete(collection->store->disk, &own); /* reading it may have put it there */
+    if (place == PLACE_BUCKET) bundle->delete_ms = doom(collection, place, &own);
+    return place == PLACE_DISK;
+}
+
+/* Likewise. */
 static bool examine_bundle(struct object_collection *collection, enum object_place place,
                            struct bundle *bundle)
 {
@@ -339,12 +367,19 @@ static bool examine_bundle(struct object_collection *collection, enum object_pla
     g_autoptr(GError) error = NULL;
     g_autoptr(GArray) names = object_batch_new(), needed = object_batch_new();
     g_autoptr(object_file_scope) file = open_bundle(collection, place, bundle->id, &error);
-    /* Nobody knows what a damaged one has, so it stays. Its objects are repaired one by one. */
-    if (file == NULL || !object_bundle_list(file, names, &error))
-        return error_is(error, ERROR_NOT_FOUND) || error_is(error, ERROR_DAMAGED);
+    if (file == NULL || !object_bundle_list(file, names, &error)) {
+        if (!error_is(error, ERROR_DAMAGED)) return error_is(error, ERROR_NOT_FOUND);
+        /* One that must stay is examined again by the next pass. */
+        bool is_decided = fate_of(collection, &own, place, bundle->is_committed) == FATE_DELETE;
+        collection->has_undecided |= !is_decided;
+        if (!is_decided) return true;
+        list_referenced(collection, bundle->id, needed);
+        dissolve_bundle(collection, place, bundle, needed, false);
+        return true;
+    }
     /* On the disk of a leader that uses a bucket, it only saves downloads. */
     bool is_cached = place == PLACE_DISK && !collection->view->uses_disks;
-    bool must_go = clock_boot_ms() >= bundle->unpack_ms;
+    bool is_old = clock_boot_ms() >= bundle->unpack_ms, has_erased = false;
     EACH_ELEMENT (const struct object_name, name, names)
         if (!bundle->is_committed)
             bundle->is_committed = store_is_referenced(collection->store, name);
@@ -352,18 +387,12 @@ static bool examine_bundle(struct object_collection *collection, enum object_pla
         enum object_fate fate = fate_of(collection, name, place, bundle->is_committed);
         collection->has_undecided |= fate == FATE_UNDECIDED;
         if (fate == FATE_UNDECIDED || fate == FATE_PINNED) return fate == FATE_UNDECIDED;
-        if (fate == FATE_KEEP ||
-            (is_cached && !must_go && store_is_referenced(collection->store, name)))
+        if (fate == FATE_KEEP || (is_cached && store_is_referenced(collection->store, name)))
             g_array_append_val(needed, *name);
-        else must_go |= is_erased(collection, name);
+        else has_erased |= is_erased(collection, name);
     }
-    if (needed->len > 0 && !must_go) return false;
-    EACH_ELEMENT (const struct object_name, name, needed)
-        if (fate_of(collection, name, place, true) == FATE_KEEP && !unpack(collection, place, name))
-            return false;
-    object_disk_delete(collection->store->disk, &own); /* reading it may have put it there */
-    if (place == PLACE_BUCKET) bundle->delete_ms = doom(collection, place, &own);
-    return place == PLACE_DISK;
+    if (needed->len > 0 && !is_old && !has_erased) return false;
+    return dissolve_bundle(collection, place, bundle, needed, has_erased);
 }
 
 static void examine_bundles(struct object_collection *collection, enum object_place which)

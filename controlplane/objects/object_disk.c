@@ -196,9 +196,11 @@ struct object_file *object_disk_read(struct object_disk *disk, const struct obje
     const struct object_name bundle_name = object_bundle_name(name->id);
     if ((name->id & OBJECT_BUNDLED) == 0 || object_is_bundle(name) || has_named(disk, name))
         return open_named(disk, name, error);
-    g_autoptr(object_file_scope) bundle = open_named(disk, &bundle_name, NULL);
-    if (bundle == NULL) return open_named(disk, name, error);
-    g_autoptr(object_file_scope) file = object_file_new_in_memory(error);
+    g_autoptr(GError) failure = NULL;
+    g_autoptr(object_file_scope) bundle = open_named(disk, &bundle_name, &failure);
+    if (error_is(failure, ERROR_NOT_FOUND)) return open_named(disk, name, error);
+    if (bundle == NULL) g_propagate_error(error, g_steal_pointer(&failure));
+    g_autoptr(object_file_scope) file = bundle != NULL ? object_file_new_in_memory(error) : NULL;
     if (file == NULL || !object_bundle_extract(bundle, name, file, error)) return NULL;
     return g_steal_pointer(&file);
 }

@@ -43,10 +43,12 @@ struct object_merges {
     /* The rest belongs to the periodic task. */
     GHashTable *candidates; /* the text of its name → struct candidate */
     GQueue by_age;
-    uint64_t term;       /* in which this server has last led, or 0 */
-    uint64_t index;      /* of the state whose changes have been followed */
-    uint64_t room_bytes; /* for objects on this disk */
-    bool is_walking;     /* over all lists, because changes were missed */
+    uint64_t term;          /* in which this server has last led, or 0 */
+    uint64_t index;         /* of the state whose changes have been followed */
+    uint64_t room_bytes;    /* for merges on this disk */
+    uint64_t planned_bytes; /* of those in progress */
+    uint64_t own_id;        /* earlier contents may belong to another cluster in the same bucket */
+    bool is_walking;        /* over all lists, because changes were missed */
     char *cursor;
 };
 
@@ -168,7 +170,10 @@ static void review(struct object_merges *merges, struct candidate *candidate)
     if (candidate->running == MERGES_PER_CHILD) return;
     if (clock_boot_ms() >= candidate->retry_ms) candidate->failed_id = 0;
     struct merge merge = {.merges = merges, .candidate = candidate};
-    struct merge_bounds bounds = {candidate->failed_id, candidate->old_id, merges->room_bytes};
+    bool is_short = merges->store->is_short;
+    struct merge_bounds bounds = {
+        candidate->failed_id, is_short ? UINT64_MAX : candidate->old_id,
+        merges->room_bytes - MIN(merges->room_bytes, merges->planned_bytes), is_short};
     if (clock_boot_ms() < candidate->large_retry_ms)
         bounds.max_bytes = MIN(bounds.max_bytes, candidate->failed_bytes / 2);
     bounds.max_bytes = MAX(bounds.max_bytes, LARGE_BYTES);
@@ -178,9 +183,10 @@ static void review(struct object_merges *merges, struct candidate *candidate)
     }
     g_autoptr(saved_files_scope) files = files_of(merges, candidate);
     merge.link = saved_files_plan_merge(files, bounds);
-    if (merge.link.content_id == 0 || merge.top == NULL) return;
+    if (merge.link.content_id <= merges->own_id || merge.top == NULL) return;
     *merge.top = merge.link.content_id;
     merge.planned_bytes = saved_files_merged_bytes(&merge.link);
+    merges->planned_bytes += merge.planned_bytes;
     candidate->running++;
     struct job_pool *pool = merge.link.bytes < LARGE_BYTES ? merges->small : merges->large;
     job_pool_submit(pool, run_merge, NULL, g_memdup2(&merge, sizeof merge));
@@ -261,6 +267,7 @@ static void take_finished(struct object_merges *merges, GHashTable *due)
     for (struct merge *merge; (merge = g_async_queue_try_pop(merges->finished)) != NULL;) {
         struct candidate *candidate = merge->candidate;
         *merge->top = 0;
+        merges->planned_bytes -= merge->planned_bytes;
         candidate->running--;
         if (merge->error != NULL) record_failure(merges, merge);
         g_hash_table_add(due, candidate);
@@ -287,17 +294,37 @@ static void age_candidates(struct object_merges *merges, bool leads)
     }
 }
 
+uint64_t object_merges_room(const struct disk_state *disk, bool is_short)
+{
+    /* Until then, a merge must not be the reason why versions give way or saves are refused. */
+    uint64_t reserve_bytes =
+        disk_reserve_for_object(disk->reserve_bytes, is_short ? FOR_MERGE : FOR_PUSH);
+    return disk->free_bytes - MIN(disk->free_bytes, reserve_bytes);
+}
+
+/* Returns whether this server makes the merges. */
+static bool read_conditions(struct object_merges *merges, const struct server_status *status)
+{
+    const struct state *state = shared_state_read(merges->store->plane->state);
+    const Brood__ObjectStoreSettings *settings = state_object_settings(state);
+    bool has_bucket = settings != NULL && settings->bucket != NULL;
+    bool is_reviewed = state_has_reviewed_store(state);
+    /* A rehearsal would leave copies of real keys there, which their purge could not find. */
+    bool is_guest = has_bucket && !state_owns_bucket(state);
+    merges->own_id = is_guest ? state_era(state).index << OBJECT_INDEX_SHIFT : 0;
+    shared_state_done(merges->store->plane->state);
+    merges->room_bytes = object_merges_room(&status->disk, merges->store->is_short);
+    if (has_bucket) merges->room_bytes /= 3; /* the links are downloaded first */
+    return status->leads && server_status_is_current(status) && is_reviewed;
+}
+
 static void run(void *data)
 {
     struct object_merges *merges = data;
     struct server_status status;
     server_status_get(merges->store->plane->status, &status);
-    bool is_reviewed = state_has_reviewed_store(shared_state_read(merges->store->plane->state));
-    shared_state_done(merges->store->plane->state);
-    bool leads = status.leads && server_status_is_current(&status) && is_reviewed;
+    bool leads = read_conditions(merges, &status);
     g_autoptr(GHashTable) due = g_hash_table_new(NULL, NULL);
-    uint64_t reserve_bytes = disk_reserve_for_files(status.disk.reserve_bytes);
-    merges->room_bytes = status.disk.free_bytes - MIN(status.disk.free_bytes, reserve_bytes);
     take_finished(merges, due);
     if (leads && merges->term != status.term) {
         merges->is_walking = true;

@@ -14,4 +14,8 @@ struct object_merges *object_merges_open(struct object_store *store);
 /* The store must be closed, so that the merges in progress end. Waits for them. */
 void object_merges_close(struct object_merges *merges);
 
+/* The size that a merge may have on this disk. It is larger if the store `is_short` of space. Pure.
+ */
+uint64_t object_merges_room(const struct disk_state *disk, bool is_short);
+
 #endif

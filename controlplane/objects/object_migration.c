@@ -40,20 +40,6 @@ static void end_copying(struct object_store *store, const struct store_view *vie
 
 /* ------------------------------------------------------------------ emptying */
 
-struct deletion {
-    const struct bucket *bucket;
-    GError *_Atomic error; /* the first */
-};
-
-static void delete_object(const struct object_name *name, void *data)
-{
-    struct deletion *deletion = data;
-    GError *error = NULL, *none = NULL;
-    if (deletion->error != NULL) return; /* each further request might wait for its timeout */
-    if (bucket_delete(deletion->bucket, name, &error)) return;
-    if (!atomic_compare_exchange_strong(&deletion->error, &none, error)) g_error_free(error);
-}
-
 /* Deletes one page. Returns true once nothing more is to be deleted. */
 static bool empty_page(struct object_migration *migration, struct object_store *store,
                        const struct store_view *view, GError **error)
@@ -63,12 +49,7 @@ static bool empty_page(struct object_migration *migration, struct object_store *
     if (!bucket_list(view->previous, &cursor, names, error)) return false;
     /* Another leader may have finished, and the bucket may be in use again. */
     if (!store_confirm_view(store, view, error)) return false;
-    struct deletion deletion = {.bucket = view->previous};
-    object_batch_run(names, delete_object, &deletion);
-    if (deletion.error != NULL) {
-        g_propagate_error(error, deletion.error);
-        return false;
-    }
+    if (!bucket_delete(view->previous, names, error)) return false;
     g_free(migration->cursor);
     migration->cursor = g_steal_pointer(&cursor);
     return migration->cursor == NULL;

@@ -52,6 +52,7 @@ bool object_pins_renew(struct object_pins *pins, uint64_t holder, uint64_t index
     EACH_IN (struct pin, pin, pins->slots, OBJECT_PINS_MAX)
         if (pin->until_ms != 0 ? pin->holder == holder : slot == NULL) slot = pin;
     if (slot == NULL) return duration_ms == 0;
+    if (index == LIMIT_INDEX && slot->until_ms != 0) index = slot->index;
     if (slot->index != index || duration_ms == 0) end_pin(pins, slot);
     if (duration_ms != 0) *slot = (struct pin){holder, index, now_ms + duration_ms, slot->ids};
     return true;

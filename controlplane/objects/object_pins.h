@@ -20,7 +20,8 @@ struct object_pins *object_pins_new(void);
 void object_pins_free(struct object_pins *pins);
 
 /* Creates the holder's pin, or lets it last for `duration_ms` from now; 0 ends it. Another index
- * replaces it. Returns false if there are too many holders. */
+ * replaces it, except for LIMIT_INDEX, which stands for one that is not known yet. Returns false if
+ * there are too many holders. */
 bool object_pins_renew(struct object_pins *pins, uint64_t holder, uint64_t index,
                        uint64_t duration_ms, uint64_t now_ms);
 /* Restricts the pin to `ids` (uint64_t, in any order), if it exists. Takes ownership of `ids`. */

@@ -4,6 +4,7 @@
 #include "controlplane/objects/object_store_internal.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
+#include "lib/base/lock_scope.h"
 #include "raft_fsm/commands/files.h"
 #include <inttypes.h>
 
@@ -65,6 +66,12 @@ static struct object *examine(struct search *search, const char *place, struct o
     return NULL;
 }
 
+static struct object_file *create_copy(const struct search *search, GError **error)
+{
+    enum object_purpose purpose = object_name_is_blob(search->name) ? FOR_PUSH : FOR_SAVE;
+    return object_store_create_file(search->store, purpose, error);
+}
+
 static struct object *try_disk(struct search *search)
 {
     GError *error = NULL;
@@ -79,7 +86,7 @@ static struct object *try_peer(struct search *search, const struct store_server 
     g_autofree char *place = g_strdup_printf("server %" PRIu64, peer->id);
     g_autofree char *path =
         g_strconcat(OBJECT_PATH "/", object_text_of(search->name).text, "?local", NULL);
-    struct object_file *file = object_store_create_file(search->store, &error);
+    struct object_file *file = create_copy(search, &error);
     if (file != NULL)
         object_http_ask_server(search->store->http, peer->http, path, NULL, file, &error);
     return examine(search, place, file, error);
@@ -90,7 +97,7 @@ struct object_file *store_get_bundle(struct object_store *store, const struct st
                                      const struct bucket *bucket, uint64_t id, GError **error)
 {
     const struct object_name name = object_bundle_name(id);
-    g_autoptr(object_file_scope) bundle = object_store_create_file(store, error);
+    g_autoptr(object_file_scope) bundle = object_store_create_file(store, FOR_SAVE, error);
     if (bundle == NULL || !bucket_get(bucket, &name, 0, bundle, error)) return NULL;
     g_autoptr(GArray) names = g_array_new(FALSE, FALSE, sizeof name);
     if (!object_bundle_list(bundle, names, error)) return NULL;
@@ -122,7 +129,7 @@ static bool get_from_bucket(const struct search *search, const struct bucket *bu
 static struct object *try_bucket(struct search *search, const struct bucket *bucket)
 {
     GError *error = NULL;
-    struct object_file *file = object_store_create_file(search->store, &error);
+    struct object_file *file = create_copy(search, &error);
     if (file != NULL) get_from_bucket(search, bucket, file, &error);
     if (error_is(error, ERROR_AGAIN)) search->store->suspects_bucket = true;
     return examine(search, "the bucket", file, error);
@@ -245,6 +252,19 @@ void store_record_attempt(struct object_store *store, const struct store_view *v
 
 /* ------------------------------------------------------------------ readers */
 
+bool store_begin_search(struct object_store *store, const struct object_name *name, guint count_max)
+{
+    LOCK_SCOPE(&store->mutex);
+    return g_hash_table_size(store->sought) < count_max &&
+           g_hash_table_add(store->sought, g_strdup(object_text_of(name).text));
+}
+
+void store_end_search(struct object_store *store, const struct object_name *name)
+{
+    LOCK_SCOPE(&store->mutex);
+    g_hash_table_remove(store->sought, object_text_of(name).text);
+}
+
 struct object *object_store_read(struct object_store *store, const struct object_name *name,
                                  GError **error)
 {
@@ -273,7 +293,13 @@ struct object *object_store_stream(struct object_store *store, const struct obje
     if (object != NULL && object_reader_read(object->reader, &byte, 1, UINT64_MAX, NULL) == 0)
         return object;
     object_close(object);
-    return object_store_read(store, name, error);
+    if (!store_begin_search(store, name, G_MAXUINT)) {
+        error_set(error, ERROR_BUSY, "this server is still fetching its copy");
+        return NULL;
+    }
+    object = object_store_read(store, name, error);
+    store_end_search(store, name);
+    return object;
 }
 
 struct object *store_find(struct object_store *store, const struct store_view *view,

@@ -139,7 +139,7 @@ static bool bucket_has(const struct object_repair *repair, const struct object_n
 }
 
 /* Without a duty, it only finds out whether a lost object has returned. */
-static void repair_object(const struct object_name *name, void *data)
+static void repair_object(const struct object_name *name, void *data, G_GNUC_UNUSED GError **stop)
 {
     const struct object_repair *repair = data;
     struct object_store *store = repair->store;
@@ -189,7 +189,7 @@ static bool repair_objects(struct object_repair *repair, const GArray *names, bo
             g_array_append_val(batch, *name);
         if (batch->len < OBJECT_BATCH_NAMES && i + 1 < names->len) continue;
         if (is_overwhelmed(repair)) return false;
-        object_batch_run(batch, repair_object, repair);
+        object_batch_run(batch, repair_object, repair, NULL);
         g_array_set_size(batch, 0);
     }
     return true;
@@ -241,7 +241,7 @@ bool object_repair_step(struct object_repair *repair, const struct store_view *v
     repair->view = view;
     follow_duty(repair, view);
     object_troubles_list_due(troubles, clock_boot_ms(), OBJECT_BATCH_NAMES, due);
-    object_batch_run(due, repair_object, repair);
+    object_batch_run(due, repair_object, repair, NULL);
     if (repair->duty == DUTY_NONE) return view->phase != STORE_COPYING;
     if (!uses_listing(repair) && (added == NULL || !repair_objects(repair, added, false)))
         set_walk(repair, WALK_FIRST);

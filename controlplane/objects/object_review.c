@@ -142,7 +142,6 @@ struct group {
     const struct object_name *names; /* oldest first */
     size_t count;
     GPtrArray *copies; /* Brood__FilesCopy for each version to adopt or to repair, newest first */
-    GError *error;
 };
 
 struct groups {
@@ -303,7 +302,7 @@ static void add_claims(struct group *group, const struct saved_files *known, con
         add_claim(group, version, g_hash_table_lookup(chosen, &version->content_id), NULL, chosen);
 }
 
-static void examine_group(const struct object_name *first, void *data)
+static void examine_group(const struct object_name *first, void *data, GError **error)
 {
     struct groups *groups = data;
     const struct review *review = groups->review;
@@ -315,8 +314,8 @@ static void examine_group(const struct object_name *first, void *data)
     shared_state_done(shared);
     g_autoptr(GArray) options = g_array_new(FALSE, FALSE, sizeof(struct option));
     g_array_set_clear_func(options, option_clear);
-    if (!list_options(review, group, known, options, &group->error)) return;
-    g_autoptr(GHashTable) chosen = choose_intact_links(review, *first, options, &group->error);
+    if (!list_options(review, group, known, options, error)) return;
+    g_autoptr(GHashTable) chosen = choose_intact_links(review, *first, options, error);
     if (chosen != NULL) add_claims(group, known, options, chosen);
 }
 
@@ -339,7 +338,6 @@ static void form_groups(struct groups *groups, guint *position)
 
 static bool add_group(struct review *review, struct group *group, GError **error)
 {
-    if (group->error != NULL) return error_set(error, ERROR_AGAIN, "%s", group->error->message);
     while (group->copies->len > 0) {
         Brood__FilesCopy *copy = g_ptr_array_steal_index(group->copies, group->copies->len - 1);
         MESSAGE_APPEND(review->batch, copies, copy);
@@ -355,11 +353,10 @@ static bool adopt_versions(struct review *review, GError **error)
         g_autoptr(GArray) firsts = object_batch_new();
         struct groups groups = {.review = review, .firsts = firsts};
         form_groups(&groups, &position);
-        object_batch_run(firsts, examine_group, &groups);
+        good = object_batch_run(firsts, examine_group, &groups, error);
         EACH_IN (struct group, group, groups.items, firsts->len) {
             if (good) good = add_group(review, group, error);
             g_ptr_array_unref(group->copies);
-            g_clear_error(&group->error);
         }
     }
     if (good && review->batch->n_copies > 0) good = send_batch(review, error);

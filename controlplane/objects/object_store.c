@@ -184,12 +184,13 @@ struct object_pins *object_store_pins(struct object_store *store)
     return store->pins;
 }
 
-struct object_file *object_store_create_file(struct object_store *store, GError **error)
+struct object_file *object_store_create_file(struct object_store *store,
+                                             enum object_purpose purpose, GError **error)
 {
     struct server_status status;
     server_status_get(store->plane->status, &status);
-    return object_disk_create(store->disk, disk_reserve_for_files(status.disk.reserve_bytes),
-                              error);
+    return object_disk_create(store->disk,
+                              disk_reserve_for_object(status.disk.reserve_bytes, purpose), error);
 }
 
 bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *settings,

@@ -41,16 +41,16 @@ struct object_upload;
  * that the object completes, and copy->links has only the object's link. The new id is filled in.
  * NULL with an error.
  *
- * A link that has a content id is a merge. A save does not block, and fails while the child's files
- * are being replaced. Any other version is a replacement: it waits until the child's other uploads
- * have ended, and is then given its number and copy epoch. */
+ * A link that has a content id is a merge. Otherwise it is a replacement: it waits until the
+ * child's other uploads have ended, and is then given its number and copy epoch. */
 struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
                                          GError **error);
 /* The same for the content of the blob with this checksum. It needs no turn, and does not block. */
 struct object_upload *object_upload_open_blob(struct object_store *store, const char *sum,
                                               GError **error);
 /* Like object_upload_open, for the saves of different children, whose objects are then stored
- * together. It fails only if all of them are refused. */
+ * together. It does not block. A save is refused while the child's files are being replaced, and
+ * the call fails only if all are refused. */
 struct object_upload *object_upload_open_saves(struct object_store *store,
                                                Brood__FilesCopy *const *copies, size_t count,
                                                GError **error);
@@ -87,7 +87,8 @@ struct object {
 struct object *object_store_read(struct object_store *store, const struct object_name *name,
                                  GError **error);
 /* The same, but of this server's own copy only the header and the size are verified, so that a
- * large one can be sent at once. If reading it fails later, call object_store_read. */
+ * large one can be sent at once. If reading it fails later, call object_store_read. While another
+ * call is fetching a copy, the error is ERROR_BUSY. */
 struct object *object_store_stream(struct object_store *store, const struct object_name *name,
                                    GError **error);
 /* Accepts NULL. */
@@ -95,8 +96,9 @@ void object_close(struct object *object);
 
 /* This server's own files, for copies that other servers send or request. Does not block. */
 struct object_disk *object_store_disk(struct object_store *store);
-/* object_disk_create with twice the reserve of the Raft log. */
-struct object_file *object_store_create_file(struct object_store *store, GError **error);
+/* object_disk_create with the reserve for this purpose. */
+struct object_file *object_store_create_file(struct object_store *store,
+                                             enum object_purpose purpose, GError **error);
 
 /* ---- Upkeep */
 

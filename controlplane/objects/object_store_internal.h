@@ -26,6 +26,7 @@ struct object_store {
     atomic_bool suspects_bucket;   /* a request to it has failed since its last test */
     atomic_bool has_uploaded;      /* since since_index was last raised */
     atomic_bool has_orphans;       /* an upload was stored, but not committed */
+    atomic_bool is_short;          /* of space, so old versions give way */
     _Atomic uint64_t lacking_ms;   /* since when this server's disk lacks objects; or 0 */
     _Atomic uint64_t unread_index; /* as in the settings, which get it with the next since_index */
     _Atomic uint64_t complete_index; /* see object_store_is_complete; 0: none */
@@ -34,7 +35,7 @@ struct object_store {
     uint64_t last_id;
     GQueue uploads;       /* the open struct object_upload, by id */
     GHashTable *turns;    /* a child's name → its latest open save or replacement; borrowed */
-    GHashTable *sought;   /* the names, as text, of the bases that are being looked for */
+    GHashTable *sought;   /* the names, as text, between store_begin_search and its end */
     GHashTable *replaced; /* the names of the children whose files are being replaced; borrowed */
     GCond turn_ended;
     GArray *stragglers; /* a server's id for each push that has outlasted its upload */
@@ -85,6 +86,11 @@ uint64_t store_oldest_upload(const struct object_store *store);
 /* object_read.c: object_store_read with a given view, and without a report to `troubles`. */
 struct object *store_fetch(struct object_store *store, const struct store_view *view,
                            const struct object_name *name, GError **error);
+/* Keeps several threads from fetching the same object. Returns false if another has begun, or if
+ * `count_max` searches are in progress. */
+bool store_begin_search(struct object_store *store, const struct object_name *name,
+                        guint count_max);
+void store_end_search(struct object_store *store, const struct object_name *name);
 /* Records in `troubles` the result of an attempt to read or copy the object. If a child's newest
  * version is lost with it, this also waits until the leader has recorded that in the state. */
 void store_record_attempt(struct object_store *store, const struct store_view *view,

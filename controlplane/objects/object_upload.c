@@ -63,6 +63,7 @@ struct object_upload {
 struct round {
     struct object_store *store;
     struct object_name name;
+    bool is_merge;
     struct object_file *file;
     GAsyncQueue *finished; /* struct push */
     size_t count;
@@ -121,7 +122,8 @@ static void run_push(void *data)
     struct push *push = data;
     struct round *round = push->round;
     struct object_store *store = round->store;
-    g_autofree char *path = g_strconcat(OBJECT_PATH "/", object_text_of(&round->name).text, NULL);
+    g_autofree char *path = g_strconcat(OBJECT_PATH "/", object_text_of(&round->name).text,
+                                        round->is_merge ? "?merge" : "", NULL);
     if (is_lagging(store, push->server.id))
         error_set(&push->error, ERROR_AGAIN, "it has not stored earlier versions yet");
     else if (push->server.http == NULL)
@@ -197,6 +199,7 @@ static bool store_on_disks(struct object_upload *upload, GError **error)
     struct round *round = g_atomic_rc_box_new0(struct round);
     round->store = upload->store;
     round->name = upload->name;
+    round->is_merge = upload->kind == UPLOAD_MERGE;
     round->file = g_steal_pointer(&upload->file);
     round->finished = g_async_queue_new();
     EACH_IN (const struct store_server, peer, view->peers, view->peer_count)
@@ -295,8 +298,7 @@ static void seek_base(void *data)
 {
     g_autofree struct base_search *search = data;
     object_close(object_store_read(search->store, &search->name, NULL));
-    LOCK_SCOPE(&search->store->mutex);
-    g_hash_table_remove(search->store->sought, object_text_of(&search->name).text);
+    store_end_search(search->store, &search->name);
 }
 
 static bool bucket_has(const struct bucket *bucket, const struct object_name *name)
@@ -318,9 +320,7 @@ static void check_base(void *data, void *owner)
         return;
     refuse(part, "object %s is missing from the store, or cannot be read yet",
            object_text_of(&search.name).text);
-    LOCK_SCOPE(&store->mutex);
-    if (g_hash_table_size(store->sought) < SOUGHT_MAX &&
-        g_hash_table_add(store->sought, g_strdup(object_text_of(&search.name).text)))
+    if (store_begin_search(store, &search.name, SOUGHT_MAX))
         job_pool_submit(store->pushes, seek_base, NULL, g_memdup2(&search, sizeof search));
 }
 
@@ -472,9 +472,7 @@ static struct object_upload *open_parts(struct object_store *store, enum upload_
 struct object_upload *object_upload_open(struct object_store *store, const Brood__FilesCopy *copy,
                                          GError **error)
 {
-    enum upload_kind kind =
-        copy->version->origin == ORIGIN(SAVE) ? UPLOAD_SAVES : UPLOAD_REPLACEMENT;
-    if (copy->links[0]->content_id != 0) kind = UPLOAD_MERGE;
+    enum upload_kind kind = copy->links[0]->content_id != 0 ? UPLOAD_MERGE : UPLOAD_REPLACEMENT;
     return open_parts(store, kind, &copy, 1, error);
 }
 
@@ -515,15 +513,20 @@ uint64_t object_upload_id(const struct object_upload *upload)
 
 static bool flush(struct object_upload *upload, GError **error)
 {
-    if (upload->file == NULL) upload->file = object_store_create_file(upload->store, error);
+    enum object_purpose purpose = upload->kind == UPLOAD_BLOB ? FOR_PUSH : FOR_MERGE;
+    if (makes_versions(upload)) purpose = FOR_SAVE;
+    if (upload->file == NULL)
+        upload->file = object_store_create_file(upload->store, purpose, error);
     if (upload->file == NULL) return false;
     uint64_t size = upload->file->size + upload->sealed->len;
     if (size > OBJECT_BYTES_MAX)
         return error_set(error, ERROR_TOO_LARGE, "the files are too large to be stored");
     GError *failure = NULL;
     if (!object_file_append(upload->file, upload->sealed->data, upload->sealed->len, &failure)) {
-        if (error_is(failure, ERROR_NO_SPACE) && upload->kind != UPLOAD_MERGE)
-            server_status_set_refused_save(upload->store->plane->status, size);
+        /* The size of a push may be unknown, and its client repeats it only a few times. */
+        if (error_is(failure, ERROR_NO_SPACE))
+            server_status_set_refused(upload->store->plane->status, purpose,
+                                      purpose == FOR_PUSH ? 2 * size : size);
         g_propagate_error(error, failure);
         return false;
     }

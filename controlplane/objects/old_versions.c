@@ -1,5 +1,6 @@
 #include "controlplane/objects/old_versions.h"
 #include "controlplane/objects/object_batch.h"
+#include "controlplane/objects/object_merges.h"
 #include "controlplane/objects/object_references.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
@@ -28,7 +29,8 @@ static bool majority_has_room(struct object_store *store, const struct store_vie
     return with_room >= view->majority;
 }
 
-/* The size of the objects that only the versions outside `rest` need. */
+/* The size of the objects that only the versions outside `rest` need, or else one version's share
+ * of what a merge will free. */
 static uint64_t released_bytes(struct object_store *store, const struct named_files *named,
                                const struct saved_files *rest)
 {
@@ -40,19 +42,29 @@ static uint64_t released_bytes(struct object_store *store, const struct named_fi
         g_autoptr(object_file_scope) file = object_disk_read(store->disk, name, NULL);
         if (file != NULL) bytes += file->size;
     }
-    return bytes;
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    return bytes ?: saved_files_waste_bytes(rest) / saved_files_list(rest, versions);
+}
+
+static bool can_merge(const struct saved_files *files, const struct disk_state *disk)
+{
+    g_autoptr(saved_files_scope) newest = saved_files_only_newest(files);
+    const struct merge_bounds bounds = {0, UINT64_MAX, object_merges_room(disk, true), true};
+    return saved_files_plan_merge(newest, bounds).content_id != 0;
 }
 
 /* Advances the cursor by one page, or until `wanted_bytes` will have been freed. */
 static void choose_files(struct old_versions *old, struct object_store *store,
-                         uint64_t wanted_bytes, Brood__DropVersions *drop)
+                         const struct disk_state *disk, uint64_t wanted_bytes,
+                         Brood__DropVersions *drop)
 {
     struct shared_state *shared = store->plane->state;
     g_autoptr(GPtrArray) page =
         state_files_page(shared_state_read(shared), &old->cursor, PAGE_CHILDREN);
     shared_state_done(shared);
     EACH_POINTER (const struct named_files, named, page) {
-        g_autoptr(saved_files_scope) rest = saved_files_without_oldest(named->files);
+        g_autoptr(saved_files_scope) rest =
+            saved_files_without_oldest(named->files, can_merge(named->files, disk));
         if (rest == NULL) continue;
         Brood__DropVersions__Files *files = message_new(&brood__drop_versions__files__descriptor);
         files->name = g_strdup(named->name);
@@ -66,11 +78,12 @@ static void choose_files(struct old_versions *old, struct object_store *store,
 }
 
 /* Returns whether to continue. */
-static bool drop_page(struct old_versions *old, struct object_store *store, uint64_t wanted_bytes)
+static bool drop_page(struct old_versions *old, struct object_store *store,
+                      const struct disk_state *disk, uint64_t wanted_bytes)
 {
     message_autofree Brood__DropVersions *drop = message_new(&brood__drop_versions__descriptor);
     if (old->cursor == NULL) old->lap_has_dropped = false;
-    choose_files(old, store, wanted_bytes, drop);
+    choose_files(old, store, disk, wanted_bytes, drop);
     old->lap_has_dropped |= drop->n_files > 0;
     Brood__Command command = BROOD__COMMAND__INIT;
     command.kind_case = BROOD__COMMAND__KIND_DROP_VERSIONS;
@@ -84,16 +97,18 @@ void old_versions_step(struct old_versions *old, struct object_store *store,
 {
     uint64_t now_ms = clock_boot_ms();
     bool may_drop = view->status.leads && view->bucket == NULL && view->knows_all_versions;
-    if (!may_drop || majority_has_room(store, view)) {
+    store->is_short = may_drop && !majority_has_room(store, view);
+    if (!store->is_short) {
         old->freed_bytes = 0;
         old->resume_ms = MAX(old->resume_ms, now_ms + NOTICE_MS);
     }
     if (now_ms < old->resume_ms) return;
     const struct disk_state *disk = &view->status.disk;
-    uint64_t needed = disk_reserve_for_backups(disk->reserve_bytes) + disk->refused_bytes;
+    uint64_t needed = disk_reserve_for_backups(disk->reserve_bytes);
+    if (disk->refused.purpose == FOR_SAVE) needed += disk->refused.bytes;
     uint64_t wanted_bytes =
         MAX(needed - MIN(needed, disk->free_bytes), disk->reserve_bytes / 4 + 1);
-    while (drop_page(old, store, wanted_bytes))
+    while (drop_page(old, store, disk, wanted_bytes))
         if (clock_boot_ms() >= now_ms + STEP_MS) return;
     old->freed_bytes = 0;
     old->resume_ms = clock_boot_ms() + PAUSE_MS;

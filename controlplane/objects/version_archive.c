@@ -206,7 +206,7 @@ bool version_archive_begin(struct version_archive *archive, uint64_t max_bytes, 
     archive->options.output = UNPACKER_CALLER;
     archive->spool_key = random_key_new(error);
     if (archive->spool_key == NULL) return false;
-    archive->spool = object_store_create_file(archive->store, error);
+    archive->spool = object_store_create_file(archive->store, FOR_SAVE, error);
     if (archive->spool == NULL) return false;
     if (!open_sockets(&archive->socket, &archive->options.input, error)) return false;
     return start_helper(archive, error);

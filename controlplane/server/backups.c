@@ -267,7 +267,7 @@ static void give_way(struct job *job, uint64_t extra_bytes)
 
 static void make_room(struct job *job)
 {
-    give_way(job, job->disk.refused_bytes);
+    give_way(job, job->disk.refused.bytes);
     if (!job->measures && job->deleted_at_ms == 0) return;
     job->disk_use = disk_use_describe(job->options.data_dir, job->shares_disk ? job->folder : NULL);
 }

@@ -433,9 +433,12 @@ static bool check_copies(struct request *request, const Brood__Sweep *sweep)
                                 "a sweep must not list more than %d copies", LIMIT_SWEEP_COPIES);
     for (size_t i = 0; i < sweep->n_copies; i++) {
         const Brood__FilesCopy *copy = sweep->copies[i];
-        if (copy->saves != NULL || copy->n_links > 0)
-            return response_problem(request, FAULT_INVALID, "/copies",
-                                    "a node cannot report 'saves' or 'links'");
+        if (copy->saves != NULL || copy->n_links > 0) {
+            const char *name = copy->saves != NULL ? "saves" : "links";
+            g_autofree char *field = g_strdup_printf("/copies/%zu/%s", i, name);
+            return response_problem(request, FAULT_INVALID, field, "a node cannot report '%s'",
+                                    name);
+        }
         if (copy->name != NULL && strlen(copy->name) <= LIMIT_CHILD_NAME_SIZE) continue;
         g_autofree char *field = g_strdup_printf("/copies/%zu/name", i);
         return response_problem(request, FAULT_INVALID, field,

@@ -24,7 +24,7 @@ struct download {
     uint64_t holder, index;
 };
 
-/* The client cannot renew its pin before it has the whole file. */
+/* The client learns the index only from the whole file. */
 static bool renew_pin(const struct download *download, uint64_t duration_ms)
 {
     return download->pins == NULL ||

@@ -13,6 +13,7 @@ enum error_code {
     ERROR_INVALID,        /* the input is wrong, and trying again will not help */
     ERROR_NOT_FOUND,      /* ENOENT, or the like */
     ERROR_AGAIN,          /* temporary: trying again may help */
+    ERROR_BUSY,           /* likewise, because another caller is doing the same work */
     ERROR_NO_SPACE,       /* on a disk */
     ERROR_NO_DESCRIPTORS, /* of the process or the system */
     ERROR_TOO_LARGE,      /* the input exceeds a limit */

@@ -27,6 +27,8 @@
 #define TIER_SLACK_BYTES (64 * 1024)
 /* A new base is made when a restore would read half as much again as the files have. */
 #define WASTE_SLACK_BYTES (UINT64_C(1) << 20)
+/* On a full disk, it is worth merging to save this fraction of the files' size. */
+#define SHORT_WASTE_SHARE 8
 
 /* ----------------------------------------------------------------- versions */
 
@@ -386,7 +388,9 @@ uint64_t saved_files_merged_bytes(const Brood__ChainLink *plan)
     return MIN(plan->bytes, plan->whole_bytes);
 }
 
-static Brood__ChainLink plan_base(const struct saved_files *files, uint64_t max_bytes)
+/* The link that would replace the whole chain of the newest version; all zeros if that is a base.
+ */
+static Brood__ChainLink join_chain(const struct saved_files *files)
 {
     g_autoptr(GArray) chain = saved_files_chain(files, saved_files_newest(files).content_id);
     if (chain->len < 2) return (Brood__ChainLink)BROOD__CHAIN_LINK__INIT;
@@ -394,8 +398,24 @@ static Brood__ChainLink plan_base(const struct saved_files *files, uint64_t max_
     base.parent_id = base.bytes = 0;
     EACH_ELEMENT (const Brood__ChainLink, link, chain)
         base.bytes += link->bytes;
-    if (base.bytes <= base.whole_bytes + base.whole_bytes / 2 + WASTE_SLACK_BYTES ||
-        saved_files_merged_bytes(&base) > max_bytes)
+    return base;
+}
+
+uint64_t saved_files_waste_bytes(const struct saved_files *files)
+{
+    const Brood__ChainLink base = join_chain(files);
+    uint64_t bytes = base.bytes - saved_files_merged_bytes(&base);
+    return bytes > base.whole_bytes / SHORT_WASTE_SHARE ? bytes : 0;
+}
+
+static Brood__ChainLink plan_base(const struct saved_files *files, struct merge_bounds bounds)
+{
+    Brood__ChainLink base = join_chain(files);
+    bool is_due = base.bytes > base.whole_bytes + base.whole_bytes / 2 + WASTE_SLACK_BYTES;
+    /* A new base frees nothing while older versions need the old one. */
+    if (bounds.is_short && reader_of(files).versions_left == 1)
+        is_due = saved_files_waste_bytes(files) > 0;
+    if (!is_due || bounds.floor_id != 0 || saved_files_merged_bytes(&base) > bounds.max_bytes)
         base.content_id = 0;
     return base;
 }
@@ -443,7 +463,7 @@ static Brood__ChainLink plan_run(const struct planning *planning, const Brood__C
 
 Brood__ChainLink saved_files_plan_merge(const struct saved_files *files, struct merge_bounds bounds)
 {
-    Brood__ChainLink plan = plan_base(bounds.floor_id == 0 ? files : NULL, bounds.max_bytes);
+    Brood__ChainLink plan = plan_base(files, bounds);
     Brood__FilesVersion versions[SAVED_FILES_MAX];
     size_t count = saved_files_list(files, versions);
     g_autoptr(GArray) links = saved_files_links(files);
@@ -545,13 +565,18 @@ struct saved_files *saved_files_retain_newest(const struct saved_files *files)
     return repack(files, versions, count);
 }
 
-struct saved_files *saved_files_without_oldest(const struct saved_files *files)
+struct saved_files *saved_files_without_oldest(const struct saved_files *files, bool will_merge)
 {
     Brood__FilesVersion versions[SAVED_FILES_MAX];
     size_t count = saved_files_list(files, versions), oldest = 0;
     g_autoptr(GArray) chain = saved_files_chain(files, saved_files_newest(files).content_id);
-    for (size_t i = 1; i < count; i++)
-        if (!versions[i].retained && find_link(chain, versions[i].content_id) == NULL) oldest = i;
+    size_t in_chain = 0;
+    for (size_t i = 1; i < count; i++) {
+        if (versions[i].retained) continue;
+        if (find_link(chain, versions[i].content_id) == NULL) oldest = i;
+        else in_chain = i;
+    }
+    if (oldest == 0 && will_merge && saved_files_waste_bytes(files) > 0) oldest = in_chain;
     if (oldest == 0 || versions[0].lost) return NULL;
     count -= 1;
     memmove(&versions[oldest], &versions[oldest + 1], (count - oldest) * sizeof *versions);

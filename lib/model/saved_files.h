@@ -70,15 +70,19 @@ struct merge_bounds {
     uint64_t floor_id;  /* links up to this content are left alone */
     uint64_t old_id;    /* those up to this one do not wait for more */
     uint64_t max_bytes; /* of the new link, as `saved_files_merged_bytes` estimates them */
+    bool is_short;      /* of space, so less waste is tolerated */
 };
 /* Whatever would be merged in the end. */
-#define MERGE_UNBOUNDED ((struct merge_bounds){0, UINT64_MAX, UINT64_MAX})
+#define MERGE_UNBOUNDED ((struct merge_bounds){0, UINT64_MAX, UINT64_MAX, false})
 /* The link that a merge should make next, or one whose `content_id` is 0. Its `bytes` are those of
  * the links that it replaces. Cost: O(links · log links). */
 Brood__ChainLink saved_files_plan_merge(const struct saved_files *files,
                                         struct merge_bounds bounds);
 /* The most that such a link is expected to have once it has been made. */
 uint64_t saved_files_merged_bytes(const Brood__ChainLink *plan);
+/* What the chain of the newest version holds of overwritten or deleted content, before compression.
+ * It is 0 if that is too little to be worth a merge. */
+uint64_t saved_files_waste_bytes(const struct saved_files *files);
 
 /* The remaining functions return a new list. `files` must not be NULL. */
 
@@ -100,10 +104,11 @@ struct saved_files *saved_files_retain_newest(const struct saved_files *files);
 /* Marks the versions that need one of these objects as lost. Returns NULL if all of them are. */
 struct saved_files *saved_files_lose(const struct saved_files *files, const uint64_t *ids,
                                      size_t id_count);
-/* Drops the oldest version that is not retained, nor in the chain of the newest, where it takes no
- * space of its own. Returns NULL if there is none, or if the newest one is lost, because the others
- * are then all that is left. */
-struct saved_files *saved_files_without_oldest(const struct saved_files *files);
+/* Drops the oldest version that is not retained. Those in the chain of the newest one come last,
+ * and only if the caller `will_merge` a chain that has waste, because they free nothing otherwise.
+ * Returns NULL if there is none, or if the newest one is lost, because the others are then all that
+ * is left. */
+struct saved_files *saved_files_without_oldest(const struct saved_files *files, bool will_merge);
 /* Drops the versions that need any of these objects. */
 struct saved_files *saved_files_without(const struct saved_files *files, const uint64_t *ids,
                                         size_t id_count);

@@ -306,6 +306,7 @@ static void return_to_former_copy(struct state *state, struct child_record *next
     if (node == NULL || next->rare->copy_state != FILE_COPY(VALID)) return;
     child_take_copy(next, (struct file_copy){FILE_COPY(VALID), next->assigned->former_copy_epoch,
                                              node->name, NULL});
+    if (next->rare->restore_error != NULL) next->rare->undone_index = state->index;
     if (!saved_files_newest(next->files).lost) return;
     bind_to_sole_copy(state, next);
     notify_of_loss(state, node->name, next->name);

@@ -78,12 +78,16 @@ Brood__SaveResponse *files_defer_save(const char *reason)
     return response;
 }
 
-/* While objects are being moved, nobody knows whether the previous store will ever supply them. */
+/* Only the chain of the newest version is known to be sound, unless that is lost. While objects are
+ * being moved, nobody knows whether the previous store will ever supply them. */
 static bool can_supply(const struct state *state, const struct saved_files *files,
                        uint64_t content_id)
 {
-    g_autoptr(GArray) chain = saved_files_chain(files, content_id);
-    if (chain->len == 0 || saved_files_newest(files).lost) return false;
+    const Brood__FilesVersion newest = saved_files_newest(files);
+    g_autoptr(GArray) chain = saved_files_chain(files, newest.content_id);
+    while (chain->len > 0 && g_array_index(chain, Brood__ChainLink, 0).content_id != content_id)
+        g_array_remove_index(chain, 0);
+    if (chain->len == 0 || newest.lost) return false;
     const Brood__ObjectStoreSettings *settings = state_object_settings(state);
     if (settings == NULL || object_settings_phase(settings) != STORE_COPYING) return true;
     EACH_ELEMENT (const Brood__ChainLink, link, chain)

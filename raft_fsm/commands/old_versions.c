@@ -8,8 +8,12 @@ static bool drop_oldest(struct state *state, const Brood__DropVersions__Files *f
 {
     struct files_owner owner;
     if (!state_find_files(state, files->name, files->files_id, &owner)) return false;
-    struct saved_files *rest = saved_files_without_oldest(owner.files);
+    struct saved_files *rest = saved_files_without_oldest(owner.files, true);
     if (rest == NULL) return false;
+    /* Even if no object is released, the leader must look for links that it can merge now. */
+    g_autoptr(GArray) links = saved_files_links(rest);
+    files_record_object(state, files->name, files->files_id,
+                        g_array_index(links, Brood__ChainLink, 0).object_id);
     owner_record_save(state, &owner, rest, false);
     return true;
 }

@@ -60,12 +60,18 @@ const char *child_returns_to(const struct child_record *child)
     return is_undone ? child_copy_on(child) : NULL;
 }
 
+const char *key_returns_to(const struct key_record *key)
+{
+    bool is_undone = key->rare != NULL && key->rare->undone_index > key->epoch;
+    return is_undone && copy_is_issued(key->copy_state) ? key->node : NULL;
+}
+
 const struct child_record *state_find_leaving_copy(const struct state *state, const char *node,
                                                    bool is_failing)
 {
     EACH_CHILD (child, walk_unconverged(state, NULL)) {
-        if (g_strcmp0(child_former_copy_on(child), node) != 0) continue;
-        if (!is_failing || child_cannot_restore(child)) return child;
+        if (g_strcmp0(child_returns_to(child), node) == 0) return child;
+        if (!is_failing && g_strcmp0(child_former_copy_on(child), node) == 0) return child;
     }
     return NULL;
 }

@@ -25,8 +25,9 @@ const char *child_former_copy_on(const struct child_record *child);
 bool child_cannot_restore(const struct child_record *child);
 /* The node to which a failing restore sends the child back, until it is assigned there; or NULL. */
 const char *child_returns_to(const struct child_record *child);
-/* A child whose former copy is on `node`, and which cannot restore if `is_failing`; or NULL. Cost:
- * O(unconverged children). */
+const char *key_returns_to(const struct key_record *key);
+/* A child that returns to `node`, or else, unless `is_failing`, one whose former copy is there; or
+ * NULL. Cost: O(unconverged children). */
 const struct child_record *state_find_leaving_copy(const struct state *state, const char *node,
                                                    bool is_failing);
 

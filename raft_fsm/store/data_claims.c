@@ -265,6 +265,12 @@ static void describe_unsaved_keys(GString *text, unsigned *count, const struct k
     *count = total;
 }
 
+static void describe_unrestored(GString *text, unsigned *count, const char *name)
+{
+    if ((*count)++ < DESCRIBED_MAX)
+        g_string_append_printf(text, "%s%s (not restored)", *count > 1 ? "; " : "", name);
+}
+
 char *claims_describe_node(const struct state *state, const char *node)
 {
     g_autoptr(GString) text = g_string_new(NULL);
@@ -281,12 +287,14 @@ char *claims_describe_node(const struct state *state, const char *node)
         const struct spec *spec = state_service(state, table->head->workload)->wanted->spec;
         if (spec->bound) describe_keys(text, &count, table, node);
         else if (spec->saved) describe_unsaved_keys(text, &count, table, node);
+        EACH_KEY (key, walk_last_keys(state, table->head->workload, KEYS_WITH_FILE_ERROR))
+            if (key->copy_state == FILE_COPY(VALID) && g_strcmp0(key_returns_to(key), node) == 0)
+                describe_unrestored(text, &count, key->name);
     }
     EACH_TREE_VALUE (const struct key_table, table, state->keys->removed)
         describe_keys(text, &count, table, node);
     const struct child_record *leaving = state_find_leaving_copy(state, node, true);
-    if (leaving != NULL && count++ < DESCRIBED_MAX)
-        g_string_append_printf(text, "%s%s (not restored)", count > 1 ? "; " : "", leaving->name);
+    if (leaving != NULL) describe_unrestored(text, &count, leaving->name);
     if (count > DESCRIBED_MAX) g_string_append_printf(text, "; and %u more", count - DESCRIBED_MAX);
     return count > 0 ? g_strdup_printf("data stays on %s: %s", node, text->str) : NULL;
 }

@@ -2,7 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/restart_policy.h"
 #include "raft_fsm/store/changes.h"
-#include "raft_fsm/store/copy_state.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
@@ -102,7 +102,8 @@ void drift_track(const struct state *state, const struct child_record *old,
 
 bool child_is_unconverged(const struct child_record *child, uint64_t now_ms)
 {
-    if (child->assigned->storage_warning != NULL || copy_has_failed(child->rare->copy_state))
+    if (child->assigned->storage_warning != NULL || copy_has_failed(child->rare->copy_state) ||
+        child_returns_to(child) != NULL)
         return true;
     return child_drift(child) != DRIFT_NONE || child_is_on_probation(child, now_ms) ||
            child_recent_incident(child, now_ms) != NULL || child->rare->failed_run != 0 ||

@@ -131,6 +131,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     MESSAGE_BORROW(&kept, parameters, rare);
     kept.parameters_index = rare->parameters_index;
     kept.restore_error = rare->restore_error;
+    if (rare->restore_error != NULL) kept.undone_index = rare->undone_index;
     if (rare->killed_index > worker->epoch) {
         kept.killed_index = rare->killed_index;
         kept.killed_reason = rare->killed_reason;

@@ -119,8 +119,11 @@ static void check_steps(const struct state *state, const struct change *change,
                    state_index_is_lost(state, child->epoch);
         if (step->action != STEP_ACTION(NONE) && step->state == STEP(STARTING))
             g_hash_table_add(account->touched, g_strdup(step->name));
-        /* A worker that cannot evaluate the release gives its place as a canary to another. */
-        if (step->excused) g_hash_table_remove(account->touched, step->name);
+        /* A worker that cannot evaluate the release gives its place as a canary to another. So has
+         * one whose excuse is withdrawn in the same entry. */
+        bool has_failed =
+            revision_count(change->to) == COUNT_ON_DEMAND && step->state == STEP(FAILED);
+        if (step->excused || has_failed) g_hash_table_remove(account->touched, step->name);
     }
     /* A rollout continues the trial of the one that it supersedes, whose policy may differ. */
     unsigned limit = change->update->canary;

@@ -21,6 +21,7 @@ struct push {
     struct object_store *store;
     struct object_name name;      /* its `child` is the checksum */
     uint64_t size;                /* of the body so far */
+    uint64_t room_bytes;          /* see find_room */
     gnutls_hash_hd_t checksum;    /* likewise; NULL: there is no body */
     struct object_upload *upload; /* NULL in a dry run */
 };
@@ -92,21 +93,24 @@ void blobs_put(struct request *request)
 
 /* ------------------------------------------------------------------ with a body */
 
-static bool check_size(uint64_t size, struct fault *fault)
+/* The size that the body may have under the servers' --blob-store-size. */
+static uint64_t find_room(struct request *request)
 {
-    if (size <= LIMIT_ARTIFACT_BYTES) return true;
-    return fault_set(fault, FAULT_TOO_LARGE, "",
-                     "the upload exceeds the limit of %" PRIu64 " bytes", LIMIT_ARTIFACT_BYTES);
+    uint64_t max_bytes = request->thread->server->options.blob_bytes_max;
+    const struct state *state = request_read_lock(request);
+    const Brood__Blob *known = state_blob(state, request->arguments[0]);
+    uint64_t bytes = max_bytes - MIN(max_bytes, state_blob_bytes(state));
+    if (known != NULL) bytes = MAX(bytes, known->size_bytes);
+    request_read_unlock(request);
+    return bytes;
 }
 
-/* Otherwise any token that may push could make the backups and old versions of others give way. */
-static bool check_room(struct request *request, uint64_t size, struct fault *fault)
+static bool check_size(uint64_t size, uint64_t room_bytes, struct fault *fault)
 {
-    const struct state *state = request_read_lock(request);
-    bool fits = state_blob(state, request->arguments[0]) != NULL ||
-                state_blob_bytes(state) + size <= request->thread->server->options.blob_bytes_max;
-    request_read_unlock(request);
-    if (fits) return true;
+    if (size > LIMIT_ARTIFACT_BYTES)
+        return fault_set(fault, FAULT_TOO_LARGE, "",
+                         "the upload exceeds the limit of %" PRIu64 " bytes", LIMIT_ARTIFACT_BYTES);
+    if (size <= room_bytes) return true;
     return fault_set(fault, FAULT_LIMIT, "",
                      "there is no space for %" PRIu64 " more bytes under the servers' "
                      "--blob-store-size; 'brood artifact ls' shows which blobs can be deleted",
@@ -128,15 +132,15 @@ static bool store_bytes(struct push *push, const GByteArray *bytes, bool is_last
 {
     push->size += bytes->len;
     gnutls_hash(push->checksum, bytes->data, bytes->len);
-    if (!check_size(push->size, fault)) return false;
+    if (!check_size(push->size, push->room_bytes, fault)) return false;
     if (is_last && !check_content(push, fault)) return false;
     if (push->upload == NULL) return true;
     g_autoptr(GError) error = NULL;
     object_upload_write(push->upload, bytes->data, bytes->len, &error);
     if (error == NULL && is_last) object_upload_finish(push->upload, &error);
     if (error == NULL) return true;
-    return fault_set(fault, error_is(error, ERROR_NO_SPACE) ? FAULT_LIMIT : FAULT_UNAVAILABLE, "",
-                     "cannot store the blob: %s", error->message);
+    /* That includes a full disk, on which old backups may be about to give way. */
+    return fault_set(fault, FAULT_UNAVAILABLE, "", "cannot store the blob: %s", error->message);
 }
 
 static void write_content(void *data, const GByteArray *bytes, bool is_last)
@@ -151,7 +155,7 @@ static void on_received(struct request *request)
     const struct push *push = request->data;
     struct fault fault;
     if (!auth_check_again(request)) return; /* a body takes time */
-    if (check_room(request, push->size, &fault)) enter(request);
+    if (check_size(push->size, find_room(request), &fault)) enter(request);
     else response_fault(request, &fault);
 }
 
@@ -162,8 +166,8 @@ bool blobs_receive(struct request *request, struct fault *fault)
     uint64_t size = length != NULL ? g_ascii_strtoull(length, NULL, 10) : 0;
     if (size == 0 && request_header(request, MHD_HTTP_HEADER_TRANSFER_ENCODING) == NULL)
         return true;
-    if (!check_size(size, fault)) return false;
-    if (!check_room(request, size, fault)) return false;
+    uint64_t room_bytes = find_room(request);
+    if (!check_size(size, room_bytes, fault)) return false;
     if (!target_flag(&request->target, "dry_run", &request->dry_run, fault)) return false;
     if (!target_flag(&request->target, "redirect", &request->redirect, fault)) return false;
     if (forward_unless_leader(request)) return true;
@@ -174,6 +178,7 @@ bool blobs_receive(struct request *request, struct fault *fault)
         push->upload = object_upload_open_blob(push->store, push->name.child, &error);
     if (error != NULL) return object_fault_set(fault, error);
     if (gnutls_hash_init(&push->checksum, GNUTLS_DIG_SHA256) != 0) abort(); /* out of memory */
+    push->room_bytes = room_bytes;
     push->inbound.write = write_content;
     push->inbound.received = on_received;
     inbound_begin(request);

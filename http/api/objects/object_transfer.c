@@ -24,6 +24,7 @@ bool object_fault_set(struct fault *fault, const GError *error)
     if (error_is(error, ERROR_NOT_FOUND) || error_is(error, ERROR_STALE)) code = FAULT_NOT_FOUND;
     else if (error_is(error, ERROR_DAMAGED)) code = FAULT_GONE;
     else if (error_is(error, ERROR_TOO_LARGE)) code = FAULT_TOO_LARGE;
+    else if (error_is(error, ERROR_BUSY)) code = FAULT_THROTTLED;
     return fault_set(fault, code, "", "%s", error->message);
 }
 
@@ -235,6 +236,7 @@ struct copy {
     struct object_name name;
     struct object_file *file;
     struct status_board *status;
+    enum object_purpose purpose;
     uint64_t size;
 };
 
@@ -249,12 +251,14 @@ static void write_copy(void *data, const GByteArray *bytes, bool is_last)
 {
     struct copy *copy = data;
     g_autoptr(GError) error = NULL;
-    if (copy->file == NULL) copy->file = object_store_create_file(copy->store, &error);
+    if (copy->file == NULL)
+        copy->file = object_store_create_file(copy->store, copy->purpose, &error);
     if (error == NULL) object_file_append(copy->file, bytes->data, bytes->len, &error);
     if (error == NULL && is_last)
         object_disk_keep(object_store_disk(copy->store), copy->file, &copy->name, &error);
     if (error == NULL) return;
-    if (error_is(error, ERROR_NO_SPACE)) server_status_set_refused_save(copy->status, copy->size);
+    if (error_is(error, ERROR_NO_SPACE))
+        server_status_set_refused(copy->status, copy->purpose, copy->size);
     fault_set(&copy->inbound.transfer.fault, FAULT_UNAVAILABLE, "", "%s", error->message);
     g_clear_pointer(&copy->file, object_file_close);
 }
@@ -263,7 +267,9 @@ bool objects_receive(struct request *request, struct fault *fault)
 {
     struct object_name name;
     uint64_t size;
+    bool is_merge = false;
     skip_audit_of_servers(request);
+    if (!target_flag(&request->target, "merge", &is_merge, fault)) return false;
     if (!read_name(request, &name, fault)) return false;
     if (!inbound_read_size(request, OBJECT_BYTES_MAX, &size, fault)) return false;
     if (size == 0) return fault_set(fault, FAULT_INVALID, "", "the request has no body");
@@ -276,6 +282,8 @@ bool objects_receive(struct request *request, struct fault *fault)
     copy->store = request->thread->server->objects;
     copy->name = name;
     copy->status = request->thread->plane->status;
+    copy->purpose = is_merge ? FOR_MERGE : FOR_SAVE;
+    if (object_name_is_blob(&name)) copy->purpose = FOR_PUSH;
     copy->size = size;
     inbound_begin(request);
     return true;

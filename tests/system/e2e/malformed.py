@@ -28,6 +28,8 @@ NOT_JSON = [
 ]
 # Valid JSON that is refused wherever brood interprets the body, but not as a message to a child.
 UNSUPPORTED_JSON = [b'{"a": 1, "a": 2}', b'{"a": "\\u0000"}', b"[" * 200 + b"]" * 200]
+# A request may not have these at all, so their members are not examined.
+RESPONSE_ONLY = {"/copies/0/saves"}
 
 
 def sample(schema):
@@ -50,6 +52,8 @@ def places(schema, value, pointer="", whole=lambda body: body):
     """Yields (JSON Pointer, schema, a fitting value, whole) for each place in a body. `whole(x)` is
     the body with x at that place."""
     yield pointer, schema, value, whole
+    if pointer in RESPONSE_ONLY:
+        return
     if "items" in schema:
         yield from places(
             schema["items"],

@@ -39,23 +39,25 @@ END_TEST
 
 START_TEST(a_disk_is_full_for_files_where_saves_have_stopped)
 {
-    uint64_t limit = disk_reserve_for_files(64 * MIB);
+    uint64_t limit = disk_reserve_for_object(64 * MIB, FOR_SAVE);
     ck_assert(disk_is_full_for_files(false, 64 * MIB, limit + MIB));
     ck_assert(!disk_is_full_for_files(false, 64 * MIB, limit + 10 * MIB));
     ck_assert(disk_is_full_for_files(true, 64 * MIB, limit + 10 * MIB));
     ck_assert(!disk_is_full_for_files(true, 0, 0));
+    ck_assert(
+        !disk_is_full_for_files(false, 64 * MIB, disk_reserve_for_object(64 * MIB, FOR_PUSH)));
 }
 END_TEST
 
 START_TEST(a_refused_save_counts_until_it_would_fit_or_is_old)
 {
-    const struct refused_save save = {.bytes = 100 * MIB, .at_ms = 5000};
-    uint64_t free_bytes = disk_reserve_for_files(64 * MIB) + save.bytes;
+    const struct refused_object save = {.bytes = 100 * MIB, .at_ms = 5000};
+    uint64_t free_bytes = disk_reserve_for_object(64 * MIB, FOR_SAVE) + save.bytes;
     ck_assert(disk_would_refuse_again(save, 64 * MIB, free_bytes, 6000));
     ck_assert(disk_would_refuse_again(save, 0, 99 * MIB, 6000));
     ck_assert(!disk_would_refuse_again(save, 64 * MIB, free_bytes + 10 * MIB, 6000));
-    ck_assert(!disk_would_refuse_again(save, 64 * MIB, free_bytes, 5000 + REFUSED_SAVE_MS));
-    ck_assert(!disk_would_refuse_again((struct refused_save){0}, 64 * MIB, 0, 6000));
+    ck_assert(!disk_would_refuse_again(save, 64 * MIB, free_bytes, 5000 + REFUSED_OBJECT_MS));
+    ck_assert(!disk_would_refuse_again((struct refused_object){0}, 64 * MIB, 0, 6000));
 }
 END_TEST
 

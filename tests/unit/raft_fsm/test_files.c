@@ -217,6 +217,10 @@ START_TEST(a_save_must_follow_the_newest_version_and_its_base)
     ck_assert_int_eq(try_save(difference), SAVE_RESULT(COMMITTED));
     ck_assert_uint_eq(newest(KEY).number, 2);
     ck_assert_uint_eq(newest(KEY).content_id, last_object);
+    uint64_t replaced = last_object; /* the base that follows may have repaired its loss */
+    save(KEY);
+    message_autofree Brood__Command *outdated = next_difference(replaced);
+    ck_assert_int_eq(try_save(outdated), SAVE_RESULT(NEEDS_BASE));
 }
 END_TEST
 
@@ -261,7 +265,7 @@ START_TEST(a_full_chain_defers_differences_until_it_is_merged)
     }
     const Brood__FilesVersion before = newest(KEY);
     Brood__ChainLink plan = saved_files_plan_merge(state_child(state, KEY)->files,
-                                                   (struct merge_bounds){0, 0, UINT64_MAX});
+                                                   (struct merge_bounds){.max_bytes = UINT64_MAX});
     DO(merge_of(plan));
     ck_assert(newest(KEY).number == before.number && newest(KEY).content_id == before.content_id);
     ck_assert(saved_files_has_object(state_child(state, KEY)->files, last_object));
@@ -324,8 +328,8 @@ START_TEST(on_a_full_disk_the_oldest_versions_give_way_but_never_the_last_good_o
     uint64_t index = state_index(state);
     DO(drop_versions(state, KEY));
     g_autoptr(GPtrArray) changes = state_object_changes(state, index);
-    ck_assert_uint_eq(changes->len, 1);
-    ck_assert_uint_eq(((const struct object_change *)changes->pdata[0])->object_id, first);
+    ck_assert_uint_eq(changes->len, 2);
+    ck_assert_uint_eq(((const struct object_change *)changes->pdata[1])->object_id, first);
     ck_assert(!state_object_is_referenced(state, KEY, files_id, first));
     if (_i == 2) lose_object(files_id, last);
     DO(drop_versions(state, KEY));
@@ -549,6 +553,7 @@ START_TEST(a_move_that_cannot_restore_is_undone_once_the_former_node_is_availabl
     ck_assert(state_child(state, KEY)->want_down);
     end_restore();
     ck_assert_pstr_eq(state_child(state, KEY)->rare->move_to, "n1");
+    REFUSED(remove_machine("n1", 0, false), CONFLICT);
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     start_on(KEY, "n1");
     ck_assert_uint_eq(state_child(state, KEY)->copy_epoch, former->copy_epoch);
@@ -610,10 +615,23 @@ START_TEST(a_key_that_cannot_be_restored_is_listed_while_it_sleeps)
     struct record_walk keys = walk_last_keys(state, "web", KEYS_WITH_FILE_ERROR);
     ck_assert_ptr_eq(keys.next(&keys), state_sleeper(state, KEY));
     ck_assert_int_eq(verdict_on("n1", former), VERDICT(CURRENT));
+    REFUSED(remove_machine("n1", 0, false), CONFLICT);
     DO(replace_files(state, KEY, ++last_object));
     ck_assert_int_eq(verdict_on("n1", former), VERDICT(STALE));
     keys = walk_last_keys(state, "web", KEYS_WITH_FILE_ERROR);
     ck_assert_ptr_null(keys.next(&keys));
+    DO(remove_machine("n1", 0, false));
+}
+END_TEST
+
+START_TEST(a_machine_that_is_being_removed_is_not_revoked_while_a_key_returns_to_it)
+{
+    message_free(begin_restore_on_n2());
+    DO(remove_machine("n1", 0, false));
+    fail_restore();
+    if (_i == 1) DO(CHILD(KEY, STOP));
+    end_restore();
+    ck_assert_int_eq(state_machine_removal(state, "n1"), REMOVAL(DRAINING));
 }
 END_TEST
 
@@ -878,6 +896,8 @@ Suite *suite_files(void)
     tcase_add_test(tests, a_drained_node_saves_a_version_that_is_lost_during_the_move);
     tcase_add_test(tests, a_node_without_a_copy_of_the_lost_version_does_not_hold_the_key);
     tcase_add_test(tests, a_key_that_cannot_be_restored_is_listed_while_it_sleeps);
+    tcase_add_loop_test(
+        tests, a_machine_that_is_being_removed_is_not_revoked_while_a_key_returns_to_it, 0, 2);
     tcase_add_test(tests, a_replacement_stops_the_process_fences_it_and_keeps_the_last_version);
     tcase_add_test(tests, an_upload_creates_a_sleeping_key_but_overwrites_no_unsaved_files);
     tcase_add_test(tests, a_deleted_key_is_erased_and_its_successor_starts_empty);

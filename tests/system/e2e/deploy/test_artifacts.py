@@ -17,7 +17,7 @@ import zipfile
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import wait_until
+from tests.lib.harness import assert_stays, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import connect
 from tests.lib.s3 import Rclone, change_store, wait_migrated
@@ -516,6 +516,26 @@ def test_blobs_move_to_a_bucket_and_are_pushed_there(cluster):
     assert cluster.get(f"/v1/blobs/{sum_of(old)}/content").body == old
 
 
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_server_fetches_a_blob_from_a_slow_bucket_once_for_all_who_want_it(cluster):
+    content = program(1, MIB)
+    path = f"/v1/blobs/{sum_of(content)}/content"
+    partial = pathlib.Path(cluster.server(1).directory, "objects/partial")
+    with Rclone(cluster) as s3, concurrent.futures.ThreadPoolExecutor() as pool:
+        s3.select()
+        push(cluster, content)
+        s3.freeze()
+        first = pool.submit(cluster.request, "GET", path, timeout=60)
+        wait_until("the fetch has begun", lambda: list(partial.iterdir()))
+        assert cluster.request("GET", path).status == 429
+        cluster.put(spec_of({"blob": sum_of(content), "to": "run"}), wait=None)
+        assert_stays("there is one fetch", lambda: len(list(partial.iterdir())) == 1, 2)
+        s3.thaw()
+        assert first.result().body == content
+        child = cluster.put(spec_of({"blob": sum_of(content), "to": "run"}))
+        assert (folder_of(child) / "run").read_bytes() == content
+
+
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
     for through_leader in (False, True):
@@ -639,6 +659,8 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
     assert (
         cluster.api("PUT", f"/v1/blobs/{extra}", contents[3], status=409)["code"] == "limit"
     ), "beyond the bound"
+    refusal = cluster.api("PUT", f"/v1/blobs/{old}", bytes(2 * MIB), status=409)
+    assert refusal["code"] == "limit", "a known checksum does not lift it"
     for blob in (old, new):
         cluster.put(spec_of({"blob": blob, "to": "run"}))
     assert [cluster.run("blobs", "rm", blob).returncode for blob in (old, new, spare, spare)] == [

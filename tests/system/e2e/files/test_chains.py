@@ -134,6 +134,26 @@ def test_keys_share_bundles_and_a_purge_erases_only_its_own_objects(cluster, use
         assert not cluster.problems("error")
 
 
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1, server_flags=FLAGS)
+@pytest.mark.parametrize("damage", ["index", "neighbours"])
+def test_a_purge_erases_a_key_from_a_damaged_bundle(cluster, damage):
+    deploy(cluster, saves=DURABLE)
+    append_together(cluster, 8)
+    path = next(
+        path for name, path in objects_on(cluster.server(1)).items() if name.startswith("bundle.")
+    )
+    content = path.read_bytes()
+    members = sorted(
+        (name for name in KEYS if name[5:].encode() + b".00" in content),
+        key=lambda name: content.rindex(name[5:].encode() + b".00"),
+    )
+    # The first object begins at the start of the file, and the index is at its end.
+    path.write_bytes(content[:-2] if damage == "index" else bytes(64) + content[64:])
+    for name in members if damage == "index" else members[1:]:
+        brood(cluster, "rm", name, "--purge")
+    wait_until("the bundle is deleted", lambda: not path.exists(), 90 * cluster.slow)
+
+
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=2, server_flags=FLAGS)
 def test_a_server_that_has_missed_bundles_copies_their_objects(cluster):
     deploy(cluster, saves=DURABLE)
@@ -216,6 +236,25 @@ def test_a_write_without_an_event_is_saved_before_its_response(cluster, way):
     for text in "abcdefgh":
         call(cluster, KEYS[0], text)
         assert download(cluster, KEYS[0]) == {"mapped": text.encode()}
+
+
+# Leaves 60 processes behind, with 4,000 descriptors each.
+HOARDER = """
+import os, resource, time
+resource.setrlimit(resource.RLIMIT_NOFILE, (4096, 4096))
+descriptors = [os.dup(0) for _ in range(4000)]
+for _ in range(60):
+    if os.fork() == 0:
+        time.sleep(1000)
+"""
+
+
+def test_a_key_with_too_many_descriptors_to_list_is_compared_in_full(cluster):
+    deploy(cluster, saves=DURABLE, env={"HOARDER": HOARDER})
+    call(cluster, KEYS[0], r"echo a >mapped; python3 -Sc \"$HOARDER\" >/dev/null 2>&1")
+    for text in "bcd":
+        call(cluster, KEYS[0], f"={text}")
+        assert download(cluster, KEYS[0]) == {"mapped": f"={text}".encode()}
 
 
 def test_holes_and_excluded_paths_do_not_count(cluster):

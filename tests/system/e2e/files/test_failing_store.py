@@ -115,6 +115,27 @@ def test_a_dead_bucket_is_abandoned_and_the_copies_are_saved_anew(cluster):
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+@pytest.mark.parametrize("flags", [[], ["--abandon-data"]], ids=["kept", "abandoned"])
+def test_a_key_that_stops_after_its_bucket_has_died_is_saved_without_waking(cluster, flags):
+    deploy(cluster, saves=NEVER, on_demand=AWAKE)
+    with Rclone(cluster) as s3:
+        s3.select()
+        run(cluster, "echo old >notes")
+        stop(cluster)
+        start(cluster)
+    run(cluster, "echo new >notes")
+    assert cluster.run("stop", ANN).returncode != 0
+    assert files(cluster)["unsaved_on"] == "n1"
+    brood(cluster, "cluster", "set", "--files-store", "servers", *flags)
+    wait_until("it is released", lambda: files(cluster)["unsaved_on"] is None, 90)
+    assert cluster.child(ANN)["state"] == "stopped"
+    shutil.rmtree(directory(cluster, "n1"))
+    start(cluster)
+    assert run(cluster, "cat notes") == "new"
+
+
+@pytest.mark.timeout(180)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=2, server_flags=SHORT_LEASE)
 def test_a_durable_key_leaves_neither_a_warning_nor_a_copy_on_a_lost_node(cluster):
     deploy(cluster, saves=DURABLE, on_demand=AWAKE)

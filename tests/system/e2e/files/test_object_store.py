@@ -515,9 +515,10 @@ def test_a_leader_that_lacks_an_object_does_not_wait_for_a_silent_server(cluster
 class OnSmallDisks(Cluster):
     def new_programs(self):
         SmallDisk.require()
-        servers = super().new_programs()
+        programs = super().new_programs()
+        servers = [each for each in programs if hasattr(each, "number")]
         self.disks = {server.number: SmallDisk(server.directory, 256) for server in servers}
-        return servers
+        return programs
 
     @contextlib.contextmanager
     def started_and_checked(self):

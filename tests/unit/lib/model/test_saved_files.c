@@ -32,7 +32,7 @@ static uint64_t merge_all(struct saved_files **files, uint64_t old_id)
 {
     for (uint64_t written = 0;;) {
         Brood__ChainLink plan = saved_files_plan_merge(
-                             *files, (struct merge_bounds){0, old_id, UINT64_MAX}),
+                             *files, (struct merge_bounds){0, old_id, UINT64_MAX, false}),
                          *link = &plan;
         if (plan.content_id == 0) return written;
         plan.object_id = plan.content_id + 2;
@@ -166,17 +166,19 @@ START_TEST(a_merge_leaves_alone_what_another_is_reading)
     g_autoptr(saved_files_scope) files = saved_files_new(7);
     for (uint64_t number = 1; number <= 300; number++)
         add_link(&files, number, 1, 100000);
-    Brood__ChainLink base = saved_files_plan_merge(files, (struct merge_bounds){0, 0, UINT64_MAX}),
+    Brood__ChainLink base = saved_files_plan_merge(files,
+                                                   (struct merge_bounds){.max_bytes = UINT64_MAX}),
                      *link = &base;
     ck_assert(base.content_id == saved_files_newest(files).content_id && base.parent_id == 0);
-    ck_assert_uint_eq(saved_files_plan_merge(
-                          files, (struct merge_bounds){base.content_id, UINT64_MAX, UINT64_MAX})
-                          .content_id,
-                      0);
+    ck_assert_uint_eq(
+        saved_files_plan_merge(
+            files, (struct merge_bounds){base.content_id, UINT64_MAX, UINT64_MAX, false})
+            .content_id,
+        0);
     for (uint64_t number = 301; number <= 400; number++)
         add_link(&files, number, 1, 100000);
     Brood__ChainLink later = saved_files_plan_merge(
-                         files, (struct merge_bounds){base.content_id, 0, UINT64_MAX}),
+                         files, (struct merge_bounds){base.content_id, 0, UINT64_MAX, false}),
                      *other = &later;
     ck_assert(later.content_id != 0 && later.parent_id >= base.content_id);
     saved_files_set(&files, saved_files_add(files, NULL, &other, 1, 0));
@@ -201,6 +203,24 @@ START_TEST(a_chain_stays_short_while_no_base_can_be_stored)
         }
     }
     ck_assert_uint_eq(saved_files_plan_merge(files, MERGE_UNBOUNDED).parent_id, 0);
+}
+END_TEST
+
+/* Each save overwrites a tenth of the files (_i == 0), or next to nothing (1). */
+START_TEST(on_a_full_disk_a_chain_loses_its_versions_only_if_a_merge_frees_space)
+{
+    g_autoptr(saved_files_scope) files = saved_files_new(7);
+    for (uint64_t number = 1; number <= 4; number++)
+        add_link(&files, number, 1, _i == 0 ? WHOLE_BYTES / 10 : 100);
+    ck_assert_ptr_null(saved_files_without_oldest(files, false));
+    for (struct saved_files *rest; (rest = saved_files_without_oldest(files, true)) != NULL;)
+        saved_files_set(&files, rest);
+    Brood__FilesVersion versions[SAVED_FILES_MAX];
+    ck_assert_uint_eq(saved_files_list(files, versions), _i == 0 ? 1 : 4);
+    const struct merge_bounds bounds = {.max_bytes = UINT64_MAX, .is_short = true};
+    const Brood__ChainLink plan = saved_files_plan_merge(files, bounds);
+    ck_assert_uint_eq(plan.content_id, _i == 0 ? versions[0].content_id : 0);
+    ck_assert_uint_eq(plan.parent_id, 0);
 }
 END_TEST
 
@@ -232,6 +252,8 @@ Suite *saved_files_suite(void)
     tcase_add_loop_test(tests, chains_stay_short_and_merges_cost_a_few_times_the_saves, 0, 3);
     tcase_add_test(tests, a_merge_leaves_alone_what_another_is_reading);
     tcase_add_test(tests, a_chain_stays_short_while_no_base_can_be_stored);
+    tcase_add_loop_test(
+        tests, on_a_full_disk_a_chain_loses_its_versions_only_if_a_merge_frees_space, 0, 2);
     tcase_add_test(tests, only_retained_versions_are_kept_for_ever);
     suite_add_tcase(suite, tests);
     return suite;
