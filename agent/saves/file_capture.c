@@ -6,6 +6,7 @@
 #include "lib/pack/compression.h"
 
 #define COMPRESSION_LEVEL 1 /* a durable response waits for it */
+#define REWRITE_BYTES (128 * 1024)
 
 struct file_capture {
     struct file_changes changes;
@@ -79,6 +80,20 @@ static bool write_object(void *data, const void *bytes, size_t size, GError **er
     return file_spool_append(&capture->object, options->scratch, bytes, size, error);
 }
 
+/* A program that rewrites all of its files would otherwise have the leader make a new base of each
+ * save. Small differences are merged many at a time, so they do not matter. */
+static bool can_be_base(const struct file_changes *changes)
+{
+    uint64_t count = 0;
+    if (changes->bytes < REWRITE_BYTES) return false;
+    EACH_POINTER (const struct indexed_file, file, changes->files) {
+        count += file->entry.type != ENTRY_REMOVED;
+        EACH_ELEMENT (const struct run, run, file->runs)
+            if (run->kind == RUN_OLD) return false;
+    }
+    return count == changes->totals.count;
+}
+
 bool file_capture_finish(struct file_capture *capture, const struct capture_options *options,
                          struct capture_object *object, GError **error)
 {
@@ -93,7 +108,7 @@ bool file_capture_finish(struct file_capture *capture, const struct capture_opti
     file_spool_clear(&changes->spool);
     const struct entry_totals *totals = &changes->totals;
     *object = (struct capture_object){.spool = &capture->object,
-                                      .parent_id = capture->parent_id,
+                                      .parent_id = can_be_base(changes) ? 0 : capture->parent_id,
                                       .bytes = changes->bytes,
                                       .whole_bytes = totals->size_bytes + totals->names_bytes +
                                                      totals->count * ENTRY_OVERHEAD_BYTES,

@@ -27,6 +27,8 @@
 #define TIER_SLACK_BYTES (64 * 1024)
 /* A new base is made when a restore would read half as much again as the files have. */
 #define WASTE_SLACK_BYTES (UINT64_C(1) << 20)
+/* Links that no version needs any more do not wait for others if they are as wasteful. */
+#define RUN_SLACK_BYTES (256 * 1024)
 /* On a full disk, it is worth merging to save this fraction of the files' size. */
 #define SHORT_WASTE_SHARE 8
 
@@ -388,6 +390,11 @@ uint64_t saved_files_merged_bytes(const Brood__ChainLink *plan)
     return MIN(plan->bytes, plan->whole_bytes);
 }
 
+static bool is_wasteful(const Brood__ChainLink *plan, uint64_t slack_bytes)
+{
+    return plan->bytes > plan->whole_bytes + plan->whole_bytes / 2 + slack_bytes;
+}
+
 /* The link that would replace the whole chain of the newest version; all zeros if that is a base.
  */
 static Brood__ChainLink join_chain(const struct saved_files *files)
@@ -411,7 +418,7 @@ uint64_t saved_files_waste_bytes(const struct saved_files *files)
 static Brood__ChainLink plan_base(const struct saved_files *files, struct merge_bounds bounds)
 {
     Brood__ChainLink base = join_chain(files);
-    bool is_due = base.bytes > base.whole_bytes + base.whole_bytes / 2 + WASTE_SLACK_BYTES;
+    bool is_due = is_wasteful(&base, WASTE_SLACK_BYTES);
     /* A new base frees nothing while older versions need the old one. */
     if (bounds.is_short && reader_of(files).versions_left == 1)
         is_due = saved_files_waste_bytes(files) > 0;
@@ -452,8 +459,8 @@ static Brood__ChainLink plan_run(const struct planning *planning, const Brood__C
         if (is_crowded || link->bytes <= later_bytes + TIER_SLACK_BYTES) {
             merged.parent_id = link->parent_id;
             merged.bytes = later_bytes + link->bytes;
-            is_due =
-                is_crowded || count >= MERGE_LINKS || later->content_id <= planning->bounds.old_id;
+            is_due = is_crowded || count >= MERGE_LINKS || is_wasteful(&merged, RUN_SLACK_BYTES) ||
+                     later->content_id <= planning->bounds.old_id;
         }
         later_bytes += link->bytes;
     }

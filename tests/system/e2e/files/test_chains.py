@@ -103,6 +103,15 @@ def test_saves_hold_only_the_changes_and_are_merged_without_the_node(cluster):
     assert metric(cluster, "n2", "restores_total") == 1
 
 
+def test_a_save_that_rewrites_everything_needs_no_earlier_one(cluster):
+    name, server = KEYS[0], cluster.server(1)
+    deploy(cluster, saves=DURABLE | {"keep": 1})
+    for old, new in ("-a", "ab"):
+        call(cluster, name, f"rm -f ./{old}; head -c 200000 /dev/urandom >{new}")
+    wait_until("one object is left", lambda: len(objects_on(server)) == 1)
+    assert download(cluster, name).keys() == {"b"}
+
+
 @BOTH_STORES
 def test_keys_share_bundles_and_a_purge_erases_only_its_own_objects(cluster, uses_bucket):
     with store(cluster, uses_bucket) as stored:

@@ -161,6 +161,17 @@ START_TEST(chains_stay_short_and_merges_cost_a_few_times_the_saves)
 }
 END_TEST
 
+START_TEST(files_that_are_rewritten_leave_no_more_than_their_versions_need)
+{
+    g_autoptr(saved_files_scope) files = saved_files_new(7);
+    for (uint64_t number = 1; number <= 20; number++)
+        add_link(&files, number, 100, WHOLE_BYTES);
+    merge_all(&files, 0);
+    g_autoptr(GArray) links = saved_files_links(files);
+    ck_assert_uint_eq(links->len, 5);
+}
+END_TEST
+
 START_TEST(a_merge_leaves_alone_what_another_is_reading)
 {
     g_autoptr(saved_files_scope) files = saved_files_new(7);
@@ -250,6 +261,7 @@ Suite *saved_files_suite(void)
     tcase_add_test(tests, damaged_bytes_are_refused_or_yield_a_usable_list);
     tcase_add_test(tests, a_day_of_saves_leaves_recent_and_old_versions_in_little_space);
     tcase_add_loop_test(tests, chains_stay_short_and_merges_cost_a_few_times_the_saves, 0, 3);
+    tcase_add_test(tests, files_that_are_rewritten_leave_no_more_than_their_versions_need);
     tcase_add_test(tests, a_merge_leaves_alone_what_another_is_reading);
     tcase_add_test(tests, a_chain_stays_short_while_no_base_can_be_stored);
     tcase_add_loop_test(
